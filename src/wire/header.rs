@@ -21,10 +21,10 @@
 //! cluster fails the checksum, even if the short tags in the header happen to match.
 
 use core::mem::{offset_of, size_of};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
+use super::checksum::checksum;
 use super::section::{self, CheckExtension, Sections};
 use crate::error::DropReason;
 use crate::id::{BootId, ClusterKey, NodeId};
@@ -285,7 +285,7 @@ impl<'a> Datagram<'a> {
             return Err(DropReason::Corrupt);
         }
         let (covered, check) = self.bytes.split_last_chunk::<CHECK>().ok_or(DropReason::Short)?;
-        if xxh3_64_with_seed(covered, binding.seed()) != u64::from_le_bytes(*check) {
+        if checksum(covered, binding.seed()) != u64::from_le_bytes(*check) {
             return Err(DropReason::Corrupt);
         }
         Sections::check_all(&covered[self.body_at..], check_extension)
@@ -356,7 +356,7 @@ pub(super) fn write(header: &Header, buf: &mut [u8]) -> usize {
 
 /// Appends the checksum to the datagram `buf[..len]` and returns the total length. `seed` is [`Binding::seed`].
 pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
-    let check = xxh3_64_with_seed(&buf[..len], seed);
+    let check = checksum(&buf[..len], seed);
     buf[len..len + CHECK].copy_from_slice(&check.to_le_bytes());
     len + CHECK
 }

@@ -25,6 +25,7 @@ mod ack;
 mod addr;
 mod averages;
 mod body;
+mod checksum;
 mod claims;
 mod cookie;
 mod entry;
