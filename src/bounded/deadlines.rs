@@ -52,10 +52,7 @@ impl Deadlines {
             }
             Some(position) => position as usize,
         };
-        self.set_entry(position, (at, key));
-        if !self.sift_up(position) {
-            self.sift_down(position);
-        }
+        self.replace(position, (at, key));
         debug_assert_eq!(self.get(key), Some(at));
         debug_assert!(self.first() <= Some((at, key)), "the earliest deadline is at the front");
     }
@@ -74,10 +71,7 @@ impl Deadlines {
         let position = position as usize;
         let Some(last) = self.heap.pop() else { return };
         if position < self.heap.len() {
-            self.set_entry(position, last);
-            if !self.sift_up(position) {
-                self.sift_down(position);
-            }
+            self.replace(position, last);
         }
     }
 
@@ -106,44 +100,48 @@ impl Deadlines {
         self.positions[entry.1 as usize] = position as u32 + 1;
     }
 
-    fn swap(&mut self, a: usize, b: usize) {
-        let (x, y) = (self.heap[a], self.heap[b]);
-        self.set_entry(a, y);
-        self.set_entry(b, x);
+    /// Puts an entry into the heap, in place of the one at `position`, and restores the order.
+    fn replace(&mut self, position: usize, entry: (Instant, u32)) {
+        let raised = self.sift_up(position, entry);
+        let position = if raised < position { raised } else { self.sift_down(position, entry) };
+        self.set_entry(position, entry);
     }
 
-    /// Moves an entry towards the front as long as its parent is later. Returns whether it has moved.
-    fn sift_up(&mut self, mut position: usize) -> bool {
-        let from = position;
+    /// Moves the parents of `position` down for as long as they are later than `entry`. Returns the position that has
+    /// become free.
+    fn sift_up(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
         while position > 0 {
             let parent = (position - 1) / 2;
-            if self.heap[parent] <= self.heap[position] {
+            if !is_before(entry, self.heap[parent]) {
                 break;
             }
-            self.swap(parent, position);
+            self.set_entry(position, self.heap[parent]);
             position = parent;
         }
-        position < from
+        position
     }
 
-    /// Moves an entry towards the end as long as one of its children is earlier.
-    fn sift_down(&mut self, mut position: usize) {
+    /// Moves the earlier child of `position` up for as long as it is earlier than `entry`. Returns the position that has
+    /// become free.
+    fn sift_down(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
         loop {
-            let (left, right) = (2 * position + 1, 2 * position + 2);
-            let mut least = position;
-            if left < self.heap.len() && self.heap[left] < self.heap[least] {
-                least = left;
+            let mut child = 2 * position + 1;
+            let Some(&left) = self.heap.get(child) else { return position };
+            child += usize::from(self.heap.get(child + 1).is_some_and(|right| is_before(*right, left)));
+            let earlier = self.heap[child];
+            if !is_before(earlier, entry) {
+                return position;
             }
-            if right < self.heap.len() && self.heap[right] < self.heap[least] {
-                least = right;
-            }
-            if least == position {
-                return;
-            }
-            self.swap(position, least);
-            position = least;
+            self.set_entry(position, earlier);
+            position = child;
         }
     }
+}
+
+/// Whether `a` is due before `b`. Of two equal deadlines, the one with the lower key comes first. The comparison has no
+/// branch, since the processor could not predict it.
+fn is_before(a: (Instant, u32), b: (Instant, u32)) -> bool {
+    a.0.rank_with(a.1) < b.0.rank_with(b.1)
 }
 
 #[cfg(test)]

@@ -1,13 +1,17 @@
 //! A queue of fixed capacity. A push into a full queue is refused, and the caller counts it.
 
-use std::collections::VecDeque;
-
 /// A first-in, first-out queue of at most `capacity` items of a `Copy` type.
+///
+/// Unlike `VecDeque`, it writes a new item in place. So a short variant of a large enum costs only its own bytes.
 #[derive(Debug)]
 pub struct Ring<T: Copy> {
-    /// The items. The queue has room for `capacity` items from the start, so it never grows.
-    items: VecDeque<T>,
+    /// All positions that have ever held an item. There is room for `capacity` items from the start, so the vector is
+    /// never moved.
+    items: Vec<T>,
     capacity: usize,
+    /// The position of the oldest item.
+    front: usize,
+    len: usize,
 }
 
 impl<T: Copy> Ring<T> {
@@ -15,7 +19,7 @@ impl<T: Copy> Ring<T> {
     /// it.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
-        Self { items: VecDeque::with_capacity(capacity), capacity }
+        Self { items: Vec::with_capacity(capacity), capacity, front: 0, len: 0 }
     }
 
     /// Returns the number of bytes that [`Ring::new`] allocates.
@@ -26,48 +30,91 @@ impl<T: Copy> Ring<T> {
 
     /// Returns the number of items.
     #[must_use]
-    pub fn len(&self) -> usize {
-        self.items.len()
+    pub const fn len(&self) -> usize {
+        self.len
     }
 
     /// Whether the queue is empty.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.items.is_empty()
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
     }
 
     /// Appends an item. Returns `false` and changes nothing if the queue is full.
     #[must_use]
     pub fn push(&mut self, item: T) -> bool {
-        let fits = self.items.len() < self.capacity;
-        if fits {
-            debug_assert!(self.items.len() < self.items.capacity(), "the queue never grows");
-            self.items.push_back(item);
+        self.push_with(|| item)
+    }
+
+    /// Does the same as [`Ring::push`], but makes the item at its position, so that it need not be copied.
+    #[must_use]
+    #[inline(always)]
+    pub fn push_with(&mut self, item: impl Fn() -> T) -> bool {
+        if self.len == self.capacity {
+            return false;
         }
-        fits
+        let position = self.position(self.len);
+        match self.items.get_mut(position) {
+            Some(free) => *free = item(),
+            None => self.push_at_new_position(item()),
+        }
+        self.len += 1;
+        true
+    }
+
+    #[cold]
+    fn push_at_new_position(&mut self, item: T) {
+        debug_assert!(self.position(self.len) == self.items.len() && self.items.len() < self.items.capacity());
+        self.items.push(item);
+    }
+
+    /// Returns the position of the item at index `nth`, which is at most the capacity.
+    const fn position(&self, nth: usize) -> usize {
+        let position = self.front + nth;
+        if position >= self.capacity { position - self.capacity } else { position }
     }
 
     /// Returns the item at index `nth`, counted from the front.
     #[must_use]
     pub fn nth(&self, nth: usize) -> Option<T> {
-        self.items.get(nth).copied()
+        (nth < self.len).then(|| self.items[self.position(nth)])
     }
 
     /// Removes and returns the oldest item.
     pub fn pop(&mut self) -> Option<T> {
-        let item = self.items.pop_front();
-        if self.items.is_empty() {
-            // Start again at the first index. So a queue that is emptied after each use stays in the same few cache
-            // lines.
-            self.items.clear();
-        }
-        item
+        self.pop_ref().copied()
+    }
+
+    /// Does the same as [`Ring::pop`], but does not copy the item.
+    pub fn pop_ref(&mut self) -> Option<&T> {
+        self.len = self.len.checked_sub(1)?;
+        let oldest = self.front;
+        // An empty queue starts again at the first position. So a queue that is emptied after each use stays in the
+        // same few cache lines.
+        self.front = if self.len == 0 { 0 } else { self.position(1) };
+        self.items.get(oldest)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn matches_a_plain_queue() {
+        let mut rng = crate::rng::Rng::from_seed(1);
+        let (mut ring, mut model) = (Ring::new(5), std::collections::VecDeque::new());
+        for item in 0..5_000 {
+            if rng.below(2) == 0 {
+                assert_eq!(ring.pop(), model.pop_front());
+            } else if ring.push(item) {
+                model.push_back(item);
+            } else {
+                assert_eq!(model.len(), 5);
+            }
+            assert!((0..7).all(|nth| ring.nth(nth) == model.get(nth).copied()));
+        }
+    }
 
     #[test]
     fn wraps_around_and_refuses_when_full() {
