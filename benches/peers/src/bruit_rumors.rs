@@ -34,7 +34,7 @@ impl BruitRumors {
         let mut buf = [0; DATAGRAM];
         let cluster = &mut self.cluster;
         let mut pings = pings(&cluster.node);
-        while let Some(transmit) = black_box(cluster.node.poll_transmit(cluster.now, &mut buf)) {
+        while let Some(transmit) = black_box(&cluster.node.poll_transmit(cluster.now, &mut buf)) {
             sent.datagrams += 1;
             sent.bytes += transmit.len as u64;
             if pings != self::pings(&cluster.node) {
@@ -42,7 +42,7 @@ impl BruitRumors {
                 cluster.answer(transmit.to, &buf[..transmit.len]);
             }
         }
-        while black_box(cluster.node.poll_event()).is_some() {}
+        while black_box(&cluster.node.poll_event()).is_some() {}
     }
 }
 

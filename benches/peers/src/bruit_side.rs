@@ -7,7 +7,7 @@ use bruit::wire::{OVERHEAD, RawAck, RawClaim, SECTION_HEADER};
 use bruit::{Config, Limits, Node, Params, Rng, Span};
 
 use crate::side::{Engine, Sent, Side};
-use crate::support::cluster::{Batch, Cluster, DATAGRAM, params};
+use crate::support::cluster::{Batch, Cluster, DATAGRAM};
 
 /// A bruit node and its simulated peers.
 pub struct BruitSide {
@@ -83,10 +83,9 @@ impl Side for BruitSide {
     }
 
     fn bytes_per_member(members: usize, _tell: bool) -> f64 {
-        // All memory is allocated at the start, for the maximum number of members. Permit only one origin of rumors,
-        // because the memory for origins is not part of the cost of a member.
-        let bytes = |members| {
-            let limits = Limits { origins: 1, ..params(members).limits().clone() };
+        // All memory is allocated at the start, for the maximum number of members. All other limits are the default ones.
+        let bytes = |members: usize| {
+            let limits = Limits { members: u32::try_from(members).expect("a size that fits"), ..Limits::default() };
             Node::memory_bytes(&Params::new(&Config::default(), &limits).expect("limits that can be bought"))
         };
         (bytes(members) as f64 - bytes(2) as f64) / (members - 2) as f64
