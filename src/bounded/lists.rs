@@ -86,6 +86,42 @@ impl Lists {
         self.links[next as usize][PREV] = prev;
     }
 
+    /// Takes slots from the front of the list `from` for as long as `takes` returns `true`. Appends them to the list
+    /// `to`, or leaves them in no list. Returns their number.
+    ///
+    /// The slots stay linked with each other, so this is faster than moving them one by one.
+    #[inline]
+    pub fn move_while(&mut self, from: u8, to: Option<u8>, mut takes: impl FnMut(u32) -> bool) -> u32 {
+        debug_assert_ne!(Some(from), to);
+        let (own, new_list) = (self.own_link(from), to.map_or(UNLISTED, |to| to + 1));
+        let (links, list_of) = (&mut *self.links, &mut *self.list_of);
+        let first = links[own][NEXT];
+        let (mut next, mut moved) = (first, 0);
+        // The link of the list itself lies behind those of the slots, so it ends the loop.
+        while let Some(list) = list_of.get_mut(next as usize) {
+            if !takes(next) {
+                break;
+            }
+            *list = new_list;
+            (next, moved) = (links[next as usize][NEXT], moved + 1);
+        }
+        if moved == 0 {
+            return 0;
+        }
+        let last = links[next as usize][PREV];
+        links[own][NEXT] = next;
+        links[next as usize][PREV] = own as u32;
+        if let Some(to) = to {
+            let own = self.own_link(to);
+            let prev = self.links[own][PREV];
+            self.links[prev as usize][NEXT] = first;
+            self.links[first as usize][PREV] = prev;
+            self.links[last as usize][NEXT] = own as u32;
+            self.links[own][PREV] = last;
+        }
+        moved
+    }
+
     fn own_link(&self, list: u8) -> usize {
         self.list_of.len() + usize::from(list)
     }

@@ -21,7 +21,7 @@ pub use lists::Lists;
 pub use ring::Ring;
 pub use set_queue::SetQueue;
 pub use slot_set::SlotSet;
-pub use transmit_queue::{TRANSMISSIONS_MAX, TransmitQueue};
+pub use transmit_queue::{Offer, TRANSMISSIONS_MAX, TransmitQueue};
 
 /// This value in place of the number of a slot means that there is no slot.
 pub(crate) const NONE: u32 = u32::MAX;

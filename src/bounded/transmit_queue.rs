@@ -15,6 +15,17 @@ const LEVELS: u8 = TRANSMISSIONS_MAX as u8 + 1;
 
 const _: () = assert!(LEVELS as u32 <= u64::BITS, "a word has a bit for each number of transmissions");
 
+/// The answer to an item that [`TransmitQueue::send_least_sent`] offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Offer {
+    /// The item was added to the datagram.
+    Sent,
+    /// The item need not be sent any more, and leaves the queue.
+    Obsolete,
+    /// The datagram has no more room. The item keeps its position.
+    Full,
+}
+
 /// A queue of items that a node has to send several times, such as updates and rumors. There are at most three classes
 /// of items, for instance one for each priority.
 #[derive(Debug)]
@@ -114,7 +125,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
         if self.burst_len == 0 {
             return;
         }
-        match self.burst.get(..self.burst_len as usize) {
+        match self.burst.get(..self.burst_len as usize).filter(|sent| sent.len() < self.in_burst.len()) {
             Some(sent) => sent.iter().for_each(|slot| self.in_burst[*slot as usize / 64] = 0),
             None => self.in_burst.fill(0),
         }
@@ -152,6 +163,45 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
             levels &= levels - 1;
         }
         None
+    }
+
+    /// Offers the items of a class to `send`, in the order of [`TransmitQueue::least_sent`], until the datagram is full or
+    /// all items are in the burst. An item leaves the queue when it has been sent `sends_max` times.
+    #[inline]
+    pub fn send_least_sent(&mut self, class: usize, sends_max: u32, mut send: impl FnMut(u32) -> Offer) {
+        debug_assert!(sends_max <= TRANSMISSIONS_MAX);
+        while let Some((_, sends)) = self.least_sent(class) {
+            let (from, to) = (list(class, sends), (sends + 1 < sends_max).then(|| list(class, sends + 1)));
+            let (in_burst, mut refused) = (&mut *self.in_burst, None);
+            let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();
+            let sent = self.lists.move_while(from, to, |slot| {
+                let (word, bit) = (&mut in_burst[slot as usize / 64], 1 << (slot % 64));
+                if *word & bit != 0 {
+                    return false;
+                }
+                let offer = send(slot);
+                if offer != Offer::Sent {
+                    refused = Some((slot, offer));
+                    return false;
+                }
+                *word |= bit;
+                if let Some(next) = noted.next() {
+                    *next = slot;
+                }
+                true
+            });
+            self.burst_len += sent;
+            self.levels[class] &= !(u64::from(self.lists.front(from).is_none()) << sends);
+            match to {
+                Some(_) => self.levels[class] |= u64::from(sent > 0) << (sends + 1),
+                None => self.waiting[class] -= sent,
+            }
+            match refused {
+                Some((slot, Offer::Obsolete)) => self.remove(slot),
+                Some((_, Offer::Full)) => return,
+                Some((_, Offer::Sent)) | None => {}
+            }
+        }
     }
 
     /// Checks the lists, and that the counts and the bits of each class agree with them.
@@ -198,6 +248,47 @@ mod tests {
         waiting.put(130, 1, 0);
         assert_eq!(burst(&mut waiting, 1, 9), [130, 2, 3, 4, 0, 1]);
         assert_eq!((waiting.waiting(0), waiting.waiting(1)), (0, 6));
+    }
+
+    #[test]
+    fn sending_many_equals_sending_one_by_one() {
+        const SLOTS: u32 = 700;
+        let mut rng = crate::rng::Rng::from_seed(3);
+        let [mut many, mut single] = [(); 2].map(|()| TransmitQueue::<2>::new(SLOTS as usize, 8));
+        for _ in 0..5_000 {
+            for _ in 0..rng.below(4) {
+                let (slot, class) = (rng.below(SLOTS), rng.below(2) as usize);
+                [&mut many, &mut single].into_iter().for_each(|queue| queue.put(slot, class, 0));
+            }
+            if rng.below(3) > 0 {
+                [&mut many, &mut single].into_iter().for_each(TransmitQueue::begin_burst);
+            }
+            let (class, room, sends_max) = (rng.below(2) as usize, rng.below(14) as usize, 4 + rng.below(3));
+            let obsolete = rng.below(40);
+            let answer = |sent: &mut Vec<u32>, slot: u32| match (sent.len() == room, slot % 40 == obsolete) {
+                (true, _) => Offer::Full,
+                (false, true) => Offer::Obsolete,
+                (false, false) => {
+                    sent.push(slot);
+                    Offer::Sent
+                }
+            };
+            let (mut sent, mut expected) = (Vec::new(), Vec::new());
+            many.send_least_sent(class, sends_max, |slot| answer(&mut sent, slot));
+            while let Some((slot, times)) = single.least_sent(class) {
+                match answer(&mut expected, slot) {
+                    Offer::Full => break,
+                    Offer::Obsolete => single.remove(slot),
+                    Offer::Sent => {
+                        single.add_to_burst(slot);
+                        if times + 1 < sends_max { single.put(slot, class, times + 1) } else { single.remove(slot) }
+                    }
+                }
+            }
+            assert_eq!(sent, expected);
+            many.check_invariants();
+        }
+        assert!((0..SLOTS).all(|slot| many.status(slot) == single.status(slot)));
     }
 
     #[test]

@@ -289,7 +289,12 @@ impl Counters {
 
     /// Counts a section that was sent.
     pub(crate) fn sent_one(&mut self, kind: Kind) {
-        self.kinds[index_of(kind)][1] += 1;
+        self.sent_many(kind, 1);
+    }
+
+    /// Counts several sections or records that were sent.
+    pub(crate) fn sent_many(&mut self, kind: Kind, count: u64) {
+        self.kinds[index_of(kind)][1] += count;
     }
 
     /// Returns the number of datagrams dropped for a reason.

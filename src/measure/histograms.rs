@@ -84,6 +84,7 @@ impl Histogram {
     }
 
     /// Records one duration.
+    #[inline]
     pub fn record(&mut self, span: Span) {
         self.0.saturating_record(span.as_micros().max(1));
     }

@@ -3,6 +3,7 @@
 use crate::bounded::Ring;
 use crate::event::Event;
 use crate::measure::Counters;
+use crate::rumor::RumorRef;
 
 /// The unread events, in order. If the queue is full, later events are lost. The marker [`Event::Resync`] then reports
 /// their number.
@@ -26,6 +27,16 @@ impl Events {
         self.ring.len()
     }
 
+    /// Does the same as [`Events::emit`] for a rumor. The event is written directly into the queue: it is as large as the
+    /// largest kind of event, and a rumor fills only a third of it.
+    #[inline(always)]
+    pub(super) fn emit_rumor(&mut self, rumor: RumorRef, counters: &mut Counters) {
+        if self.lost > 0 || !self.ring.push_with(|| Event::Rumor(rumor)) {
+            self.lost += 1;
+            counters.events_lost += 1;
+        }
+    }
+
     pub(super) fn emit(&mut self, event: Event, counters: &mut Counters) {
         // After the first loss, all further events are lost until the embedder has read the marker `Event::Resync`,
         // which reports the loss. So it always reads the marker before the events that came after the loss.
@@ -38,10 +49,13 @@ impl Events {
     }
 
     pub(super) fn pop(&mut self) -> Option<Event> {
-        self.ring.pop().or_else(|| match core::mem::take(&mut self.lost) {
-            0 => None,
-            lost => Some(Event::Resync { lost }),
-        })
+        match self.ring.pop_ref() {
+            // Most events are rumors. This arm copies only their own bytes.
+            Some(Event::Rumor(rumor)) => Some(Event::Rumor(*rumor)),
+            Some(event) => Some(*event),
+            None if self.lost == 0 => None,
+            None => Some(Event::Resync { lost: core::mem::take(&mut self.lost) }),
+        }
     }
 }
 

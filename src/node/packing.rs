@@ -264,7 +264,7 @@ impl Node {
     #[inline(never)]
     fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message, content: Content) {
         let room = writer.remaining();
-        let limits = self.members.sends(&self.cx);
+        let limits = if content.updates { self.members.sends(&self.cx) } else { [0; 2] };
         let share_if = |wanted: bool| if wanted { room / RESERVED_PART } else { 0 };
         if content.updates {
             let for_updates = room - share_if(content.rumors) - share_if(content.state);

@@ -1,11 +1,14 @@
 //! The table of origins: the nodes that publish rumors. Each instance of an origin, which is one run of its process,
 //! has an entry of its own, because it numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
 
+use zerocopy::FromZeros;
+
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
-use crate::bounded::{Index, boxed_slice};
+use crate::bounded::{Index, NONE, boxed_slice};
 use crate::id::NodeId;
 use crate::time::Instant;
+use crate::wire::RawDigest;
 
 /// The requests for the missing rumors of one origin.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,6 +54,12 @@ pub struct LossReports {
 }
 
 impl LossReports {
+    /// Whether no member has reported.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
     /// Adds the report of the member at the slot `sender`, which cannot supply any rumor up to the sequence number
     /// `up_to`. `origin_lacks_them` says whether the origin cannot supply these rumors either. `others` is the number
     /// of other members that are up.
@@ -71,22 +80,22 @@ impl LossReports {
 }
 
 /// One instance of an origin.
+// The fields that each rumor needs come first, so that they share cache lines.
 #[derive(Clone, Debug)]
+#[repr(C)]
 pub struct Origin {
     /// The id of the origin.
     pub id: NodeId,
     /// The lower half of the origin's boot id, which is random for each process.
     pub boot: u32,
+    /// The number of this origin's rumors that this node retains for other members.
+    pub retained: u32,
     /// The sequence numbers of the rumors that have arrived.
     pub window: SequenceWindow,
     /// This node cannot supply the rumors up to this sequence number to other members, because they were evicted, are
     /// older than the retention time, or were never retained. The number is updated whenever this node tells others
     /// which rumors it has (in a digest).
     pub supplied_after: u64,
-    /// The number of this origin's rumors that this node retains for other members.
-    pub retained: u32,
-    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
-    pub held: u32,
     /// The time at which the last new rumor arrived at this node.
     pub last_arrival: Instant,
     /// The latest publication time of all rumors that have arrived.
@@ -94,17 +103,26 @@ pub struct Origin {
     /// The amount that this origin adds to the fingerprint by which nodes compare their rumors. It is 0 while the last
     /// rumors of the origin may still be on their way to some members, and after they have expired.
     pub in_fingerprint: u64,
+    /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
+    digest_expires: Instant,
+    /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
+    /// repeat it.
+    digest: RawDigest,
+    /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
+    is_used: bool,
+    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
+    pub held: u32,
+    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
+    pub links: StreamLinks,
+    /// The first gap in the sequence numbers that have arrived, if there is one.
+    pub gap: Option<Gap>,
     /// Rumors up to this sequence number may have been published before this node became a member. If they cannot be
     /// obtained, they are not reported as lost.
     pub maybe_before_join: u64,
-    /// The first gap in the sequence numbers that have arrived, if there is one.
-    pub gap: Option<Gap>,
     /// The requests for missing rumors.
     pub requests: RumorRequests,
     /// The members that have reported that they cannot supply the missing rumors.
     pub loss_reports: LossReports,
-    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
-    pub links: StreamLinks,
 }
 
 /// The table of origins. The slot of an origin does not change while the origin is in the table.
@@ -112,7 +130,7 @@ pub struct Origin {
 pub struct Origins {
     /// The origins by slot. Memory for `capacity` origins is allocated at the start. The operating system provides a
     /// page of it only when the page is first used.
-    list: Vec<Option<Origin>>,
+    list: Vec<Origin>,
     capacity: usize,
     /// The bitmaps of all origins, in the order of their slots. A bitmap says which of the latest rumors have arrived.
     bits: Box<[u64]>,
@@ -122,7 +140,7 @@ pub struct Origins {
     index: Index,
     len: u32,
     /// The slot that the last search found. The next search tries it first, because rumors of one origin often arrive
-    /// together.
+    /// together. It is never a free slot.
     last_found: u32,
 }
 
@@ -139,14 +157,14 @@ impl Origins {
             bits: boxed_slice(origins * words, 0),
             index: Index::new(origins),
             len: 0,
-            last_found: 0,
+            last_found: NONE,
         }
     }
 
     /// Returns the number of bytes that [`Origins::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(origins: usize, window: usize) -> usize {
-        origins * (size_of::<Option<Origin>>() + window / 64 * size_of::<u64>()) + Index::memory_bytes(origins)
+        origins * (size_of::<Origin>() + window / 64 * size_of::<u64>()) + Index::memory_bytes(origins)
     }
 
     /// Returns the number of origins in the table. Several instances of a node count separately.
@@ -157,43 +175,67 @@ impl Origins {
 
     /// Returns the slot of the origin with this node id and this lower half of the boot id. Remembers this slot, so
     /// that the next search for the same origin is faster.
+    #[inline(always)]
     pub fn find(&mut self, id: NodeId, boot: u32) -> Option<u32> {
-        let is = |slot: u32| self.at(slot).is_some_and(|o| o.id == id && o.boot == boot);
-        if is(self.last_found) {
-            return Some(self.last_found);
+        if !self.holds(self.last_found, id, boot) {
+            self.last_found = self.look_up(id, boot)?;
         }
-        self.last_found = self.index.find(key(id, boot), is)?;
         Some(self.last_found)
+    }
+
+    /// Whether a slot holds this origin. The slot must not be a free one.
+    fn holds(&self, slot: u32, id: NodeId, boot: u32) -> bool {
+        self.list.get(slot as usize).is_some_and(|origin| origin.id == id && origin.boot == boot)
     }
 
     /// Does the same as [`Origins::find`], but does not remember the slot for the next search, and so needs no mutable
     /// access.
     #[must_use]
+    #[inline(always)]
     pub fn look_up(&self, id: NodeId, boot: u32) -> Option<u32> {
-        self.index.find(key(id, boot), |slot| self.at(slot).is_some_and(|o| o.id == id && o.boot == boot))
+        self.index.find(key(id, boot), |slot| self.holds(slot, id, boot))
     }
 
     /// Returns the origin at a slot, if there is one.
     #[must_use]
     pub fn at(&self, slot: u32) -> Option<&Origin> {
-        self.list.get(slot as usize).and_then(Option::as_ref)
+        self.list.get(slot as usize).filter(|origin| origin.is_used)
     }
 
     /// Returns the origin at a slot, which must not be free.
     #[must_use]
     pub fn get(&self, slot: u32) -> &Origin {
-        self.at(slot).expect("the slot holds an origin")
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        &self.list[slot as usize]
     }
 
     /// Returns a mutable reference to the origin at a slot, which must not be free.
     pub fn get_mut(&mut self, slot: u32) -> &mut Origin {
-        self.list[slot as usize].as_mut().expect("the slot holds an origin")
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        let origin = &mut self.list[slot as usize];
+        origin.digest_expires = Instant::EARLIEST;
+        origin
+    }
+
+    /// Returns the digest that [`Origins::keep_digest`] has stored for an origin, if it is still valid.
+    #[must_use]
+    pub fn kept_digest(&self, slot: u32, now: Instant) -> Option<&RawDigest> {
+        let origin = self.get(slot);
+        (now < origin.digest_expires).then_some(&origin.digest)
+    }
+
+    /// Stores the digest of an origin. It is valid before the time `expires`, unless the origin changes.
+    pub fn keep_digest(&mut self, slot: u32, digest: RawDigest, expires: Instant) {
+        let origin = self.get_mut(slot);
+        (origin.digest, origin.digest_expires) = (digest, expires);
     }
 
     /// Returns mutable references to the origin at a slot, which must not be free, and to its bitmap.
     pub fn with_bits(&mut self, slot: u32) -> (&mut Origin, &mut [u64]) {
         let at = slot as usize;
-        let origin = self.list[at].as_mut().expect("the slot holds an origin");
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        let origin = &mut self.list[at];
+        origin.digest_expires = Instant::EARLIEST;
         (origin, &mut self.bits[at * self.words..][..self.words])
     }
 
@@ -209,7 +251,7 @@ impl Origins {
     pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<u32> {
         debug_assert!(self.look_up(id, boot).is_none(), "each instance has one entry");
         let free = if (self.len as usize) < self.list.len() {
-            self.list.iter().position(Option::is_none)?
+            self.list.iter().position(|origin| !origin.is_used)?
         } else {
             self.list.len()
         };
@@ -218,6 +260,9 @@ impl Origins {
             boot,
             window,
             supplied_after: window.complete(),
+            digest: RawDigest::new_zeroed(),
+            digest_expires: Instant::EARLIEST,
+            is_used: true,
             retained: 0,
             held: 0,
             last_arrival,
@@ -230,8 +275,8 @@ impl Origins {
             links: StreamLinks::default(),
         };
         match self.list.get_mut(free) {
-            Some(entry) => *entry = Some(origin),
-            None if free < self.capacity => self.list.push(Some(origin)),
+            Some(entry) => *entry = origin,
+            None if free < self.capacity => self.list.push(origin),
             None => return None,
         }
         SequenceWindow::clear(&mut self.bits[free * self.words..][..self.words]);
@@ -248,9 +293,10 @@ impl Origins {
         debug_assert_eq!(origin.in_fingerprint, 0, "a forgotten origin does not count in the fingerprint");
         let removed = key(origin.id, origin.boot);
         let list = &self.list;
-        let key_of = |slot: u32| list[slot as usize].as_ref().map_or(removed, |o| key(o.id, o.boot));
+        let key_of = |slot: u32| key(list[slot as usize].id, list[slot as usize].boot);
         self.index.remove_slot(removed, slot, key_of);
-        self.list[slot as usize] = None;
+        self.list[slot as usize].is_used = false;
+        self.last_found = NONE;
         self.len -= 1;
     }
 

@@ -107,26 +107,24 @@ impl PushQueue {
         &self.all()[self.batch_len..]
     }
 
-    /// Makes a batch of all waiting rumors. The batch goes to `peers`, to `bridges` (members of other zones), and also
-    /// to the peers that `stream_peers` returns for any of the rumors. If there is not enough room, the last of these
-    /// additional peers are left out.
-    pub fn begin_batch<I: Iterator<Item = u32>>(
-        &mut self,
-        peers: &[u32],
-        bridges: &[u32],
-        stream_peers: impl Fn(u32) -> I,
-    ) {
+    /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to `bridges` (members of other zones).
+    pub fn begin_batch(&mut self, peers: &[u32], bridges: &[u32]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
         self.peers.clear();
         self.peers.extend(peers.iter().chain(bridges).copied().map(Peer::new));
+        (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
+    }
+
+    /// Lets the batch that has just begun also go to the peers that `stream_peers` returns for any of its rumors. If
+    /// there is not enough room, the last of these peers are left out.
+    pub fn add_peers<I: Iterator<Item = u32>>(&mut self, stream_peers: impl Fn(u32) -> I) {
         for peer in self.rumors[self.begin..self.end].iter().flat_map(|rumor| stream_peers(*rumor)) {
             let is_listed = self.peers.iter().any(|listed| listed.slot == peer);
             if !is_listed && self.peers.try_push(Peer::new(peer)).is_err() {
                 break;
             }
         }
-        (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
     }
 
     /// Lists each peer of the batch that has just begun once for each of its event loops. `loops_of` returns their
@@ -197,7 +195,7 @@ impl PushQueue {
     /// Returns the oldest rumor in the queue.
     #[must_use]
     pub fn oldest(&self) -> Option<u32> {
-        self.all().first().copied()
+        self.rumors.get(self.begin).copied().filter(|_| !self.is_empty())
     }
 
     /// Removes the oldest rumor from the queue, and from the current batch.
@@ -219,7 +217,8 @@ mod tests {
     fn each_peer_gets_the_whole_batch() {
         let mut queue = PushQueue::new(5);
         assert!((10..13).all(|rumor| queue.push(rumor)));
-        queue.begin_batch(&[1], &[], |rumor| [2, 1].into_iter().filter(move |_| rumor == 11));
+        queue.begin_batch(&[1], &[]);
+        queue.add_peers(|rumor| [2, 1].into_iter().filter(move |_| rumor == 11));
         assert!(queue.push(13) && queue.push(14) && !queue.push(15));
         assert_eq!(queue.next(), Some((1, &[10, 11, 12][..])));
         queue.advance(2);
@@ -234,7 +233,7 @@ mod tests {
     fn each_event_loop_of_a_peer_has_its_turn() {
         let mut queue = PushQueue::new(5);
         assert!(queue.push(10));
-        queue.begin_batch(&[1, 2], &[], |_| core::iter::empty());
+        queue.begin_batch(&[1, 2], &[]);
         queue.address_loops(|slot| if slot == 1 { 3 } else { 1 });
         let mut turns = Vec::new();
         while let Some((slot, _)) = queue.next() {
@@ -259,7 +258,7 @@ mod tests {
                     queue.remove_oldest();
                     model.pop_front();
                 }
-                1 if !queue.has_batch() => queue.begin_batch(&[1], &[], |_| core::iter::empty()),
+                1 if !queue.has_batch() => queue.begin_batch(&[1], &[]),
                 2 if queue.has_batch() => {
                     let batch = queue.next().expect("one peer").1.len();
                     assert!(model.iter().take(batch).eq(queue.next().expect("one peer").1));
@@ -276,7 +275,7 @@ mod tests {
     fn a_batch_without_peers_has_no_next() {
         let mut queue = PushQueue::new(2);
         assert!(queue.push(1));
-        queue.begin_batch(&[], &[], |_| core::iter::empty());
+        queue.begin_batch(&[], &[]);
         assert_eq!(queue.next(), None);
         queue.end_batch();
         assert!(queue.push(2) && queue.push(3));

@@ -278,6 +278,7 @@ impl RumorStore {
     /// Stores a rumor that is not in the store yet, and returns its index. Returns `None` and changes nothing if there
     /// is no room.
     #[must_use]
+    #[inline(always)]
     pub fn push(&mut self, draft: &NewRumor<'_>) -> Option<u32> {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
         let room = draft.payload.len().max(1);

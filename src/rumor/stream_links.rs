@@ -10,8 +10,6 @@
 //! misses a rumor. The node then requests the rumor from another member (graft). From then on, that member pushes the
 //! stream to the node.
 
-use arrayvec::ArrayVec;
-
 use crate::time::{Instant, Span};
 
 /// The maximum number of links that a node has for one stream.
@@ -22,14 +20,30 @@ const STREAM_AFTER: u8 = 8;
 /// many rumors in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
 
-/// The link to a peer to which this node forwards the rumors of a stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct StreamLink {
-    /// The slot of the peer.
-    slot: u32,
-    /// Whether this node sends the peer no rumors of the stream, because the peer receives them earlier from other
-    /// nodes.
-    is_lazy: bool,
+/// The link to a peer to which this node forwards the rumors of a stream: the slot of the peer plus one, and the flag
+/// [`StreamLink::LAZY`]. 0 is no link. So a comparison of two numbers shows whether a link is the eager link to a peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct StreamLink(u32);
+
+impl StreamLink {
+    /// Set if this node sends the peer no rumors of the stream, because the peer receives them earlier from other nodes.
+    const LAZY: u32 = 1 << 31;
+
+    const fn eager(slot: u32) -> Self {
+        Self(slot + 1)
+    }
+
+    const fn lazy(slot: u32) -> Self {
+        Self((slot + 1) | Self::LAZY)
+    }
+
+    const fn slot(self) -> u32 {
+        (self.0 & !Self::LAZY) - 1
+    }
+
+    const fn is_lazy(self) -> bool {
+        self.0 & Self::LAZY != 0
+    }
 }
 
 /// The peer from which the rumors of an origin usually arrive first.
@@ -43,17 +57,24 @@ struct Parent {
 }
 
 /// The links on which this node forwards the rumors of one origin while the origin publishes steadily.
+// The fields that each rumor needs come first, so that they share cache lines.
 #[derive(Clone, Debug, Default)]
+#[repr(C)]
 pub struct StreamLinks {
-    list: ArrayVec<StreamLink, LINKS_MAX>,
     /// The membership version for which `list` was last updated. The version changes whenever a member comes up, goes
     /// down or gets a new generation (the number of its starts).
     version: u32,
     /// The number of rumors that the origin has published in close succession. It stops at [`STREAM_AFTER`].
     in_succession: u8,
-    parent: Option<Parent>,
     /// The number of rumors in a row that arrived first from another peer than the parent.
     parent_misses: u8,
+    /// Whether `list` differs from the peers to which this node forwards the rumors of all other origins.
+    has_other_peers: bool,
+    /// The number of links in `list`.
+    len: u8,
+    /// The links, followed by unused entries, which are 0.
+    list: [StreamLink; LINKS_MAX],
+    parent: Option<Parent>,
 }
 
 impl StreamLinks {
@@ -66,6 +87,7 @@ impl StreamLinks {
     /// Notes a new rumor of the origin. `pause` is the time since the previous rumor. If it is longer than `pause_max`,
     /// the origin no longer counts as a steady publisher. `from` is the slot of the peer that sent the rumor, and the
     /// number of hops that the rumor took to this node.
+    #[inline(always)]
     pub fn note_rumor(&mut self, now: Instant, pause: Span, pause_max: Span, from: Option<(u32, u8)>) {
         if pause > pause_max {
             *self = Self { version: self.version, ..Self::default() };
@@ -99,44 +121,59 @@ impl StreamLinks {
     /// members that are up.
     #[must_use]
     pub fn is_up_to_date(&self, version: u32) -> bool {
-        self.version == version && !self.list.is_empty()
+        self.version == version && self.len > 0
     }
 
-    /// Whether the links lead to exactly these peers, in the same order.
+    /// Whether the links may lead to other peers than the default ones of the last [`StreamLinks::update`].
     #[must_use]
-    pub fn lead_to(&self, peers: &[u32]) -> bool {
-        self.list.len() == peers.len() && self.list.iter().zip(peers).all(|(link, peer)| link.slot == *peer)
+    pub const fn has_other_peers(&self) -> bool {
+        self.has_other_peers
     }
 
     /// Updates the links when the membership has changed or the stream begins. Links to peers that are down are
     /// removed. `default_peers` are the peers to which this node forwards the rumors of all other origins. This node
     /// also pushes the stream to them (eager links), until there are as many links as default peers.
+    #[inline(never)]
     pub fn update(&mut self, version: u32, default_peers: &[u32], is_up: impl Fn(u32) -> bool) {
         self.version = version;
-        self.list.retain(|link| is_up(link.slot));
+        let old = core::mem::take(&mut self.list);
+        let len = usize::from(core::mem::take(&mut self.len));
+        for link in old[..len].iter().filter(|link| is_up(link.slot())) {
+            self.add(*link);
+        }
         for slot in default_peers {
-            if self.list.len() < default_peers.len() && self.link_to(*slot).is_none() {
-                self.add_eager(*slot);
+            if self.links().len() < default_peers.len() && self.link_to(*slot).is_none() {
+                self.add(StreamLink::eager(*slot));
             }
         }
-        debug_assert!(self.list.iter().all(|link| is_up(link.slot)), "rumors are forwarded to members that are up");
+        debug_assert!(
+            self.links().iter().all(|link| is_up(link.slot())),
+            "rumors are forwarded to members that are up"
+        );
+        self.has_other_peers = !self.links().iter().map(|link| link.slot()).eq(default_peers.iter().copied());
+    }
+
+    fn links(&self) -> &[StreamLink] {
+        &self.list[..usize::from(self.len)]
     }
 
     fn link_to(&mut self, slot: u32) -> Option<&mut StreamLink> {
-        self.list.iter_mut().find(|link| link.slot == slot)
+        self.list[..usize::from(self.len)].iter_mut().find(|link| link.slot() == slot)
     }
 
-    /// Adds an eager link: from now on, this node pushes the stream to the peer. If there is no room for the link, the
-    /// peer can still request each rumor that it misses.
-    fn add_eager(&mut self, slot: u32) {
-        let _has_room = self.list.try_push(StreamLink { slot, is_lazy: false });
+    /// Adds a link. If there is no room for it, the peer can still request each rumor that it misses.
+    fn add(&mut self, link: StreamLink) {
+        if let Some(unused) = self.list.get_mut(usize::from(self.len)) {
+            *unused = link;
+            (self.len, self.has_other_peers) = (self.len + 1, true);
+        }
     }
 
     /// Stops pushing the stream to a peer (makes the link lazy), because the peer already had a rumor that this node
     /// sent.
     pub fn prune(&mut self, slot: u32) {
         if let Some(link) = self.link_to(slot) {
-            link.is_lazy = true;
+            *link = StreamLink::lazy(slot);
         }
     }
 
@@ -147,20 +184,21 @@ impl StreamLinks {
             return;
         }
         match self.link_to(slot) {
-            Some(link) => link.is_lazy = false,
-            None => self.add_eager(slot),
+            Some(link) => *link = StreamLink::eager(slot),
+            None => self.add(StreamLink::eager(slot)),
         }
     }
 
     /// Returns the slots of the peers to which this node pushes the stream.
     pub fn eager_peers(&self) -> impl Iterator<Item = u32> + '_ {
-        self.list.iter().filter(|link| !link.is_lazy).map(|link| link.slot)
+        self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
     }
 
     /// Whether this node pushes the stream to a peer.
     #[must_use]
     pub fn is_eager(&self, slot: u32) -> bool {
-        self.eager_peers().any(|other| other == slot)
+        // Without an early exit, the search takes two vector instructions. It runs for each copy of a rumor.
+        self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))
     }
 }
 
@@ -191,6 +229,9 @@ mod tests {
         links.graft(11);
         links.graft(40);
         assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12, 40]);
+        assert!(links.has_other_peers() && !stream(5).has_other_peers());
+        links.prune(12);
+        assert!((0..50).filter(|slot| links.is_eager(*slot)).eq([10, 11, 40]));
     }
 
     #[test]

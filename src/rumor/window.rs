@@ -80,6 +80,18 @@ impl SequenceWindow {
         Marked::New
     }
 
+    /// Whether no rumor is missing, and `n` is the sequence number after the highest one.
+    #[must_use]
+    pub const fn is_next(&self, n: u64) -> bool {
+        !self.has_gap() && n == self.highest + 1
+    }
+
+    /// Does the same as [`SequenceWindow::mark`] for the number for which [`SequenceWindow::is_next`] holds.
+    pub fn mark_next(&mut self) {
+        debug_assert!(!self.has_gap());
+        *self = Self::starting_after(self.highest + 1);
+    }
+
     /// Notes that the origin has used this sequence number. The rumor with this number need not have arrived.
     pub fn note_used(&mut self, n: u64) {
         self.highest = self.highest.max(n);

@@ -99,6 +99,7 @@ pub use sums::{BUCKETS, RawSums, bucket_of, bucket_range};
 pub use survey::{Progress, RawSurvey, RawSurveyed};
 pub use want::RawWant;
 pub use whois::RawWhois;
+pub(crate) use writer::Records;
 pub use writer::Writer;
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this

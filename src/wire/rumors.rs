@@ -12,7 +12,7 @@ use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use super::body::Body;
-use super::{Kind, Writer};
+use super::{Kind, Records, Writer};
 use crate::class::Class;
 use crate::id::{NodeId, RumorId, Topic};
 
@@ -69,7 +69,19 @@ impl Rumor<'_> {
     /// Adds the rumor to a datagram. Returns `false`, and changes nothing, if it does not fit.
     #[must_use]
     pub fn write(&self, writer: &mut Writer<'_>) -> bool {
-        let fixed = RawRumor {
+        writer.push_with(Kind::Rumors, &self.fixed_part(), self.payload)
+    }
+
+    /// Does the same as [`Rumor::write`] for one of many rumors.
+    #[must_use]
+    #[inline(always)]
+    pub(crate) fn add_to(&self, records: &mut Records<'_>) -> bool {
+        records.push(&self.fixed_part(), self.payload)
+    }
+
+    #[inline(always)]
+    fn fixed_part(&self) -> RawRumor {
+        RawRumor {
             origin: self.id.origin.as_u64().into(),
             topic: self.topic.as_u64().into(),
             boot: self.id.boot.into(),
@@ -78,8 +90,7 @@ impl Rumor<'_> {
             age: self.age_us.into(),
             hops: self.hops,
             class: self.class as u8 | if self.asks { ASKS } else { 0 },
-        };
-        writer.push_with(Kind::Rumors, &fixed, self.payload)
+        }
     }
 }
 
@@ -129,6 +140,18 @@ impl<'a> Body<'a> for Rumors<'a> {
             }
         }
         rest.is_empty()
+    }
+}
+
+impl<'a> Rumors<'a> {
+    /// Skips rumors for as long as `skips` returns `true`. Returns their number.
+    #[inline]
+    pub(crate) fn advance_while(&mut self, skips: impl Fn(&Rumor<'a>) -> bool) -> u64 {
+        let mut skipped = 0;
+        while let Some((_, rest)) = read(self.rest).filter(|(rumor, _)| skips(rumor)) {
+            (self.rest, skipped) = (rest, skipped + 1);
+        }
+        skipped
     }
 }
 

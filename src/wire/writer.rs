@@ -39,6 +39,38 @@ struct OpenSection {
     count: u8,
 }
 
+/// The free room of a datagram, to which [`Writer::push_records`] lets its caller add records of one kind.
+#[derive(Debug)]
+pub(crate) struct Records<'a> {
+    rest: &'a mut [u8],
+    /// The number of further records that the section can count.
+    left: u8,
+}
+
+impl Records<'_> {
+    /// Returns the number of bytes that are still free.
+    pub(crate) const fn remaining(&self) -> usize {
+        self.rest.len()
+    }
+
+    /// Adds a record that consists of a fixed part and a part of variable length. Returns `false`, and changes nothing,
+    /// if it does not fit.
+    #[must_use]
+    #[inline(always)]
+    pub(crate) fn push<T: IntoBytes + Immutable>(&mut self, fixed: &T, tail: &[u8]) -> bool {
+        let len = size_of::<T>() + tail.len();
+        if self.left == 0 || len > self.rest.len() {
+            return false;
+        }
+        let (record, rest) = core::mem::take(&mut self.rest).split_at_mut(len);
+        let (head, end) = record.split_at_mut(size_of::<T>());
+        head.copy_from_slice(fixed.as_bytes());
+        end.copy_from_slice(tail);
+        (self.rest, self.left) = (rest, self.left - 1);
+        true
+    }
+}
+
 impl<'b> Writer<'b> {
     /// Begins a datagram of at most `max` bytes in `buf`. Returns `None` if `buf` is shorter than `max`, or if `max` is
     /// below the smallest permitted size.
@@ -154,6 +186,29 @@ impl<'b> Writer<'b> {
         head.copy_from_slice(fixed.as_bytes());
         rest.copy_from_slice(tail);
         true
+    }
+
+    /// Lets `write` add records to one section of `kind`, and returns their number. This is faster than
+    /// [`Writer::push`] for each of them, because the state of the writer changes only once.
+    #[inline(always)]
+    pub(crate) fn push_records(&mut self, kind: Kind, write: impl FnOnce(&mut Records<'_>)) -> u8 {
+        debug_assert!(kind.holds_many());
+        let held = self.open.as_ref().filter(|_| self.can_grow(kind)).map(|open| open.count);
+        let begin = (self.len + if held.is_some() { 0 } else { SECTION_HEADER }).min(self.max);
+        let room = u8::MAX - held.unwrap_or(0);
+        let mut records = Records { rest: &mut self.buf[begin..self.max], left: room };
+        write(&mut records);
+        let (added, end) = (room - records.left, self.max - records.remaining());
+        if added > 0 {
+            if held.is_none() {
+                self.begin_section(kind.code());
+            }
+            self.len = end;
+            if let Some(open) = &mut self.open {
+                open.count += added;
+            }
+        }
+        added
     }
 
     /// Adds one record that consists of a fixed part and several parts of variable length. Returns `false`, and changes

@@ -9,7 +9,7 @@ use crate::node::context::Context;
 use crate::node::events::Events;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
-use crate::rumor::{Order, RumorRef};
+use crate::rumor::{NewRumor, Order, RumorRef};
 use crate::time::{Instant, Span};
 
 /// Reports that the rumors `from..=to` of one instance of an origin are lost. Leaves out those up to
@@ -31,8 +31,15 @@ impl Rumors {
     /// Delivers a new rumor to the embedder, if it has subscribed to the topic. With [`Order::Origin`], the rumor is
     /// held as long as an earlier one is missing. A rumor from before this node joined is not delivered, unless
     /// [`RumorStart::Retained`] is set.
-    pub(super) fn deliver_rumor(&mut self, cx: &mut Context, members: &Members, index: u32, age: Span) {
-        let entry = self.store.get(index);
+    #[inline(always)]
+    pub(super) fn deliver_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        entry: &NewRumor<'_>,
+        age: Span,
+    ) {
         let (origin, sequence) = (entry.origin, entry.sequence);
         let complete = self.origins.get(origin).window.complete();
         // The time of the publication is an estimate. So a rumor is also delivered if it seems to be from up to one
@@ -55,7 +62,7 @@ impl Rumors {
             self.skip_earlier_rumors(cx, origin, sequence);
             self.note_origin_change(cx, members, origin);
         }
-        if self.origins.get(origin).held > 0 && sequence < complete {
+        if sequence < complete && self.origins.get(origin).held > 0 {
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
             self.deliver_held(cx, origin, sequence, complete);
         }
@@ -64,14 +71,16 @@ impl Rumors {
     }
 
     /// Emits the event that delivers a rumor.
+    #[inline(always)]
     fn emit_rumor(&mut self, cx: &mut Context, index: u32, age: Span) {
         let rumor = self.rumor_ref_with_age(index, age);
         cx.counters.rumors_delivered += 1;
-        cx.emit(Event::Rumor(rumor));
+        cx.events.emit_rumor(rumor, &mut cx.counters);
     }
 
     /// Delivers the rumors of an origin that had to wait for an earlier one: those after the sequence number `after`
     /// and up to `to`.
+    #[inline(never)]
     pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: u32, after: u64, to: u64) {
         let now = cx.now;
         // No rumor is held beyond the window of sequence numbers that this node tracks, so the loop ends there.
@@ -94,6 +103,7 @@ impl Rumors {
         }
     }
 
+    #[inline(always)]
     fn rumor_ref_with_age(&self, index: u32, age: Span) -> RumorRef {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
@@ -116,15 +126,12 @@ impl Rumors {
     /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as
     /// lost, together with all missing ones before it. The held rumor must not be delivered before the missing ones,
     /// and after its removal it cannot be delivered any more.
+    #[inline(always)]
     pub(super) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
         let Some((index, entry)) = self.store.oldest() else { return };
         let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
         if held {
-            self.store.get_mut(index).held = false;
-            let (record, bits) = self.origins.with_bits(origin);
-            record.held -= 1;
-            record.window.unmark(bits, sequence);
-            self.give_up(cx, members, origin, sequence);
+            self.give_up_held(cx, members, index);
         }
         if self.gossip_queue.status(index).is_some() {
             self.gossip_queue.remove(index);
@@ -139,5 +146,17 @@ impl Rumors {
         record.retained -= 1;
         debug_assert!(record.held <= record.retained && record.retained < self.store.len());
         self.store.pop();
+    }
+
+    /// Reports a held rumor as lost, together with all missing ones before it.
+    #[cold]
+    fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
+        let entry = self.store.get_mut(index);
+        entry.held = false;
+        let (origin, sequence) = (entry.origin, entry.sequence);
+        let (record, bits) = self.origins.with_bits(origin);
+        record.held -= 1;
+        record.window.unmark(bits, sequence);
+        self.give_up(cx, members, origin, sequence);
     }
 }

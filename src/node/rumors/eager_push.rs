@@ -13,7 +13,7 @@ use crate::node::timers::Timer;
 use crate::node::{Node, Transmit};
 use crate::rumor::Part;
 use crate::time::Instant;
-use crate::wire::{Kind, RawDigest, RawRumor, Rumor, SECTION_HEADER, Writer};
+use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
 /// While the budgets do not permit this node to forward new rumors at once, it tries again this many times in a gossip
 /// interval.
@@ -55,18 +55,24 @@ impl Rumors {
         let version = cx.eager.version();
         let (table, origins, store) = (&members.table, &mut self.origins, &self.store);
         let is_up = |slot: u32| table.at(slot).is_some_and(|member| member.state.is_up());
+        // Most streams have links to the same peers as all other origins, which get the batch in any case.
+        let mut has_other_peers = false;
         for index in self.push_queue.waiting() {
             let links = &mut origins.get_mut(store.get(*index).origin).links;
-            if links.is_stream() && !links.is_up_to_date(version) {
-                links.update(version, &eager_peers, is_up);
+            if links.is_stream() {
+                if !links.is_up_to_date(version) {
+                    links.update(version, &eager_peers, is_up);
+                }
+                has_other_peers |= links.has_other_peers();
             }
         }
-        self.push_queue.begin_batch(&eager_peers, bridges, |index| {
-            let links = &origins.get(store.get(index).origin).links;
-            // Most streams have links to the same peers as all other origins, which get the batch in any case.
-            let has_others = links.is_stream() && !links.lead_to(&eager_peers);
-            has_others.then(|| links.eager_peers()).into_iter().flatten()
-        });
+        self.push_queue.begin_batch(&eager_peers, bridges);
+        if has_other_peers {
+            self.push_queue.add_peers(|index| {
+                let links = &origins.get(store.get(index).origin).links;
+                (links.is_stream() && links.has_other_peers()).then(|| links.eager_peers()).into_iter().flatten()
+            });
+        }
         let loops = &self.peer_loops;
         self.push_queue.address_loops(|slot| table.at(slot).map_or(1, |member| loops.get(member.boot)));
     }
@@ -105,15 +111,6 @@ impl Rumors {
             let origin = self.origins.get(self.store.get(*index).origin);
             self.is_own(cx, origin.id, origin.boot)
         })
-    }
-
-    /// Writes the digest of this node's own rumors, if it has published any.
-    #[inline(never)]
-    pub(in crate::node) fn write_own_digest(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
-        if let Some(origin) = self.origins.find(cx.me.id, cx.me.boot.tag()) {
-            let digest = RawDigest::new(&self.digest_of(cx, origin));
-            cx.put(writer, Kind::RumorDigests, &digest);
-        }
     }
 
     /// Whether a peer needs a rumor of the batch, which contains the new rumors that are being forwarded.
@@ -168,28 +165,39 @@ impl Rumors {
         let now = cx.now;
         let Some((_, batch)) = self.push_queue.next() else { return };
         let receiver = self.push_peer(cx, members, receiver);
-        let mut handled = 0;
-        for &index in batch {
-            if self.needs(cx, index, &receiver) {
-                let entry = self.store.get(index);
-                // If an origin publishes steadily (a stream), feedback about useless copies turns the links for its
-                // rumors into a tree. Bridges are not asked for feedback, since each zone gets two copies on purpose.
-                let asks = self.origins.get(entry.origin).links.is_stream() && !receiver.is_far;
-                let size = size_of::<RawRumor>() + usize::from(entry.len());
-                if self.wire_rumor(now, index, asks).write(writer) {
-                    cx.counters.sent_one(Kind::Rumors);
-                    cx.counters.rumors_pushed += 1;
-                } else if !writer.note_left_out(SECTION_HEADER + size) {
-                    break;
+        let (mut rest, mut pushed) = (batch, 0);
+        loop {
+            pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
+                while let [index, later @ ..] = rest {
+                    if self.needs(cx, *index, &receiver) {
+                        // If an origin publishes steadily (a stream), feedback about useless copies turns the links for
+                        // its rumors into a tree. Bridges are not asked for feedback, since each zone gets two copies
+                        // on purpose.
+                        let asks =
+                            self.origins.get(self.store.get(*index).origin).links.is_stream() && !receiver.is_far;
+                        if !self.wire_rumor(now, *index, asks).add_to(records) {
+                            return;
+                        }
+                    }
+                    rest = later;
                 }
+            }));
+            // Skip a rumor that is too long for any datagram to this receiver. Other ones wait for the next datagram.
+            let [index, later @ ..] = rest else { break };
+            if !writer.note_left_out(SECTION_HEADER + size_of::<RawRumor>() + usize::from(self.store.get(*index).len()))
+            {
+                break;
             }
-            handled += 1;
+            rest = later;
         }
+        let handled = batch.len() - rest.len();
+        cx.counters.sent_many(Kind::Rumors, pushed);
+        cx.counters.rumors_pushed += pushed;
         self.push_queue.advance(handled);
     }
 
     /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
-    #[inline]
+    #[inline(always)]
     pub(super) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);

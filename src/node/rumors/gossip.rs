@@ -1,4 +1,4 @@
-//! Sends rumors and digests in gossip rounds. A digest shows which rumors of an origin this node has.
+//! Sends rumors and their digests in gossip rounds.
 //!
 //! Urgent rumors are sent here only if the queue of the eager push was full.
 
@@ -8,7 +8,7 @@ use crate::membership::ENDLESS;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
-use crate::wire::{Digest, Kind, RawDigest, RawRumor, Rumor, SECTION_HEADER, Writer};
+use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 
 impl Rumors {
     /// Whether rumors or digests wait for gossip rounds.
@@ -52,10 +52,14 @@ impl Rumors {
         receiver: u32,
         reserved: usize,
     ) {
-        self.write_class(cx, members, writer, receiver, Class::Urgent, reserved);
-        self.write_digests(cx, members, writer, reserved);
-        self.write_class(cx, members, writer, receiver, Class::Normal, reserved);
-        self.write_class(cx, members, writer, receiver, Class::Bulk, reserved);
+        for class in [Class::Urgent, Class::Normal, Class::Bulk] {
+            if self.gossip_queue.waiting(class as usize) > 0 {
+                self.write_class(cx, members, writer, receiver, class, reserved);
+            }
+            if class == Class::Urgent {
+                self.write_digests(cx, members, writer, reserved);
+            }
+        }
     }
 
     /// Adds the rumors of one class, those that were sent least often first.
@@ -126,12 +130,17 @@ impl Rumors {
 
     /// Notes that another member has sent this node a rumor that it had already. If this is an urgent rumor that waits
     /// for gossip rounds, the copy counts as one of this node's own transmissions.
-    pub(super) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, rumor: &Rumor<'_>) {
-        let class = Class::Urgent as usize;
-        if rumor.class != Class::Urgent || self.gossip_queue.waiting(class) == 0 {
-            return;
+    #[inline]
+    pub(super) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, sequence: u64, class: Class) {
+        if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
+            self.count_as_sent(cx, origin, sequence);
         }
-        let Some(index) = self.store.find(origin, rumor.id.sequence) else { return };
+    }
+
+    #[inline(never)]
+    fn count_as_sent(&mut self, cx: &Context, origin: u32, sequence: u64) {
+        let class = Class::Urgent as usize;
+        let Some(index) = self.store.find(origin, sequence) else { return };
         match self.gossip_queue.status(index) {
             Some((_, times)) if times + 1 >= cx.params.fanout as u32 => self.gossip_queue.remove(index),
             Some((_, times)) => self.gossip_queue.put(index, class, times + 1),
@@ -141,7 +150,7 @@ impl Rumors {
 
     /// Returns the maximum number of times that a rumor or a digest is sent in gossip rounds.
     pub(super) fn rumor_sends(&self, cx: &Context, members: &Members) -> u32 {
-        let derived = members.spread.sends(members.up_count());
+        let derived = members.timing.sends;
         let sends = match cx.params.sends {
             Sends::Derived => derived,
             Sends::Times(n) => n,
@@ -158,89 +167,6 @@ impl Rumors {
         let (rule, rng) = (cx.params.rumor_rule, &mut cx.rng);
         if rule.was_useless(&mut self.store.get_mut(index).send_record, |n| rng.below(n)) {
             self.gossip_queue.remove(index);
-        }
-    }
-
-    /// Adds digests, those that were sent least often first.
-    fn write_digests(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>, reserved: usize) {
-        let sends_max = self.rumor_sends(cx, members);
-        while writer.remaining() > reserved {
-            let Some((origin, times)) = self.digest_queue.least_sent(0) else { return };
-            if !self.sends_digests_of(cx, members, origin) {
-                self.digest_queue.remove(origin);
-                continue;
-            }
-            if !writer.push(Kind::RumorDigests, &RawDigest::new(&self.digest_of(cx, origin))) {
-                return;
-            }
-            cx.counters.sent_one(Kind::RumorDigests);
-            self.digest_queue.add_to_burst(origin);
-            if times + 1 >= sends_max {
-                self.digest_queue.remove(origin);
-            } else {
-                self.digest_queue.put(origin, 0, times + 1);
-            }
-        }
-    }
-
-    /// Returns the digest of an origin: which of its rumors have arrived, and which of them this node can supply.
-    pub(super) fn digest_of(&mut self, cx: &mut Context, origin: u32) -> Digest {
-        self.update_supplied_after(cx, origin);
-        self.digest_up_to(origin, self.origins.get(origin).window.complete())
-    }
-
-    /// Raises `supplied_after` past the rumors of an origin that this node can no longer supply: they are not retained,
-    /// or older than the retention time. The number never falls, so all calls together look at each rumor about once.
-    #[inline]
-    fn update_supplied_after(&mut self, cx: &mut Context, origin: u32) {
-        let now = cx.now;
-        let store = &self.store;
-        let record = self.origins.get_mut(origin);
-        let can_supply =
-            |n: u64| store.find(origin, n).is_some_and(|index| store.get(index).age(now) <= cx.params.rumor_retention);
-        // Sequence numbers can jump ahead by billions, for which the loop below would take too long. So the loop looks
-        // only at the last `reach` numbers. Rumors from before such a jump are then no longer supplied.
-        let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
-        record.supplied_after = record.supplied_after.max(record.window.complete().saturating_sub(reach));
-        while record.supplied_after < record.window.complete() && !can_supply(record.supplied_after + 1) {
-            record.supplied_after += 1;
-        }
-    }
-
-    /// Returns a digest that shows exactly which rumor of an origin is the first that this node can supply. If it can
-    /// supply more rumors than the 16 bits of the field `kept` can count, the digest leaves out the latest ones.
-    pub(super) fn digest_of_first(&mut self, cx: &mut Context, origin: u32) -> Digest {
-        self.update_supplied_after(cx, origin);
-        let record = self.origins.get(origin);
-        let last = record.supplied_after.saturating_add(u64::from(u16::MAX) - 1);
-        self.digest_up_to(origin, record.window.complete().min(last))
-    }
-
-    /// Returns a digest which says that this node misses no rumor of an origin up to `complete`. Each of them must have
-    /// arrived or have been given up.
-    ///
-    /// The digest also shows the highest sequence number that this node knows from the digests of others, so that all
-    /// members learn of it. There is one exception. If the rumor with this number may be from before this node joined,
-    /// the digest only shows rumors that have arrived. Otherwise members that joined later would take the missing ones
-    /// for new, and report them as lost.
-    #[inline]
-    fn digest_up_to(&self, origin: u32, complete: u64) -> Digest {
-        let record = self.origins.get(origin);
-        debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
-        let bits = self.origins.bits(origin);
-        let seen = record.window.arrived_after(bits, complete);
-        let highest = match record.window.highest() {
-            highest if highest <= record.maybe_before_join => complete + u64::from(u64::BITS - seen.leading_zeros()),
-            highest => highest,
-        };
-        let saturated = |n: u64| u16::try_from(n).unwrap_or(u16::MAX);
-        Digest {
-            origin: record.id,
-            boot: record.boot,
-            complete,
-            ahead: saturated(highest - complete),
-            kept: saturated(complete.saturating_sub(record.supplied_after)),
-            seen,
         }
     }
 }

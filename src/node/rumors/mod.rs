@@ -6,6 +6,7 @@
 //! - `deliver`: delivers rumors to the embedder, and evicts the oldest ones.
 //! - `eager_push`: forwards urgent rumors at once.
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
+//! - `digests`: writes digests, which show the rumors that this node has.
 //! - `repair`: compares digests, requests missing rumors, and finally gives them up.
 //! - `supply`: writes the requests for missing rumors, and answers those of other members.
 //! - `sync`: compares the rumors of all origins with a peer whose fingerprint differs, page by page (a walk).
@@ -15,6 +16,7 @@
 //! update needs to reach all members. Only settled origins count in the fingerprint of the rumors (the *root*).
 
 mod deliver;
+mod digests;
 mod eager_push;
 mod gossip;
 mod publish;

@@ -88,7 +88,7 @@ impl Rumors {
         self.published = Some(id);
         cx.counters.rumors_published += 1;
         self.note_rumor(cx, members, origin, now, None);
-        let is_pushed = self.spread_rumor(cx, members, index, publication.class);
+        let is_pushed = self.spread_rumor(cx, members, index, &draft);
         if publication.class != Class::Urgent && members.zones.uses_bridges() {
             // This rumor is sent to other zones at once. If there is no room in the queue, these zones request it
             // later.
@@ -151,11 +151,18 @@ impl Rumors {
     /// Starts the dissemination of a rumor that is new to this node. Queues it for certain peers if it is urgent or
     /// belongs to a stream, and otherwise for random ones in gossip rounds. Returns whether it is queued for certain
     /// peers.
-    pub(super) fn spread_rumor(&mut self, cx: &mut Context, members: &Members, index: u32, class: Class) -> bool {
+    #[inline(always)]
+    pub(super) fn spread_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        rumor: &NewRumor<'_>,
+    ) -> bool {
         debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
-        let links = &self.origins.get(self.store.get(index).origin).links;
+        let (class, links) = (rumor.class, &self.origins.get(rumor.origin).links);
         let is_pushed =
-            has_fixed_links(cx, class, links) && (self.ends_here(cx, members, index) || self.push_queue.push(index));
+            has_fixed_links(cx, class, links) && (self.ends_here(cx, members, rumor) || self.push_queue.push(index));
         if !is_pushed {
             self.gossip_queue.put(index, class as usize, 0);
         }
@@ -168,10 +175,10 @@ impl Rumors {
 
     /// Whether this node is a leaf of the tree along which the rumors of a stream travel, so that it need not forward
     /// this one.
-    fn ends_here(&self, cx: &Context, members: &Members, index: u32) -> bool {
-        let entry = self.store.get(index);
-        let origin = self.origins.get(entry.origin);
-        let has_rumor = |slot: u32| entry.is_from(slot) || members.table.get(slot).id == origin.id;
+    #[inline(always)]
+    fn ends_here(&self, cx: &Context, members: &Members, rumor: &NewRumor<'_>) -> bool {
+        let origin = self.origins.get(rumor.origin);
+        let has_rumor = |slot: u32| rumor.sender == Some(slot) || members.table.get(slot).id == origin.id;
         origin.links.is_stream()
             && origin.links.is_up_to_date(cx.eager.version())
             && origin.links.eager_peers().all(has_rumor)
@@ -181,6 +188,7 @@ impl Rumors {
     ///
     /// A member that the push has missed learns of the rumor only from a digest. It should not have to wait for a whole
     /// gossip interval. The round comes at a random time, so that not all nodes send at once.
+    #[inline(always)]
     fn arm_early_round(&mut self, cx: &mut Context) {
         let now = cx.now;
         if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {

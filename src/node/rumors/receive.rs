@@ -2,7 +2,8 @@
 
 use arrayvec::ArrayVec;
 
-use crate::id::NodeId;
+use crate::class::Class;
+use crate::id::{NodeId, RumorId};
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::messages::Message;
@@ -43,12 +44,13 @@ type Feedback = ArrayVec<KnownRumors, 16>;
 
 impl Rumors {
     /// Processes the rumors in a received datagram.
+    #[inline(never)]
     pub(in crate::node) fn on_rumors(
         &mut self,
         cx: &mut Context,
         members: &Members,
         sender: Sender,
-        mut rumors: RumorSection<'_>,
+        rumors: RumorSection<'_>,
     ) {
         if !cx.is_member() {
             return;
@@ -61,27 +63,59 @@ impl Rumors {
             cx.unmeasured = sender.slot;
         }
         let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
+        let rumors = self.skip_plain_copies(cx, rumors, travel_time);
         let new_before = cx.counters.rumors_new;
         let mut feedback = Feedback::new_const();
-        while let Some(rumor) = &rumors.next() {
-            self.on_rumor(cx, members, sender, rumor, travel_time, &mut feedback);
+        for rumor in rumors {
+            self.on_rumor(cx, members, &sender, rumor, travel_time, &mut feedback);
         }
         if cx.counters.rumors_new > new_before {
             cx.arm_gossip_round();
         }
-        for KnownRumors { origin, base, which } in feedback {
+        for &KnownRumors { origin, base, which } in &feedback {
             let message = Message::RumorFeedback { origin, base, which };
             let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
             cx.counters.budget_held += u64::from(!queued);
         }
     }
 
+    /// Counts the first rumors of a section for as long as they are copies that need nothing else: no feedback, and no
+    /// change to a queue. Returns the other rumors.
+    ///
+    /// Three of four urgent rumors that arrive are such copies, unless their origin publishes steadily. This loop
+    /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
+    #[inline(never)]
+    fn skip_plain_copies<'a>(
+        &self,
+        cx: &mut Context,
+        mut rumors: RumorSection<'a>,
+        travel_time: Span,
+    ) -> RumorSection<'a> {
+        if self.starting || !cx.division.part.is_whole() || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
+            return rumors;
+        }
+        let len_max = payload_max(&cx.params.limits);
+        let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
+        let skipped = rumors.advance_while(|rumor| {
+            let has_arrived = |origin| rumor.id.sequence <= self.origins.get(origin).window.complete();
+            !rumor.asks
+                && rumor.payload.len() <= len_max
+                && u64::from(rumor.age_us) < too_old_us
+                && self.origins.look_up(rumor.id.origin, rumor.id.boot).is_some_and(has_arrived)
+        });
+        cx.counters.rumors_known += skipped;
+        rumors
+    }
+
+    /// Processes one rumor. Nearly all rumors are copies of earlier ones, or the next one of their origin. Only the code
+    /// for these two cases is inlined.
+    #[inline(always)]
     fn on_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
-        rumor: &Rumor<'_>,
+        sender: &Sender,
+        rumor: Rumor<'_>,
         travel_time: Span,
         feedback: &mut Feedback,
     ) {
@@ -93,36 +127,79 @@ impl Rumors {
             cx.counters.rumors_too_old += 1;
             return;
         }
-        let Some(origin) = self.origin_of(cx, members, rumor) else { return };
-        let record = self.origins.get(origin);
-        if rumor.id.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
-            let is_own = self.is_own(cx, rumor.id.origin, rumor.id.boot);
-            cx.note_implausible_rumor(is_own);
-            return;
-        }
-        if rumor.payload.len() > payload_max(&cx.params.limits) {
-            cx.counters.rumors_too_long += 1;
-            self.report_too_long_rumor(cx, members, origin, rumor);
-            return;
-        }
-        if self.admit_rumor(cx, members, origin, rumor) == Marked::Known {
-            cx.counters.rumors_known += 1;
-            self.note_duplicate(cx, origin, rumor);
-            if rumor.asks && self.had_when_sent(cx, travel_time, origin, rumor) {
-                self.add_feedback(cx, sender, origin, rumor, feedback);
+        let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
+        let (sequence, len) = (rumor.id.sequence, rumor.payload.len());
+        let (window, fits) = (self.origins.get(origin).window, len <= payload_max(&cx.params.limits));
+        let marked = if fits && sequence <= window.complete() {
+            Marked::Known
+        } else if fits && window.is_next(sequence) && !self.is_own(cx, rumor.id.origin, rumor.id.boot) {
+            // No rumor of this origin is missing, so the eviction gives up none.
+            self.evict_for(cx, members, len);
+            self.origins.get_mut(origin).window.mark_next();
+            Marked::New
+        } else {
+            let Some(marked) = self.admit_unusual_rumor(cx, members, origin, rumor.id, len) else { return };
+            marked
+        };
+        match marked {
+            Marked::Known => {
+                cx.counters.rumors_known += 1;
+                self.note_duplicate(cx, origin, sequence, rumor.class);
+                if rumor.asks && self.had_when_sent(cx, travel_time, origin, sequence, rumor.class) {
+                    self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
+                }
             }
-            return;
+            Marked::New => {
+                cx.counters.rumors_new += 1;
+                cx.histograms.rumor_age[rumor.class as usize].record(age);
+                self.retain_rumor(cx, members, sender, origin, &rumor, age);
+            }
         }
-        cx.counters.rumors_new += 1;
-        cx.histograms.rumor_age[rumor.class as usize].record(age);
-        self.retain_rumor(cx, members, sender, origin, rumor, age);
+    }
+
+    /// Checks a rumor that is out of order, too long or this node's own, and marks it as received. `len` is the length
+    /// of its payload. Returns `None` if the rumor is refused.
+    #[inline(never)]
+    fn admit_unusual_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+        id: RumorId,
+        len: usize,
+    ) -> Option<Marked> {
+        let record = self.origins.get(origin);
+        if id.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
+            let is_own = self.is_own(cx, id.origin, id.boot);
+            cx.note_implausible_rumor(is_own);
+            return None;
+        }
+        if len > payload_max(&cx.params.limits) {
+            cx.counters.rumors_too_long += 1;
+            self.report_too_long_rumor(cx, members, origin, id.sequence, len);
+            return None;
+        }
+        if record.window.has(self.origins.bits(origin), id.sequence) {
+            return Some(Marked::Known);
+        }
+        // The rumor is marked only after the eviction, because the eviction can give up missing rumors. If this rumor
+        // is one of them, it does not count as new any more.
+        self.evict_for(cx, members, len);
+        Some(self.mark_received(cx, origin, id.sequence))
+    }
+
+    /// Evicts the oldest rumors until there is room for a payload of `len` bytes.
+    #[inline(always)]
+    fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) {
+        while !self.store.has_room(len) {
+            self.evict_rumor(cx, members);
+        }
     }
 
     /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
     /// missing, so no member is asked for it.
-    fn report_too_long_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, rumor: &Rumor<'_>) {
+    fn report_too_long_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64, len: usize) {
         let now = cx.now;
-        let sequence = rumor.id.sequence;
         if self.mark_received(cx, origin, sequence) == Marked::Known {
             return;
         }
@@ -140,7 +217,7 @@ impl Rumors {
             self.deliver_held(cx, origin, sequence, complete);
         }
         self.note_origin_change(cx, members, origin);
-        cx.report_too_small(members, Setting::RumorPayload, start.0, rumor.payload.len() as u64);
+        cx.report_too_small(members, Setting::RumorPayload, start.0, len as u64);
     }
 
     /// Whether the publisher of a rumor (its origin) is this node itself, in its present instance.
@@ -156,10 +233,25 @@ impl Rumors {
 
     /// Returns the slot of a rumor's origin. Adds the origin if it is new. Returns `None` if there is no room for it,
     /// or if this node had the rumor before it forgot the origin.
-    fn origin_of(&mut self, cx: &mut Context, members: &Members, rumor: &Rumor<'_>) -> Option<u32> {
-        let id = rumor.id;
+    #[inline(always)]
+    fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<u32> {
+        match self.origins.find(id.origin, id.boot) {
+            Some(slot) if !self.starting => Some(slot),
+            known => self.add_or_start_origin(cx, members, known, id),
+        }
+    }
+
+    /// Does the work of [`Self::origin_of`] if the origin is new, or if this node has just joined.
+    #[cold]
+    fn add_or_start_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        known: Option<u32>,
+        id: RumorId,
+    ) -> Option<u32> {
         let starting = self.starting;
-        let slot = match self.origins.find(id.origin, id.boot) {
+        let slot = match known {
             Some(slot) => slot,
             None if self.is_own(cx, id.origin, id.boot) => return None,
             None if id.sequence <= self.forgotten.watermark(id.origin, id.boot) => {
@@ -176,20 +268,6 @@ impl Rumors {
             record.maybe_before_join = record.maybe_before_join.max(id.sequence - 1);
         }
         Some(slot)
-    }
-
-    /// Marks a rumor as received. If the rumor is new, evicts older rumors first until there is room for it. The rumor
-    /// is marked only after the eviction, because the eviction can give up missing rumors. If this rumor is one of
-    /// them, it does not count as new any more.
-    fn admit_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, rumor: &Rumor<'_>) -> Marked {
-        let window = self.origins.get(origin).window;
-        if window.has(self.origins.bits(origin), rumor.id.sequence) {
-            return Marked::Known;
-        }
-        while !self.store.has_room(rumor.payload.len()) {
-            self.evict_rumor(cx, members);
-        }
-        self.mark_received(cx, origin, rumor.id.sequence)
     }
 
     /// Marks a sequence number as received. If the number lies beyond the window of tracked numbers, the window
@@ -213,11 +291,12 @@ impl Rumors {
     }
 
     /// Retains a new rumor, delivers it and starts its dissemination.
+    #[inline(always)]
     fn retain_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
+        sender: &Sender,
         origin: u32,
         rumor: &Rumor<'_>,
         age: Span,
@@ -240,12 +319,13 @@ impl Rumors {
         };
         self.origins.get_mut(origin).retained += 1;
         self.note_rumor(cx, members, origin, draft.published_at, sender.slot.map(|slot| (slot, draft.hops)));
-        self.deliver_rumor(cx, members, index, age);
-        self.push_now |= self.spread_rumor(cx, members, index, rumor.class);
+        self.deliver_rumor(cx, members, index, &draft, age);
+        self.push_now |= self.spread_rumor(cx, members, index, &draft);
     }
 
     /// Updates the state of an origin after a new rumor of it has been retained. `from` is the slot of the sender, if
     /// it is a member, and the number of hops that the rumor took to this node.
+    #[inline(always)]
     pub(super) fn note_rumor(
         &mut self,
         cx: &mut Context,
@@ -259,6 +339,9 @@ impl Rumors {
         let record = self.origins.get_mut(origin);
         record.links.note_rumor(now, now.since(record.last_arrival), pause_max, from);
         (record.last_arrival, record.last_published) = (now, record.last_published.max(published_at));
+        if record.in_fingerprint != 0 {
+            self.set_in_fingerprint(now, origin, 0);
+        }
         if cx.params.rumor_digests && self.digest_queue.status(origin) != Some((0, 0)) {
             self.digest_queue.put(origin, 0, 0);
         }
@@ -271,24 +354,32 @@ impl Rumors {
     /// Several members may send this node the same rumor at the same time. All copies but the first are useless, but
     /// their senders could not know that, so they get no feedback. Rumors for certain peers are an exception: they are
     /// pushed along fixed links, and a link on which the rumor arrives second is not needed.
-    fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, rumor: &Rumor<'_>) -> bool {
-        let now = cx.now;
-        let retained = self.store.find(origin, rumor.id.sequence);
-        let arrived_later = retained.is_some_and(|index| self.store.get(index).arrived_at + travel_time >= now);
-        has_fixed_links(cx, rumor.class, &self.origins.get(origin).links) || !arrived_later
+    #[inline(never)]
+    fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
+        let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now;
+        has_fixed_links(cx, class, &self.origins.get(origin).links)
+            || !self.store.find(origin, sequence).is_some_and(arrived_later)
     }
 
     /// Adds a known rumor to the feedback for its sender. The sender may then stop sending this rumor, or stop pushing
     /// the rumors of its origin to this node. A sender gets no feedback if it should go on sending the rumors of this
     /// origin to this node.
-    fn add_feedback(&self, cx: &Context, sender: Sender, origin: u32, rumor: &Rumor<'_>, feedback: &mut Feedback) {
+    #[inline(never)]
+    fn add_feedback(
+        &self,
+        cx: &Context,
+        sender: &Sender,
+        origin: u32,
+        (sequence, hops): (u64, u8),
+        feedback: &mut Feedback,
+    ) {
         let now = cx.now;
         let (links, settled) = (&self.origins.get(origin).links, cx.params.gossip_interval);
-        let hops = rumor.hops.saturating_add(1);
+        let hops = hops.saturating_add(1);
         if sender.slot.is_none_or(|slot| !links.may_prune(now, (slot, hops), settled)) {
             return;
         }
-        let base = rumor.id.sequence - 1;
+        let base = sequence - 1;
         let covers = |known: &KnownRumors| {
             known.origin == origin && known.base <= base && base - known.base < u64::from(u64::BITS)
         };

@@ -169,7 +169,7 @@ impl Rumors {
         // A forgotten instance of an origin need not be added again if none of its rumors is missing. But if it is up,
         // it must be added, because it then counts in the fingerprint.
         let watermark = self.forgotten.watermark(digest.origin, digest.boot);
-        let is_up = || self.is_instance_up(cx, members, digest.origin, digest.boot);
+        let is_up = || is_instance_up(cx, members, digest.origin, digest.boot);
         let is_needless = highest == 0 || highest <= watermark && !is_up();
         if known.is_some() || is_needless || self.is_own(cx, digest.origin, digest.boot) {
             return known;
@@ -263,7 +263,23 @@ impl Rumors {
 
     /// Updates everything that depends on the rumors of an origin that have arrived: its share in the fingerprint, its
     /// first gap, and the time of its next check. Must be called after every change to these rumors.
+    #[inline(always)]
     pub(super) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
+        // Nothing changes for an origin that publishes steadily, as long as its rumors arrive in order.
+        let record = self.origins.get(origin);
+        let is_steady = record.in_fingerprint == 0 && record.gap.is_none() && !record.window.has_gap();
+        debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
+        if !is_steady
+            || record.requests.count > 0
+            || self.next_checks.get(origin).is_none_or(|at| cx.now + members.settle_time() < at)
+        {
+            self.update_origin(cx, members, origin);
+        }
+    }
+
+    /// Does the work of [`Self::note_origin_change`].
+    #[inline(never)]
+    fn update_origin(&mut self, cx: &mut Context, members: &Members, origin: u32) {
         let now = cx.now;
         let settle = members.settle_time();
         let interval = cx.params.gossip_interval;
@@ -443,7 +459,7 @@ impl Rumors {
 
     /// Whether this instance of an origin is up. The origin can be this node itself.
     fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
-        self.is_instance_up(cx, members, record.id, record.boot)
+        is_instance_up(cx, members, record.id, record.boot)
     }
 
     /// Whether the member table holds this instance of an origin, up or not.
@@ -452,27 +468,8 @@ impl Rumors {
         member.is_some_and(|member| member.boot.tag() == record.boot)
     }
 
-    /// Whether the member `id` is up, and the lower half of its boot id is `boot`.
-    fn is_instance_up(&self, cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
-        if id == cx.me.id {
-            return boot == cx.me.boot.tag() && cx.phase == Phase::Joined;
-        }
-        let member = members.table.find(id).map(|slot| members.table.get(slot));
-        member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
-    }
-
-    /// Whether this node sends digests of an origin. It does so while the origin is up, or while the last rumor of the
-    /// origin is younger than the retention time. Later, some members may have forgotten which of the rumors they have
-    /// received, and would request them again.
-    #[inline]
-    pub(super) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: u32) -> bool {
-        let now = cx.now;
-        let record = self.origins.get(origin);
-        now < record.last_published + cx.params.rumor_retention || self.is_up(cx, members, record)
-    }
-
     /// Sets the amount that an origin adds to the fingerprint of the rumors. 0 if it does not count.
-    fn set_in_fingerprint(&mut self, now: Instant, origin: u32, sum: u64) {
+    pub(super) fn set_in_fingerprint(&mut self, now: Instant, origin: u32, sum: u64) {
         let record = self.origins.get_mut(origin);
         if record.in_fingerprint != sum {
             let change = sum.wrapping_sub(record.in_fingerprint);
@@ -499,6 +496,16 @@ impl Rumors {
             cx.arm_earlier(Timer::Rumors, now);
         }
     }
+}
+
+/// Whether the member `id` is up, and the lower half of its boot id is `boot`.
+#[inline(never)]
+pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
+    if id == cx.me.id {
+        return boot == cx.me.boot.tag() && cx.phase == Phase::Joined;
+    }
+    let member = members.table.find(id).map(|slot| members.table.get(slot));
+    member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
 }
 
 /// Returns which of the 64 rumors after `base` the sender of a digest can supply, as a bitmap. The lowest bit stands
