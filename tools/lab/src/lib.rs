@@ -18,7 +18,8 @@
 pub mod bare_sockets;
 pub mod cluster;
 pub mod command;
-pub mod delay;
+pub mod cores;
+mod delay;
 pub mod failure;
 pub mod figures;
 pub mod folder;

@@ -4,8 +4,6 @@
 use std::time::Duration;
 
 use bruit::{Config, Profile};
-use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
-use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use super::{JOIN_WITHIN, loops, loops_or, millis_of, nodes, or_never, profile, runs, seconds};
@@ -61,22 +59,12 @@ struct Run {
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
     if args.pin {
-        pin()?;
+        crate::cores::pin(0)?;
     }
     let mut progress = Progress::new();
     let run = |number| storm(args, number, &mut progress);
     let runs = (1..=args.runs).map(run).collect::<Result<Vec<_>, _>>()?;
     Ok(report(args, &machine, &runs))
-}
-
-/// Limits this process, and all threads that it will start, to the first core that it may use.
-fn pin() -> Result<(), Failure> {
-    let own = Pid::from_raw(0);
-    let may = sched_getaffinity(own).map_err(Failure::doing("asking for the cores"))?;
-    let first = (0..CpuSet::count()).find(|&core| may.is_set(core) == Ok(true));
-    let mut one = CpuSet::new();
-    let first = first.ok_or_else(|| Failure::new("no core is available"))?;
-    one.set(first).and_then(|()| sched_setaffinity(own, &one)).map_err(Failure::doing("pinning to one core"))
 }
 
 fn storm(args: &Args, number: usize, progress: &mut Progress) -> Result<Run, Failure> {

@@ -4,19 +4,18 @@
 //! that forwards them. It writes the datagrams itself, because that takes a fraction of the time that a node needs to
 //! receive them.
 
-use std::io::IoSlice;
-use std::net::UdpSocket;
-use std::os::fd::AsRawFd;
+mod feed;
+mod find_max;
+
 use std::time::{Duration, Instant};
 
 use bruit::net::{Handle, Loops, Options};
-use bruit::wire::{Binding, Header, Rumor, Writer};
-use bruit::{Class, ClusterKey, Config, Limits, Name, NodeId, Params, Profile, RumorId, Topic};
+use bruit::{Config, Limits, Name, Params, Profile};
 use bruit_nodes::{LOOPBACK, Nodes, Setup};
 use clap::builder::RangedU64ValueParser;
-use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg};
 use serde_json::{Value, json};
 
+use self::feed::{Feed, RUMORS_IN_MESSAGE};
 use super::seconds;
 use crate::failure::Failure;
 use crate::figures::{rounded, three_digits};
@@ -34,10 +33,6 @@ const RECEIVER: &str = "receiver";
 const SENDER: &str = "sender";
 /// The length of each payload.
 const PAYLOAD: usize = 64;
-/// The number of rumors in a datagram of 1,200 bytes.
-const IN_DATAGRAM: usize = 11;
-/// The number of datagrams that the kernel gets as one message, as from a node.
-const IN_MESSAGE: usize = 32;
 /// How long the two nodes may take to join.
 const JOIN_WITHIN: Duration = Duration::from_secs(60);
 /// How long the node may take to read what waits in its socket at the end.
@@ -59,6 +54,12 @@ pub struct Args {
     /// How long they arrive, in seconds
     #[arg(long, default_value_t = 5, value_parser = seconds())]
     seconds: u64,
+    /// Search the highest rate at which all rumors arrive in time, beginning with --rate
+    #[arg(long)]
+    find_max: bool,
+    /// With --find-max: the age in milliseconds within which 99 % of the rumors must arrive
+    #[arg(long, default_value_t = 10, requires = "find_max", value_parser = RangedU64ValueParser::<u64>::new().range(1..=500))]
+    age_ms: u64,
 }
 
 /// The result of one measurement.
@@ -88,16 +89,16 @@ impl Received {
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
-    let mut progress = Progress::new();
     let asked = if args.loops.is_empty() {
-        vec![Loops::new(1), Loops::new(2)]
+        [1, 2].into_iter().map(Loops::new).collect::<Result<_, _>>().map_err(Failure::new)?
     } else {
-        args.loops.iter().map(|loops| Ok(*loops)).collect()
+        args.loops.clone()
     };
-    let mut all = Vec::new();
-    for loops in asked {
-        all.push(measure(args, loops.map_err(Failure::new)?, &mut progress)?);
+    if args.find_max {
+        return find_max::run(args, &asked, &machine);
     }
+    let mut progress = Progress::new();
+    let all = asked.iter().map(|loops| measure(args, *loops, &mut progress)).collect::<Result<Vec<_>, _>>()?;
     drop(progress);
     Ok(report(args, &machine, &all))
 }
@@ -105,10 +106,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 fn measure(args: &Args, loops: Loops, progress: &mut Progress) -> Result<Received, Failure> {
     let nodes = start(loops)?;
     let (receiver, sender) = (&nodes[0], &nodes[1]);
-    if !(receiver.wait_joined(JOIN_WITHIN) && sender.wait_joined(JOIN_WITHIN)) {
-        return Err(Failure::new("the two nodes have not joined"));
-    }
-    let mut feed = Feed::new(receiver, sender, args.publishers, loops.count())?;
+    let mut feeds = Feed::all(receiver, sender, args.publishers, loops.count())?;
     let before = usage::threads(RECEIVER);
     let (began, lasts) = (Instant::now(), Duration::from_secs(args.seconds));
     let mut sent = 0;
@@ -121,19 +119,12 @@ fn measure(args: &Args, loops: Loops, progress: &mut Progress) -> Result<Receive
             std::thread::sleep(Duration::from_micros(200));
             continue;
         }
-        sent += feed.send()?;
+        let turn = (sent / RUMORS_IN_MESSAGE) as usize % feeds.len();
+        feeds[turn].send(None)?;
+        sent += RUMORS_IN_MESSAGE;
         progress.show(format_args!("{} event loop(s): {sent} rumors", loops.count()));
     }
-    let received = || {
-        let counters = receiver.stats().counters;
-        counters.iter().find(|(name, _)| *name == "rumors_new").map_or(0, |(_, count)| *count)
-    };
-    let (ended, mut new) = (Instant::now(), received());
-    while new < sent && ended.elapsed() < READ_WITHIN {
-        interrupt::check()?;
-        std::thread::sleep(Duration::from_millis(10));
-        new = received();
-    }
+    let new = wait_for_rumors(receiver, sent, READ_WITHIN)?;
     let after = usage::threads(RECEIVER);
     let ran = |tid: u32| before.iter().find(|(other, _)| *other == tid).map_or(0, |(_, ran)| *ran);
     let mut cpu: Vec<Duration> = after.iter().map(|(tid, all)| Duration::from_nanos(all - ran(*tid))).collect();
@@ -141,7 +132,22 @@ fn measure(args: &Args, loops: Loops, progress: &mut Progress) -> Result<Receive
     Ok(Received { loops: loops.count(), sent, new, cpu })
 }
 
-/// Starts the measured node, and the member in whose name the rumors are sent.
+/// Waits until the node has received `sent` rumors, but not longer than `within`. Returns the number that it has.
+fn wait_for_rumors(receiver: &Handle, sent: u64, within: Duration) -> Result<u64, Failure> {
+    let received = || {
+        let counters = receiver.stats().counters;
+        counters.iter().find(|(name, _)| *name == "rumors_new").map_or(0, |(_, count)| *count)
+    };
+    let (began, mut new) = (Instant::now(), received());
+    while new < sent && began.elapsed() < within {
+        interrupt::check()?;
+        std::thread::sleep(Duration::from_millis(10));
+        new = received();
+    }
+    Ok(new)
+}
+
+/// Starts the measured node, and the member in whose name the rumors are sent. Waits until both have joined.
 fn start(loops: Loops) -> Result<Nodes, Failure> {
     let config = Config {
         // Otherwise the other member would learn which rumors it lacks, and request them all.
@@ -165,89 +171,10 @@ fn start(loops: Loops) -> Result<Nodes, Failure> {
         let name = Name::new(name).ok_or_else(|| Failure::new("the name of a node is too long"))?;
         nodes.start(name, LOOPBACK).map_err(Failure::doing("starting a node"))?;
     }
+    if !nodes.iter().all(|node| node.wait_joined(JOIN_WITHIN)) {
+        return Err(Failure::new("the two nodes have not joined"));
+    }
     Ok(nodes)
-}
-
-/// Writes and sends datagrams with rumors.
-struct Feed {
-    socket: UdpSocket,
-    to: SockaddrStorage,
-    header: Header,
-    binding: Binding,
-    /// For each event loop of the receiver: the publishers whose rumors it handles, with the number of their last
-    /// rumor.
-    publishers: Vec<Vec<(NodeId, u64)>>,
-    /// The event loop that gets the next message, and the publisher of its first rumor.
-    next: (usize, usize),
-    message: Vec<u8>,
-}
-
-impl Feed {
-    fn new(receiver: &Handle, sender: &Handle, publishers: u64, loops: usize) -> Result<Self, Failure> {
-        let socket = UdpSocket::bind(LOOPBACK).map_err(Failure::doing("binding a socket"))?;
-        let cluster = ClusterKey::from_label(CLUSTER);
-        let header = Header {
-            cluster: cluster.tag(),
-            sender: sender.id(),
-            boot_tag: sender.boot().tag(),
-            intro: None,
-            receiver: Some(receiver.boot().short()),
-            counter: 0,
-            membership: 0,
-            rumors: 0,
-            state: 0,
-        };
-        let binding = Binding { cluster, sender: sender.boot(), receiver: Some(receiver.boot()), counter_high: 0 };
-        let mut by_loop = vec![Vec::new(); loops];
-        for id in (0..publishers).map(|nth| NodeId::from_name(&format!("publisher-{nth}"))) {
-            // As docs/wire.md says: the ids from that of the receiver on are divided into equal parts.
-            let distance = id.as_u64().wrapping_sub(receiver.id().as_u64());
-            by_loop[((u128::from(distance) * loops as u128) >> 64) as usize].push((id, 0));
-        }
-        let to = SockaddrStorage::from(receiver.addr());
-        Ok(Self { socket, to, header, binding, publishers: by_loop, next: (0, 0), message: Vec::new() })
-    }
-
-    /// Sends one message for one event loop. Returns the number of rumors.
-    fn send(&mut self) -> Result<u64, Failure> {
-        let (event_loop, mut publisher) = self.next;
-        self.next = ((event_loop + 1) % self.publishers.len(), publisher + 1);
-        let publishers = &mut self.publishers[event_loop];
-        if publishers.is_empty() {
-            return Ok(0);
-        }
-        self.message.clear();
-        let mut len = 0;
-        for _ in 0..IN_MESSAGE {
-            self.header.counter += 1;
-            let mut datagram = [0; 1_200];
-            let mut writer = Writer::new(&mut datagram, 1_200, &self.header).expect("the length is permitted");
-            writer.set_event_loop(event_loop as u8);
-            for _ in 0..IN_DATAGRAM {
-                publisher = (publisher + 1) % publishers.len();
-                let (origin, last) = &mut publishers[publisher];
-                *last += 1;
-                let rumor = Rumor {
-                    id: RumorId { origin: *origin, boot: 1, sequence: *last },
-                    topic: Topic::new("t"),
-                    class: Class::Urgent,
-                    age_us: 0,
-                    hops: 1,
-                    asks: false,
-                    payload: &[7; PAYLOAD],
-                };
-                assert!(rumor.write(&mut writer), "so many fit");
-            }
-            len = writer.finish(&self.binding);
-            self.message.extend_from_slice(&datagram[..len]);
-        }
-        let segment = u16::try_from(len).expect("a datagram is short");
-        let control = [ControlMessage::UdpGsoSegments(&segment)];
-        let message = [IoSlice::new(&self.message)];
-        sendmsg(self.socket.as_raw_fd(), &message, &control, MsgFlags::empty(), Some(&self.to))
-            .map_err(Failure::doing("sending"))?;
-        Ok((IN_MESSAGE * IN_DATAGRAM) as u64)
-    }
 }
 
 fn report(args: &Args, machine: &Machine, all: &[Received]) -> Report {
