@@ -14,6 +14,8 @@ const INTERVAL: Span = Span::secs(1);
 #[derive(Default)]
 struct Watch {
     crashed_at: BTreeMap<HostId, Instant>,
+    /// For some crashed members, the only members whose pings count.
+    watchers: BTreeMap<HostId, [HostId; 2]>,
     first_pings: Vec<Span>,
     knows: BTreeMap<NodeId, BTreeSet<HostId>>,
 }
@@ -21,7 +23,7 @@ struct Watch {
 impl Observer for Watch {
     fn sent(&mut self, passing: &Passing<'_>) {
         let Some(to) = passing.to.filter(|to| self.crashed_at.contains_key(to)) else { return };
-        if passing.has(Kind::Ping) {
+        if passing.has(Kind::Ping) && self.watchers.get(&to).is_none_or(|watchers| watchers.contains(&passing.from)) {
             let crashed_at = self.crashed_at.remove(&to);
             self.first_pings.extend(crashed_at.map(|crashed_at| passing.at.since(crashed_at)));
         }
@@ -83,6 +85,36 @@ fn crashes_are_noticed_within_an_interval() {
         let latest = pings.iter().max();
         assert!(latest.is_some_and(|latest| *latest <= INTERVAL), "{latest:?} among {nodes}");
     }
+}
+
+/// The crashes follow each other quickly, so that a large cluster need not run for long. The suspicions lead to more
+/// random probes than usual. These could hide a late neighbour, so only the pings of the two neighbours count.
+///
+/// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs 15 GB of memory.
+#[test]
+fn neighbours_notice_a_thousand_crashes_within_an_interval() {
+    let (default, crashes) = if cfg!(debug_assertions) { (100, 25) } else { (1_000, 1_000) };
+    let nodes = std::env::var("BRUIT_TEST_NODES").map_or(default, |nodes| nodes.parse().expect("a number of nodes"));
+    let (mut first_pings, mut seed) = (Vec::new(), 0);
+    while first_pings.len() < crashes {
+        seed += 1;
+        let (mut world, hosts) = cluster(seed, nodes);
+        let victims = hosts.chunks_exact(4).take(crashes - first_pings.len());
+        let expected = victims.len();
+        for four in victims {
+            let pause = Span::nanos(world.rng().next_u64() % Span::millis(40).as_nanos());
+            world.run_for(pause);
+            world.observer.watchers.insert(four[1], [four[0], four[2]]);
+            crash(&mut world, four[1]);
+        }
+        world.run_for(INTERVAL * 2);
+        assert_eq!(world.observer.first_pings.len(), expected, "seed {seed}");
+        first_pings.append(&mut world.observer.first_pings);
+    }
+    first_pings.sort_unstable();
+    let (median, latest) = (first_pings[crashes / 2], first_pings[crashes - 1]);
+    println!("{crashes} crashes among {nodes}: first ping after {median} in the median, and {latest} at most");
+    assert!(latest <= INTERVAL, "{latest} among {nodes}");
 }
 
 #[test]
