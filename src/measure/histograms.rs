@@ -84,9 +84,13 @@ impl Histogram {
     }
 
     /// Records one duration.
-    #[inline]
     pub fn record(&mut self, span: Span) {
-        self.0.saturating_record(span.as_micros().max(1));
+        self.record_many(span, 1);
+    }
+
+    /// Records the same duration `count` times.
+    pub(crate) fn record_many(&mut self, span: Span, count: u32) {
+        self.0.saturating_record_n(span.as_micros().max(1), count);
     }
 
     /// Returns a summary of the durations recorded so far.

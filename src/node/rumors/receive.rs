@@ -42,6 +42,37 @@ struct KnownRumors {
 /// The feedback for the sender of a datagram: the rumors in it that this node had already.
 type Feedback = ArrayVec<KnownRumors, 16>;
 
+/// New rumors of one class and one age that have not been counted yet. Rumors that were published together have the
+/// same age, so they share one update of the histogram.
+#[derive(Default)]
+struct EqualAges {
+    class: usize,
+    age: Span,
+    count: u32,
+}
+
+impl EqualAges {
+    /// Adds a new rumor. If it differs from the ones before it, these are counted first.
+    #[inline(always)]
+    fn add(&mut self, cx: &mut Context, class: Class, age: Span) {
+        if (class as usize, age) != (self.class, self.age) {
+            self.record(cx);
+            *self = Self { class: class as usize, age, count: 0 };
+        }
+        self.count += 1;
+    }
+
+    /// Counts the rumors and their ages. Returns whether there were any.
+    #[inline(always)]
+    fn record(&self, cx: &mut Context) -> bool {
+        if self.count > 0 {
+            cx.counters.rumors_new += u64::from(self.count);
+            cx.histograms.rumor_age[self.class].record_many(self.age, self.count);
+        }
+        self.count > 0
+    }
+}
+
 impl Rumors {
     /// Processes the rumors in a received datagram.
     #[inline(never)]
@@ -64,12 +95,13 @@ impl Rumors {
         }
         let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
         let rumors = self.skip_plain_copies(cx, rumors, travel_time);
-        let new_before = cx.counters.rumors_new;
-        let mut feedback = Feedback::new_const();
+        let (mut feedback, mut ages) = (Feedback::new_const(), EqualAges::default());
         for rumor in rumors {
-            self.on_rumor(cx, members, &sender, rumor, travel_time, &mut feedback);
+            if let Some(age) = self.on_rumor(cx, members, &sender, rumor, travel_time, &mut feedback) {
+                ages.add(cx, rumor.class, age);
+            }
         }
-        if cx.counters.rumors_new > new_before {
+        if ages.record(cx) {
             cx.arm_gossip_round();
         }
         for &KnownRumors { origin, base, which } in &feedback {
@@ -107,7 +139,7 @@ impl Rumors {
         rumors
     }
 
-    /// Processes one rumor. Nearly all rumors are copies of earlier ones, or the next one of their origin. Only the code
+    /// Processes one rumor, and returns its age if it is new. Nearly all rumors are copies of earlier ones, or the next one of their origin. Only the code
     /// for these two cases is inlined.
     #[inline(always)]
     fn on_rumor(
@@ -118,16 +150,16 @@ impl Rumors {
         rumor: Rumor<'_>,
         travel_time: Span,
         feedback: &mut Feedback,
-    ) {
+    ) -> Option<Span> {
         if !cx.handles(rumor.id.origin) {
-            return;
+            return None;
         }
         let age = Span::micros(u64::from(rumor.age_us)) + travel_time;
         if age > cx.params.rumor_retention {
             cx.counters.rumors_too_old += 1;
-            return;
+            return None;
         }
-        let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
+        let origin = self.origin_of(cx, members, rumor.id)?;
         let (sequence, len) = (rumor.id.sequence, rumor.payload.len());
         let (window, fits) = (self.origins.get(origin).window, len <= payload_max(&cx.params.limits));
         let marked = if fits && sequence <= window.complete() {
@@ -138,8 +170,7 @@ impl Rumors {
             self.origins.get_mut(origin).window.mark_next();
             Marked::New
         } else {
-            let Some(marked) = self.admit_unusual_rumor(cx, members, origin, rumor.id, len) else { return };
-            marked
+            self.admit_unusual_rumor(cx, members, origin, rumor.id, len)?
         };
         match marked {
             Marked::Known => {
@@ -148,11 +179,11 @@ impl Rumors {
                 if rumor.asks && self.had_when_sent(cx, travel_time, origin, sequence, rumor.class) {
                     self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
                 }
+                None
             }
             Marked::New => {
-                cx.counters.rumors_new += 1;
-                cx.histograms.rumor_age[rumor.class as usize].record(age);
                 self.retain_rumor(cx, members, sender, origin, &rumor, age);
+                Some(age)
             }
         }
     }
