@@ -41,6 +41,7 @@ pub mod experiment;
 mod flights;
 mod form;
 mod host;
+mod inserted;
 mod link;
 mod lognormal;
 mod moving;

@@ -15,6 +15,7 @@ use super::census::{Attributes, Census, MemberRecord, ProcessView};
 use crate::id::{BootId, Incarnation};
 use crate::node::Phase;
 use crate::sim::HostId;
+use crate::sim::inserted::Inserted;
 
 /// Returns the processes that are still joining or leaving, and the members that disagree with another one, each with
 /// an error message. Each member is compared with the first one on its side of the partition.
@@ -43,7 +44,7 @@ pub(super) fn found(census: &Census) -> Vec<(HostId, String)> {
 fn difference(first: &ProcessView, other: &ProcessView) -> Option<String> {
     let ups = |process: &ProcessView| -> BTreeSet<(String, BootId, Incarnation)> {
         let up = |held: &&MemberRecord| held.state.is_up();
-        process.members.iter().filter(up).map(|held| (held.name.clone(), held.boot, held.incarnation)).collect()
+        process.members.iter().filter(up).map(|held| (held.name.clone(), held.boot, held.incarnation)).inserted()
     };
     let (theirs, ours) = (ups(first), ups(other));
     if let Some((name, _, incarnation)) = theirs.difference(&ours).next() {
@@ -54,7 +55,7 @@ fn difference(first: &ProcessView, other: &ProcessView) -> Option<String> {
     }
     let attributes = |process: &ProcessView| -> BTreeMap<String, Attributes> {
         let up = |held: &&MemberRecord| held.state.is_up();
-        process.members.iter().filter(up).map(|held| (held.name.clone(), held.attributes.clone())).collect()
+        process.members.iter().filter(up).map(|held| (held.name.clone(), held.attributes.clone())).inserted()
     };
     let (theirs, ours) = (attributes(first), attributes(other));
     if let Some((name, attributes)) = ours.iter().find(|(name, attributes)| theirs.get(*name) != Some(attributes)) {

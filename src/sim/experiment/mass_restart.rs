@@ -14,6 +14,7 @@ use super::{Base, Distribution, SetupError, check_capacities, run_until_ms};
 use crate::config::{Params, Profile};
 use crate::id::{BootId, NodeId};
 use crate::node::{MemberView, Node};
+use crate::sim::inserted::Inserted;
 use crate::sim::{Death, HostId, World};
 use crate::time::Span;
 
@@ -124,7 +125,7 @@ fn play(setup: &Setup, params: &Params, seed: u64) -> Result<RunResult, SetupErr
     }
     world.run_for(setup.pause);
     let sent = world.tally().bytes;
-    let ids: BTreeMap<NodeId, HostId> = hosts.iter().map(|host| (world.id(*host), *host)).collect();
+    let ids: BTreeMap<NodeId, HostId> = hosts.iter().map(|host| (world.id(*host), *host)).inserted();
     let mut back = Timeline::new(world.now(), SAMPLE_EVERY);
     for (nth, host) in restarting.iter().enumerate() {
         // Wait between two starts, but not after the last one: the measured time begins with the last start.
@@ -170,7 +171,7 @@ fn present_processes(
     world: &World<FalseDeathCount>,
     ids: &BTreeMap<NodeId, HostId>,
 ) -> BTreeMap<NodeId, Option<BootId>> {
-    ids.iter().map(|(id, host)| (*id, world.observer.process_on(*host))).collect()
+    ids.iter().map(|(id, host)| (*id, world.observer.process_on(*host))).inserted()
 }
 
 /// Returns the share of the cluster that a node sees as up, on average over all nodes. A restarted node counts only if

@@ -23,6 +23,7 @@ use crate::id::BootId;
 use crate::id::Topic;
 use crate::node::{Phase, Publication};
 use crate::rumor::Order;
+use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, Passing, Spec, World};
 use crate::time::{Instant, Span};
 
@@ -402,7 +403,7 @@ impl<'a> StormCluster<'a> {
         for host in &nodes {
             world.subscribe(*host, None, Order::Arrival).expect("a subscription to all topics needs no room");
         }
-        let staying = nodes.iter().filter_map(|host| world.node(*host)).map(|node| node.me().boot).collect();
+        let staying = nodes.iter().filter_map(|host| world.node(*host)).map(|node| node.me().boot).inserted();
         let begin = world.now();
         world.observer = StormWatch {
             known: KnownChanges::default(),

@@ -22,6 +22,7 @@ use super::census::{Census, ProcessView};
 use crate::id::{BootId, NodeId};
 use crate::merge_rule::MergeRule;
 use crate::node::{Node, Phase, SharedValue};
+use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, World, Written};
 use crate::time::Instant;
 use owned::{OwnEntries, OwnKeys, OwnWrite};
@@ -78,7 +79,7 @@ impl ReceivedWrites {
 
     /// Keeps only the writes that the member `node` says it has received.
     fn only_at(self, node: &Node) -> Self {
-        let complete = self.complete.into_keys().map(|log| (log, node.watermark(log.owner, log.generation))).collect();
+        let complete = self.complete.into_keys().map(|log| (log, node.watermark(log.owner, log.generation))).inserted();
         Self { complete, ..self }
     }
 }
@@ -117,7 +118,7 @@ impl Replicas {
         self.requested = Some(match what {
             Written::Own(write) => Requested::Own(OwnWrite::of(write)),
             Written::Shared(write) => {
-                let held = node.shared_writes(write.key).collect();
+                let held = node.shared_writes(write.key).inserted();
                 Requested::Shared(write.key.to_vec(), SharedRequest::of(write, held))
             }
         });
@@ -137,7 +138,7 @@ impl Replicas {
     /// Returns the members that hold other keys or values than they should, each with an error message.
     pub fn wrong<O: Observer>(&self, world: &World<O>) -> Vec<(HostId, String)> {
         let census = Census::take(world);
-        let sides: BTreeSet<usize> = census.members().map(|process| process.side).collect();
+        let sides: BTreeSet<usize> = census.members().map(|process| process.side).inserted();
         let mut all = Vec::new();
         for side in sides {
             let members: Vec<&ProcessView> = census.members().filter(|process| process.side == side).collect();
@@ -180,7 +181,7 @@ impl Replicas {
             received.complete.insert(log, u64::MAX);
         }
         let several = self.processes.iter().filter(|(_, processes)| processes.len() > 1);
-        received.ambiguous = several.map(|(log, _)| *log).collect();
+        received.ambiguous = several.map(|(log, _)| *log).inserted();
         received
     }
 }
@@ -205,10 +206,10 @@ impl Value {
             None | Some((_, SharedValue::Absent)) => Self::Absent,
             Some((_, SharedValue::Bytes(bytes))) => Self::Bytes(bytes.to_vec()),
             Some((_, SharedValue::Number(number))) => Self::Number(number),
-            Some((_, SharedValue::Set)) => Self::Set(node.shared_elements(key).map(<[u8]>::to_vec).collect()),
+            Some((_, SharedValue::Set)) => Self::Set(node.shared_elements(key).map(<[u8]>::to_vec).inserted()),
             Some((_, SharedValue::Conflict)) => {
                 let current = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
-                Self::Conflict(current.map(|held| held.said.to_vec()).collect())
+                Self::Conflict(current.map(|held| held.said.to_vec()).inserted())
             }
         }
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{LogId, ReceivedWrites};
 use crate::id::{BootId, NodeId};
 use crate::node::{Node, Write};
+use crate::sim::inserted::Inserted;
 use crate::time::{Instant, Span};
 
 /// A write that a node has accepted for one of its own keys.
@@ -70,7 +71,7 @@ impl OwnKeys {
     pub fn renew(&mut self, now: Instant, from: LogId, to: LogId, node: &Node) {
         let Some(all) = self.0.get(&from) else { return };
         let old: Vec<&OwnWrite> = all.iter().filter(|write| write.by == node.me().boot).collect();
-        let keys: BTreeSet<&Vec<u8>> = old.iter().map(|write| &write.key).collect();
+        let keys: BTreeSet<&Vec<u8>> = old.iter().map(|write| &write.key).inserted();
         let last = keys.into_iter().filter_map(|key| old.iter().rev().find(|write| write.key == *key));
         let current = last.filter(|write| write.value.is_some() && !write.has_expired(now)).copied().cloned();
         let version = |write: &OwnWrite| node.own_state(Instant::ZERO, &write.key).map_or(1, |view| view.version);
@@ -81,7 +82,7 @@ impl OwnKeys {
 
     /// Returns an error message for the first key that has a wrong value at a node.
     pub fn wrong(&self, now: Instant, received: &ReceivedWrites, held: &OwnEntries) -> Option<String> {
-        let keys: BTreeSet<Key> = held.0.keys().cloned().chain(self.keys()).collect();
+        let keys: BTreeSet<Key> = held.0.keys().cloned().chain(self.keys()).inserted();
         keys.into_iter().find_map(|key| {
             let expected = self.expected(now, received, &key)?;
             let got = held.value(&key);

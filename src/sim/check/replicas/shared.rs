@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{LogId, MergeRule, ReceivedWrites, Value};
 use crate::node::{Node, SharedOp, SharedWrite};
+use crate::sim::inserted::Inserted;
 use crate::state::{Stamp, greater};
 
 /// An operation on a shared key.
@@ -132,13 +133,13 @@ impl SharedKeys {
             new.add_replaced(c.log(), c.stamp.version);
             c.replaced.iter().for_each(|(log, version)| new.add_replaced(*log, *version));
         }
-        let removed: BTreeSet<Stamp> = current.iter().flat_map(|c| c.removed.iter().copied()).collect();
+        let removed: BTreeSet<Stamp> = current.iter().flat_map(|c| c.removed.iter().copied()).inserted();
         let is_present = |insertion: &Stamp| !removed.contains(insertion);
         if !absent {
-            new.added = own().flat_map(|c| c.added.clone()).collect();
-            new.removed = own().flat_map(|c| c.removed.clone()).collect();
+            new.added = own().flat_map(|c| c.added.clone()).inserted();
+            new.removed = own().flat_map(|c| c.removed.clone()).inserted();
             new.elements =
-                own().flat_map(|c| c.elements.clone()).filter(|(insertion, _)| is_present(insertion)).collect();
+                own().flat_map(|c| c.elements.clone()).filter(|(insertion, _)| is_present(insertion)).inserted();
         }
         match request.operation {
             Operation::Unset => {}
@@ -202,7 +203,7 @@ fn value(current: &[&Contribution]) -> Value {
     let Some(first) = present.first() else { return Value::Absent };
     match first.rule {
         MergeRule::Conflict => {
-            let values: BTreeSet<Vec<u8>> = present.iter().map(|c| c.value.clone()).collect();
+            let values: BTreeSet<Vec<u8>> = present.iter().map(|c| c.value.clone()).inserted();
             let is_unanimous = values.len() == 1 && present.len() == current.len();
             if is_unanimous { Value::Bytes(first.value.clone()) } else { Value::Conflict(values) }
         }
@@ -215,13 +216,13 @@ fn value(current: &[&Contribution]) -> Value {
             Value::Bytes(all.reduce(|a, b| combine(rule, a, b)).unwrap_or_default())
         }
         MergeRule::Counter => {
-            let all: BTreeMap<Stamp, i64> = present.iter().flat_map(|c| c.added.clone()).collect();
+            let all: BTreeMap<Stamp, i64> = present.iter().flat_map(|c| c.added.clone()).inserted();
             Value::Number(all.values().sum())
         }
         MergeRule::Set => {
-            let removed: BTreeSet<Stamp> = present.iter().flat_map(|c| c.removed.clone()).collect();
+            let removed: BTreeSet<Stamp> = present.iter().flat_map(|c| c.removed.clone()).inserted();
             let all = present.iter().flat_map(|c| &c.elements).filter(|(insertion, _)| !removed.contains(insertion));
-            Value::Set(all.map(|(_, element)| element.clone()).collect())
+            Value::Set(all.map(|(_, element)| element.clone()).inserted())
         }
     }
 }
