@@ -305,7 +305,7 @@ bruit_status bruit_subscribe(const bruit_node *node, const char *topic);
 // node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed.
 bruit_status bruit_leave(const bruit_node *node, int timeout_ms);
 
-// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 100 ms. Null is
+// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. Null is
 // ignored.
 void bruit_free(bruit_node *node);
 

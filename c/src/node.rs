@@ -236,7 +236,7 @@ pub unsafe extern "C" fn bruit_leave(node: *const bruit_node, timeout_ms: c_int)
     })
 }
 
-/// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 100 ms. Null is
+/// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. Null is
 /// ignored.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_free(node: *mut bruit_node) {

@@ -26,7 +26,7 @@ use crate::text::NameError;
 /// # }
 /// ```
 ///
-/// When the last [`Handle`] of the node is dropped, the node leaves the cluster, and the drop waits up to 100 ms for
+/// When the last [`Handle`] of the node is dropped, the node leaves the cluster, and the drop waits up to 1 s for
 /// the farewell to be sent. The handle is not dropped if a signal or `std::process::exit` ends the program: the other
 /// members then see a crash. To avoid this, handle the signal, and call [`Handle::shutdown`].
 #[derive(Clone, Debug)]
@@ -132,7 +132,7 @@ impl Builder {
     /// Sets whether the node leaves the cluster when its last [`Handle`] is dropped. Default: yes. Otherwise the node
     /// ends at once, and the other members take that for a crash.
     ///
-    /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 100 ms. So the
+    /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 1 s. So the
     /// process may exit right after it. To learn whether the others have heard of the departure, call
     /// [`Handle::shutdown`].
     pub fn leave_on_drop(mut self, leaves: bool) -> Self {

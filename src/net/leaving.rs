@@ -138,3 +138,25 @@ pub(super) fn say_farewell(shared: &Arc<Shared>) {
         Phase::Idle | Phase::Joining | Phase::Joined => shared.has_stopped().then_some(()),
     });
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_name_the_wait_for_the_farewell() {
+        let limit = format!(" {} s", FAREWELL_WITHIN.as_secs_f32());
+        let promises = [
+            ("src/net/builder.rs", "the drop waits up to"),
+            ("src/net/builder.rs", "microseconds and at most"),
+            ("tokio/src/lib.rs", "block the thread for up to"),
+            ("c/src/node.rs", "farewell first, which takes at most"),
+            ("c/include/bruit.h", "farewell first, which takes at most"),
+        ];
+        for (file, promise) in promises {
+            // The published crate has only some of these files.
+            let Ok(text) = std::fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))) else { continue };
+            assert!(text.contains(&format!("{promise}{limit}")), "{file} should say: {promise}{limit}");
+        }
+    }
+}

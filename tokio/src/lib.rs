@@ -55,7 +55,7 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// A running node. All calls take `&self`, so several tasks can share the node in an `Arc`.
 ///
 /// When the node is dropped, it leaves the cluster, unless other handles of it exist; see [`Builder::leave_on_drop`].
-/// The drop may block the thread for up to 100 ms, until the farewell is sent. [`Node::shutdown`] does not block, and
+/// The drop may block the thread for up to 1 s, until the farewell is sent. [`Node::shutdown`] does not block, and
 /// also tells whether the other members know of the departure.
 #[derive(Debug)]
 pub struct Node {
