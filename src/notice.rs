@@ -134,6 +134,14 @@ pub enum Notice {
     /// member may come back later and get a new fence. It must not go on with its former work then, because another
     /// member may have taken it over.
     Released(MemberRef),
+    /// An event loop was to have a processor core of its own (`Loops::pinned`), and the system has refused that. The
+    /// loop runs on any core. Each event loop reports this once, when it begins to run.
+    NotPinned {
+        /// The number of the event loop among those of the node, counted from 0.
+        event_loop: u32,
+        /// The error code of the operating system. `None` on systems other than Linux, where no thread is pinned.
+        os_error: Option<i32>,
+    },
 }
 
 impl Notice {
@@ -165,6 +173,7 @@ impl Notice {
             Self::ZoneReachable { .. } => "zone_reachable",
             Self::Fence { .. } => "fence",
             Self::Released(_) => "released",
+            Self::NotPinned { .. } => "not_pinned",
         }
     }
 }

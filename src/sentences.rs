@@ -68,6 +68,7 @@ impl Notice {
             | Self::NarrowPath { .. }
             | Self::ZoneUnreachable { .. }
             | Self::ZoneReachable { .. }
+            | Self::NotPinned { .. }
             | Self::Fence { valid: false } => Severity::Warn,
         }
     }
@@ -235,6 +236,15 @@ impl fmt::Display for Notice {
                 f.write_str("the fence is no longer valid: no majority of the voters has answered in time")
             }
             Self::Released(member) => write!(f, "{member} holds no fence any more, so others can take over its work"),
+            Self::NotPinned { event_loop, os_error: Some(code) } => write!(
+                f,
+                "event loop {event_loop} runs on any core, because the system has refused to pin it (os error {code}); \
+                 permit the system calls sched_getaffinity and sched_setaffinity, or do not pin the loops"
+            ),
+            Self::NotPinned { event_loop, os_error: None } => write!(
+                f,
+                "event loop {event_loop} runs on any core, because pinning works only on Linux; do not pin the loops"
+            ),
         }
     }
 }

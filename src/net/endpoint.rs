@@ -216,6 +216,14 @@ impl Endpoint {
         self.node.align_probes(self.probe_interval / moments);
     }
 
+    /// Reports a notice to the program, and to subscribers of `tracing`.
+    pub(super) fn queue_notice(&mut self, now: Instant, notice: Notice) {
+        self.traces.report_notice(now, &notice);
+        // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their cause
+        // lasts.
+        let _ = self.notices.try_send(notice);
+    }
+
     /// Returns the time of the next timer, or the time at which to send waiting datagrams again, if that is earlier.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min()

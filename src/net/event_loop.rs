@@ -31,6 +31,7 @@ use crate::config::Params;
 use crate::error::in_range;
 use crate::id::BootId;
 use crate::node::{Identity, Input, Node};
+use crate::notice::Notice;
 use crate::time::{Instant, Span};
 
 /// The token of the [`LoopWaker`], with which handles wake the event loop. The token of a socket is the slot of its
@@ -213,10 +214,23 @@ impl Loop {
     ///
     /// # Errors
     /// When the operating system can no longer wait for the sockets. All nodes have ended then.
-    pub fn run(mut self) -> io::Result<()> {
-        if let Some(core) = self.core {
-            // A thread that may not choose its core runs on any.
-            let _is_pinned = system::pin(core);
+    pub fn run(self) -> io::Result<()> {
+        self.run_pinned_by(system::pin)
+    }
+
+    /// Like [`Loop::run`], but calls `pin` to choose the processor core. So tests can make that fail.
+    ///
+    /// # Errors
+    /// As [`Loop::run`].
+    #[doc(hidden)]
+    pub fn run_pinned_by(mut self, pin: fn(usize) -> io::Result<()>) -> io::Result<()> {
+        if let Some((core, Err(error))) = self.core.map(|core| (core, pin(core))) {
+            // The node works without a core of its own, so this is no reason to end it.
+            let notice = Notice::NotPinned { event_loop: core as u32, os_error: error.raw_os_error() };
+            let now = self.clock.now();
+            for endpoint in self.endpoints.iter_mut().flatten() {
+                endpoint.queue_notice(now, notice);
+            }
         }
         let mut now = self.begin();
         while self.running > 0 {

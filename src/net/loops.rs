@@ -55,8 +55,11 @@ impl Loops {
         Self { count: if cfg!(target_os = "linux") { cores as u8 } else { 1 }, ..Self::ONE }
     }
 
-    /// Gives each event loop a processor core of its own. Other threads can still run there. A thread that may not
-    /// choose its core runs on any.
+    /// Gives each event loop a processor core of its own. Other threads can still run there. If there are more event
+    /// loops than cores that the process may use, some of them share a core.
+    ///
+    /// If the system refuses this, as all but Linux do, the event loop runs on any core and reports
+    /// [`Notice::NotPinned`](crate::Notice::NotPinned).
     #[must_use]
     pub const fn pinned(self) -> Self {
         Self { is_pinned: true, ..self }

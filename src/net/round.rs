@@ -283,10 +283,7 @@ impl Endpoint {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
         while let Some(notice) = self.node.poll_notice() {
-            self.traces.report_notice(now, &notice);
-            // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their
-            // cause lasts.
-            let _ = self.notices.try_send(notice);
+            self.queue_notice(now, notice);
         }
         let Some(first) = self.node.poll_event() else { return };
         // Update the snapshot before queueing the event, so that the reader of the event finds the member in the

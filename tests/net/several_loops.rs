@@ -2,11 +2,13 @@
 #![cfg(target_os = "linux")]
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use bruit::net::{self, Delivery, Handle, Loops, Options, Shutdown, start_with};
+use bruit::net::{self, Delivery, Handle, Loop, Loops, Options, Shutdown, start_with};
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{Class, Config, Identity, Limits, Name, NodeId, Order, Params, Profile, Topic};
+use bruit::{Class, Config, Identity, Limits, Name, NodeId, Notice, Order, Params, Profile, Topic};
 
 use super::waiting::{PATIENCE, until};
 
@@ -136,4 +138,26 @@ fn the_port_is_free_when_the_node_has_ended() {
     again.stop();
     assert!(again.wait_stopped(PATIENCE));
     assert_eq!(again.next_rumor(PATIENCE), None, "at once");
+}
+
+#[test]
+fn a_refused_pinning_is_reported() {
+    let two = Loops::new(2).expect("few");
+    let refused = Notice::NotPinned { event_loop: 1, os_error: Some(1) };
+    for (loops, expected) in [(two.pinned(), Some(refused)), (two, None)] {
+        let (name, boot) = (Name::new("pinned").expect("a name"), net::fresh_boot().expect("random bits"));
+        let identity = Identity { name, cluster: "several_loops", addr: loopback(), boot, zone: "", tags: &[] };
+        let options = Options { bind: loopback(), ..crate::defaults() };
+        let (all, node) = Loop::divided(loops, params(false), &identity, &[], &options).expect("a free port");
+        let only_first = |core| if core == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(1)) };
+        let threads: Vec<_> =
+            all.into_iter().map(|one| std::thread::spawn(move || one.run_pinned_by(only_first))).collect();
+        assert!(node.wait_joined(PATIENCE), "the node runs all the same");
+        node.stop();
+        for thread in threads {
+            thread.join().expect("no panic").expect("the selector works");
+        }
+        assert_eq!([(); 2].map(|()| node.next_notice(Duration::ZERO)), [expected, None]);
+    }
+    assert!(refused.to_string().starts_with("event loop 1 runs on any core"), "{refused}");
 }
