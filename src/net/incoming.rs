@@ -184,8 +184,8 @@ impl Handle {
         let mut queues = Select::new();
         queues.recv(&inner.events);
         queues.recv(&inner.notices);
-        inner.state.select(&mut queues);
-        inner.rumors.select(&mut queues);
+        queues.recv(inner.state.changes());
+        queues.recv(inner.rumors.queue());
         match deadline {
             Some(deadline) => queues.ready_deadline(deadline).is_ok(),
             None => {

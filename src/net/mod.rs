@@ -70,6 +70,7 @@ mod traces;
 #[cfg(not(feature = "tracing"))]
 #[path = "no_traces.rs"]
 mod traces;
+mod waiter;
 mod waker;
 
 pub use address::{reaches, source_towards};
@@ -90,3 +91,4 @@ pub use state::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
 pub use stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
 pub use system::forget_start;
 pub use tags::SetTagsError;
+pub use waiter::Waiter;

@@ -9,7 +9,7 @@ use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Select, Sender, TryRecvError, TrySendError};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 
 use super::payloads::{Payloads, Ticket};
 use crate::class::Class;
@@ -77,7 +77,7 @@ pub enum Delivery {
 
 /// A delivery that waits for its reader. The payload of a rumor lies in a slot, and the [`Ticket`] says in which.
 #[derive(Debug)]
-enum Queued {
+pub(super) enum Queued {
     Rumor(RumorRef, Ticket),
     /// Any other delivery.
     Marker(Marker),
@@ -236,9 +236,9 @@ impl Reader {
         !self.queue.is_empty()
     }
 
-    /// Adds this queue to those that a reader waits for.
-    pub(super) fn select<'a>(&'a self, queues: &mut Select<'a>) {
-        queues.recv(&self.queue);
+    /// Returns the queue, so that a thread can wait for it. Only this reader may take items out of it.
+    pub(super) const fn queue(&self) -> &Receiver<Queued> {
+        &self.queue
     }
 
     /// Whether the reader has to wake the event loop now. This is the case if the event loop has stopped repeating old

@@ -180,3 +180,28 @@ fn a_watched_key_is_reported_alone() {
     let change = listener.next_change(PATIENCE);
     assert!(matches!(change, Some(Change::Changed(changed)) if changed.key.as_bytes() == b"load/2"), "{change:?}");
 }
+
+#[test]
+fn a_waiter_wakes_and_takes_nothing() {
+    let [speaker, listener] = two(Options::default());
+    let waiter = listener.waiter();
+    let drain = || {
+        until("all is read", || {
+            while listener.try_next().is_some() {}
+            !waiter.wait(Duration::from_millis(20))
+        });
+    };
+    drain();
+    publish(&speaker, 1);
+    until("the rumor is read", || waiter.wait(PATIENCE) && matches!(listener.try_next(), Some(Incoming::Delivery(_))));
+    write(&speaker, b"k");
+    until("the change is read", || waiter.wait(PATIENCE) && matches!(listener.try_next(), Some(Incoming::Change(_))));
+    drain();
+
+    let closed = listener.waiter();
+    closed.close();
+    assert!(closed.wait(Duration::MAX) && closed.wait(Duration::MAX), "it stays closed");
+    drain();
+    drop(listener);
+    assert!(waiter.wait(PATIENCE), "a waiter does not keep the node running");
+}

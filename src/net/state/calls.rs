@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crossbeam_channel::{Receiver, Select, Sender, TryRecvError, TrySendError};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 
 use super::encode::In;
 use super::{Change, SharedKey, Surveyed, Value};
@@ -261,9 +261,9 @@ impl Client {
         !self.changes.is_empty()
     }
 
-    /// Adds the queue of changes to those that a reader waits for.
-    pub fn select<'a>(&'a self, queues: &mut Select<'a>) {
-        queues.recv(&self.changes);
+    /// Returns the queue of changes, so that a thread can wait for it.
+    pub const fn changes(&self) -> &Receiver<Change> {
+        &self.changes
     }
 
     fn ask(
