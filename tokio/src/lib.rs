@@ -17,6 +17,8 @@
 //! The node runs on a thread of its own, and never waits for the runtime: it puts what arrives into queues of fixed
 //! size. A program that reads too slowly loses the newest items, and learns how many.
 //!
+//! On Linux, macOS and the BSDs, the node wakes the runtime through a pipe. On Windows, a helper thread does that.
+//!
 //! # Cancellation
 //! All futures of this crate can be dropped at any time, for example by `tokio::select!`.
 //!
@@ -24,20 +26,24 @@
 //! - A command, such as [`Node::publish`], reaches the node as a whole or not at all. If its future is dropped before
 //!   it is complete, the command may still be carried out.
 
+mod helper;
+#[cfg(unix)]
+mod pipe;
+
 use std::future::pending;
 use std::io;
-use std::os::fd::AsFd;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bruit::net::{Builder, CommandError, Handle, Incoming, Member, Shutdown, StartError};
 use bruit::{Class, Order, Phase, RumorId, Topic};
 use futures_core::Stream;
-use tokio::net::unix::pipe::Receiver;
 use tokio::task::{coop, spawn_blocking};
 use tokio::time::sleep;
+
+use crate::helper::Helper;
 
 /// Starts a node. Returns before the node has joined the cluster; [`Node::joined`] waits until it has.
 ///
@@ -45,7 +51,7 @@ use tokio::time::sleep;
 /// [`StartError`] says what to change so that the node can start.
 ///
 /// # Panics
-/// Outside of a tokio runtime, or if the runtime has no I/O driver (`enable_io`).
+/// Outside of a tokio runtime. On Unix also if the runtime has no I/O driver (`enable_io`).
 pub async fn start(builder: Builder) -> Result<Node, StartError> {
     // The start allocates all memory of the node, and may wait until another node has freed the port.
     let handle = blocking(move || builder.start()).await?;
@@ -59,22 +65,41 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// also tells whether the other members know of the departure.
 #[derive(Debug)]
 pub struct Node {
-    /// The pipe through which the node signals that an item waits in one of its queues.
-    signal: Receiver,
+    signal: Signal,
     handle: Handle,
+}
+
+/// The way in which tasks learn that an item waits in one of the node's queues.
+#[derive(Debug)]
+enum Signal {
+    #[cfg(unix)]
+    Pipe(pipe::Pipe),
+    Helper(Helper),
 }
 
 impl Node {
     /// Makes a running node usable in async code, for example one of several nodes of a [`Loop`](bruit::net::Loop).
     ///
     /// # Errors
-    /// When the process has no file descriptor left.
+    /// When the process has no file descriptor left. On systems other than Unix: as [`Node::with_thread`].
     ///
     /// # Panics
-    /// Outside of a tokio runtime, or if the runtime has no I/O driver (`enable_io`).
+    /// On Unix: outside of a tokio runtime, or if the runtime has no I/O driver (`enable_io`).
     pub fn new(handle: Handle) -> io::Result<Self> {
-        let signal = Receiver::from_owned_fd(handle.readiness()?.as_fd().try_clone_to_owned()?)?;
+        #[cfg(unix)]
+        let signal = Signal::Pipe(pipe::Pipe::new(&handle)?);
+        #[cfg(not(unix))]
+        let signal = Signal::Helper(Helper::new(&handle)?);
         Ok(Self { signal, handle })
+    }
+
+    /// Like [`Node::new`], but a helper thread wakes the tasks that read, also on Unix. This needs no I/O driver of the
+    /// runtime. An item that a task waits for arrives a little later, since two threads have to wake up.
+    ///
+    /// # Errors
+    /// When the thread cannot be started.
+    pub fn with_thread(handle: Handle) -> io::Result<Self> {
+        Ok(Self { signal: Signal::Helper(Helper::new(&handle)?), handle })
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -96,13 +121,10 @@ impl Node {
     pub async fn next(&self) -> Option<Incoming> {
         // Let other tasks run from time to time, even if the queues always have an item for this one.
         coop::consume_budget().await;
-        loop {
-            // This fails only if the runtime ends, and then nobody awaits this future any more.
-            self.signal.readable().await.ok()?;
-            match self.look() {
-                Poll::Ready(incoming) => return incoming,
-                Poll::Pending => self.rest(),
-            }
+        match &self.signal {
+            #[cfg(unix)]
+            Signal::Pipe(pipe) => pipe.next(&self.handle).await,
+            Signal::Helper(helper) => helper.next(&self.handle).await,
         }
     }
 
@@ -177,29 +199,6 @@ impl Node {
     pub async fn shutdown(&self, timeout: Duration) -> Shutdown {
         self.call(move |node| node.shutdown(timeout)).await
     }
-
-    /// Takes something out of the queues. `Ready(None)` means that the node has ended, and `Pending` that the queues
-    /// are empty.
-    fn look(&self) -> Poll<Option<Incoming>> {
-        let incoming = self.handle.try_next();
-        if incoming.is_some() {
-            return Poll::Ready(incoming);
-        }
-        if !self.handle.wait_stopped(Duration::ZERO) {
-            return Poll::Pending;
-        }
-        // The node may have queued something just before its end, so look once more. After its end, it queues nothing.
-        Poll::Ready(self.handle.try_next())
-    }
-
-    /// Makes the runtime wait for the next signal. Call this only when the queues are empty, because all tasks that
-    /// read from this node then wait.
-    fn rest(&self) {
-        // Read from the empty pipe, so that the runtime sees that it has to wait. If the node has just signalled again,
-        // this read takes the signal. The runtime then still considers the pipe readable, so the caller looks at the
-        // queues again.
-        let _ = self.signal.try_read(&mut [0]);
-    }
 }
 
 /// Returns the same items as [`Node::next`], and ends with the node. Only one task at a time can read the stream.
@@ -207,16 +206,26 @@ impl Stream for Node {
     type Item = Incoming;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
-        loop {
-            if ready!(self.signal.poll_read_ready(cx)).is_err() {
-                return Poll::Ready(None); // the runtime ends
-            }
-            match self.look() {
-                Poll::Ready(incoming) => return Poll::Ready(incoming),
-                Poll::Pending => self.rest(),
-            }
+        match &self.signal {
+            #[cfg(unix)]
+            Signal::Pipe(pipe) => pipe.poll_next(&self.handle, cx),
+            Signal::Helper(helper) => helper.poll_next(&self.handle, cx),
         }
     }
+}
+
+/// Takes something out of the queues. `Ready(None)` means that the node has ended, and `Pending` that the queues are
+/// empty.
+fn look(handle: &Handle) -> Poll<Option<Incoming>> {
+    let incoming = handle.try_next();
+    if incoming.is_some() {
+        return Poll::Ready(incoming);
+    }
+    if !handle.wait_stopped(Duration::ZERO) {
+        return Poll::Pending;
+    }
+    // The node may have queued something just before its end, so look once more. After its end, it queues nothing.
+    Poll::Ready(handle.try_next())
 }
 
 /// Runs a blocking function on a thread that the runtime keeps for such work. Once begun, the function runs to its end,

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use bruit::net::{Builder, Delivery, Incoming, Shutdown};
+use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown};
 use bruit::{Class, Event, Order, Profile, Topic};
 use bruit_tokio::Node;
 use futures_core::Stream;
@@ -18,13 +18,46 @@ use futures_core::Stream;
 /// The time limit for each condition.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// The constructor of a node, which decides how its readers are woken.
+type Way = fn(Handle) -> std::io::Result<Node>;
+
+/// Runs each test twice: with the default of this system, which is the pipe on Unix, and with the helper thread.
+macro_rules! in_both_ways {
+    ($($test:ident,)*) => {$(
+        mod $test {
+            #[tokio::test]
+            async fn by_default() {
+                super::$test(super::Node::new).await;
+            }
+
+            #[tokio::test]
+            async fn with_thread() {
+                super::$test(super::Node::with_thread).await;
+            }
+        }
+    )*};
+}
+
+in_both_ways! {
+    a_cancelled_next_loses_nothing,
+    a_cancelled_publication_arrives_once,
+    cancelled_commands_are_carried_out_as_a_whole,
+    a_cancelled_shutdown_goes_on,
+    dropping_a_node_leaves_the_cluster,
+    a_node_never_waits_for_the_runtime,
+    a_busy_reader_lets_other_tasks_run,
+    a_stream_has_everything_and_ends_with_the_node,
+    several_waiting_tasks_all_wake_up,
+    a_dropped_reader_takes_nothing_with_it,
+}
+
 fn builder(name: &str, seeds: &[SocketAddr]) -> Builder {
     let builder = Builder::new(name).expect("a name").bind(([127, 0, 0, 1], 0).into());
     builder.seeds(seeds.iter().copied()).cluster("tokio").profile(Profile::Local)
 }
 
-async fn start(name: &str, seeds: &[SocketAddr]) -> Node {
-    let node = bruit_tokio::start(builder(name, seeds)).await.expect("a free port");
+async fn start(way: Way, name: &str, seeds: &[SocketAddr]) -> Node {
+    let node = way(builder(name, seeds).start().expect("a free port")).expect("a pipe or a thread");
     assert!(joins(&node).await);
     node
 }
@@ -34,9 +67,9 @@ async fn joins(node: &Node) -> bool {
 }
 
 /// Starts a node that publishes, and one that hears all rumors.
-async fn two() -> [Node; 2] {
-    let speaker = start("speaker", &[]).await;
-    let listener = start("listener", &[speaker.handle().addr()]).await;
+async fn two(way: Way) -> [Node; 2] {
+    let speaker = start(way, "speaker", &[]).await;
+    let listener = start(way, "listener", &[speaker.handle().addr()]).await;
     listener.subscribe(None, Order::Origin).await.expect("room");
     until("both see each other", || speaker.members().len() == 2 && listener.members().len() == 2).await;
     [speaker, listener]
@@ -85,9 +118,8 @@ async fn has_left(node: &Node) -> bool {
     }
 }
 
-#[tokio::test]
-async fn a_cancelled_next_loses_nothing() {
-    let [speaker, listener] = two().await;
+async fn a_cancelled_next_loses_nothing(way: Way) {
+    let [speaker, listener] = two(way).await;
     let mut heard = Vec::new();
     for byte in 0..100 {
         publish(&speaker, byte).await;
@@ -102,9 +134,8 @@ async fn a_cancelled_next_loses_nothing() {
     assert_eq!(heard, (0..100).collect::<Vec<_>>());
 }
 
-#[tokio::test]
-async fn a_cancelled_publication_arrives_once() {
-    let [speaker, listener] = two().await;
+async fn a_cancelled_publication_arrives_once(way: Way) {
+    let [speaker, listener] = two(way).await;
     for byte in 0..10 {
         let id = cancelled(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
         assert_eq!(id, None, "the node has to answer first");
@@ -112,10 +143,9 @@ async fn a_cancelled_publication_arrives_once() {
     }
 }
 
-#[tokio::test]
-async fn cancelled_commands_are_carried_out_as_a_whole() {
-    let speaker = start("speaker", &[]).await;
-    let listener = start("listener", &[speaker.handle().addr()]).await;
+async fn cancelled_commands_are_carried_out_as_a_whole(way: Way) {
+    let speaker = start(way, "speaker", &[]).await;
+    let listener = start(way, "listener", &[speaker.handle().addr()]).await;
     assert!(cancelled(listener.subscribe(None, Order::Origin)).await.is_none());
     assert!(cancelled(speaker.call(|node| node.watch_key(b"k"))).await.is_none());
     let used = |node: &Node, limit: &str| {
@@ -147,8 +177,9 @@ async fn a_cancelled_wait_for_the_join_changes_nothing() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(any(target_os = "linux", windows)), ignore = "the loopback interface has only one address")]
 async fn a_cancelled_start_leaves_no_node_behind() {
-    let seed = start("seed", &[]).await;
+    let seed = start(Node::new, "seed", &[]).await;
     let bind = SocketAddr::from(([127, 0, 9, 1], 4_100));
     let starts = builder("b", &[seed.handle().addr()]).bind(bind);
     assert!(cancelled(bruit_tokio::start(starts.clone())).await.is_none());
@@ -163,25 +194,22 @@ async fn a_cancelled_start_leaves_no_node_behind() {
     assert!(joins(&node).await);
 }
 
-#[tokio::test]
-async fn a_cancelled_shutdown_goes_on() {
-    let [stays, leaves] = two().await;
+async fn a_cancelled_shutdown_goes_on(way: Way) {
+    let [stays, leaves] = two(way).await;
     assert!(cancelled(leaves.shutdown(PATIENCE)).await.is_none());
     assert!(has_left(&stays).await);
     assert_eq!(leaves.shutdown(PATIENCE).await, Shutdown::Left { told: 1 });
     while leaves.next().await.is_some() {}
 }
 
-#[tokio::test]
-async fn dropping_a_node_leaves_the_cluster() {
-    let [stays, leaves] = two().await;
+async fn dropping_a_node_leaves_the_cluster(way: Way) {
+    let [stays, leaves] = two(way).await;
     drop(leaves);
     assert!(has_left(&stays).await);
 }
 
-#[tokio::test]
-async fn a_node_never_waits_for_the_runtime() {
-    let [speaker, listener] = two().await;
+async fn a_node_never_waits_for_the_runtime(way: Way) {
+    let [speaker, listener] = two(way).await;
     let answered = |node: &Node| {
         let counters = node.handle().stats().counters;
         counters.iter().find(|(name, _)| *name == "probes_answered").expect("it is counted").1
@@ -198,10 +226,9 @@ async fn a_node_never_waits_for_the_runtime() {
     assert_eq!(hear(&listener).await, 1);
 }
 
-#[tokio::test]
-async fn a_busy_reader_lets_other_tasks_run() {
+async fn a_busy_reader_lets_other_tasks_run(way: Way) {
     const RUMORS: u8 = 250;
-    let [speaker, listener] = two().await;
+    let [speaker, listener] = two(way).await;
     for byte in 0..RUMORS {
         publish(&speaker, byte).await;
     }
@@ -237,9 +264,8 @@ async fn rumor(node: &Node) -> Option<Incoming> {
     }
 }
 
-#[tokio::test]
-async fn a_stream_has_everything_and_ends_with_the_node() {
-    let [speaker, mut listener] = two().await;
+async fn a_stream_has_everything_and_ends_with_the_node(way: Way) {
+    let [speaker, mut listener] = two(way).await;
     let handle = listener.handle().clone();
     let reader = tokio::spawn(async move {
         let mut heard = Vec::new();
@@ -260,4 +286,40 @@ async fn a_stream_has_everything_and_ends_with_the_node() {
     .await;
     handle.stop();
     assert_eq!(reader.await.expect("no panic"), (0..20).collect::<Vec<_>>());
+}
+
+async fn several_waiting_tasks_all_wake_up(way: Way) {
+    let [speaker, listener] = two(way).await;
+    let listener = Arc::new(listener);
+    let readers = [(); 4].map(|()| {
+        let listener = Arc::clone(&listener);
+        // Unlike `hear`, this has no timer that could wake the task.
+        tokio::spawn(async move { rumor(&listener).await })
+    });
+    for byte in 0..3 {
+        publish(&speaker, byte).await;
+    }
+    until("three have a rumor", || readers.iter().filter(|reader| reader.is_finished()).count() == 3).await;
+    listener.handle().stop();
+    until("the last one sees the end", || readers.iter().all(|reader| reader.is_finished())).await;
+}
+
+async fn a_dropped_reader_takes_nothing_with_it(way: Way) {
+    let [speaker, listener] = two(way).await;
+    let handle = listener.handle().clone();
+    while cancelled(listener.next()).await.is_some() {}
+    publish(&speaker, 7).await;
+    until("it has arrived", || handle.stats().counters.contains(&("rumors_delivered", 1))).await;
+    drop(listener);
+    assert!(matches!(handle.next_rumor(PATIENCE), Some(Delivery::Rumor(rumor)) if rumor.payload == [7]));
+}
+
+#[test]
+fn the_helper_thread_needs_no_io_driver() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
+    runtime.block_on(async {
+        let [speaker, listener] = two(Node::with_thread).await;
+        publish(&speaker, 1).await;
+        assert_eq!(hear(&listener).await, 1);
+    });
 }
