@@ -243,6 +243,12 @@ impl ClusterKey {
         Self(xxh3_64(label.as_bytes()))
     }
 
+    /// Returns the id with this numeric value.
+    #[must_use]
+    pub const fn from_u64(n: u64) -> Self {
+        Self(n)
+    }
+
     /// Returns the numeric value.
     #[must_use]
     pub const fn as_u64(self) -> u64 {

@@ -21,7 +21,7 @@ const STATE_OWNERS_MAX: u32 = 2 * STATE_KEYS;
 ///
 /// When a capacity is exhausted, new entries are refused and counted. Entries that are in a table already are not
 /// affected, except where a field says so. All memory for the capacities is allocated when the node starts.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
     /// The maximum number of members in the member table, this node included. Default: 1,024. Dead and departed members
     /// count too. When the table is full, a new member replaces the one that has been down for longest. If all members

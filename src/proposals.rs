@@ -60,6 +60,18 @@ impl Proposal {
     }
 }
 
+/// Prints the change as a request, for example `promote 7c2f5a9c41d3e8b0 to a voter`.
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AddLearner { member } => write!(f, "add {member} as a learner"),
+            Self::Promote { member } => write!(f, "promote {member} to a voter"),
+            Self::Replace { member, gone } => write!(f, "replace the voter {gone} with {member}"),
+            Self::Remove { member } => write!(f, "remove {member}"),
+        }
+    }
+}
+
 /// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProposalOutcome {
@@ -73,8 +85,20 @@ pub enum ProposalOutcome {
     GivenUp,
 }
 
+impl ProposalOutcome {
+    /// The name under which the outcome is printed.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::CarriedOut => "carried_out",
+            Self::Refused => "refused",
+            Self::GivenUp => "given_up",
+        }
+    }
+}
+
 /// The present members of a consensus group, given by their ids.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ConsensusGroup<'a> {
     /// The members that vote.
     pub voters: &'a [NodeId],
@@ -83,7 +107,7 @@ pub struct ConsensusGroup<'a> {
 }
 
 /// The rules by which [`Proposals`] suggests changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProposalRules {
     /// The number of voters that the group should have. An odd number is best: four voters survive the failure of one,
     /// and so do three.

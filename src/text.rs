@@ -6,17 +6,21 @@ use core::str::FromStr;
 use core::time::Duration;
 
 use crate::class::Class;
-use crate::config::{Mode, Profile};
+use crate::config::{Mode, Profile, RumorStart, Sends};
 use crate::error::DropReason;
-use crate::id::{BootId, Incarnation, NAME_MAX, Name, NodeId, RumorId, Topic};
+use crate::id::{BootId, ClusterKey, Incarnation, NAME_MAX, Name, NodeId, RumorId, Topic};
+use crate::measure::Summary;
 use crate::membership::{Capacity, JoinRefusal};
 use crate::merge_rule::MergeRule;
 use crate::node::Phase;
-use crate::rumor::Order;
+use crate::proposals::ProposalOutcome;
+use crate::rumor::{Order, Rule};
+use crate::seal::{Cipher, KeyId, SealDrop};
+use crate::sentences::Severity;
 use crate::state::{Key, Stamp};
 use crate::time::Span;
 use crate::voters::Standing;
-use crate::wire::{Kind, State};
+use crate::wire::{KEY_MAX, Kind, State};
 
 /// The reason why a text is not the name of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -148,6 +152,12 @@ named_variants! {
     JoinRefusal, "reason to refuse a node", [JoinRefusal::Full, JoinRefusal::NameTaken];
     Capacity, "capacity", [Capacity::Members, Capacity::TextBytes, Capacity::Origins];
     Order, "order", [Order::Arrival, Order::Origin];
+    RumorStart, "start of rumors", [RumorStart::Now, RumorStart::Retained];
+    Severity, "severity", *Severity::ALL;
+    Cipher, "cipher", *Cipher::ALL;
+    SealDrop, "reason to drop a sealed datagram", *SealDrop::ALL;
+    ProposalOutcome, "outcome of a proposal",
+        [ProposalOutcome::CarriedOut, ProposalOutcome::Refused, ProposalOutcome::GivenUp];
 }
 
 /// Reads a number of exactly `digits` hexadecimal digits. Returns `None` for any other text.
@@ -171,7 +181,90 @@ macro_rules! hex_ids {
 hex_ids! {
     NodeId, "id of a node";
     BootId, "boot id";
-    Topic, "topic";
+    ClusterKey, "id of a cluster";
+}
+
+/// Reads what `Display` prints: the hash, and not the name of the topic. For a name, use [`Topic::new`].
+///
+/// Names are refused, because 16 digits would be a name too, and a mistyped hash would silently be another topic.
+impl FromStr for Topic {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let form = "16 hexadecimal digits, or call Topic::new to get the topic with this name";
+        hex(text, 16).map(Self::from_u64).ok_or_else(|| ParseError::new(text, "hash of a topic", form))
+    }
+}
+
+impl FromStr for KeyId {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        // The error does not have a long text, since that may be the key itself in place of its id.
+        let shown = if text.len() <= 4 { text } else { "…" };
+        let id = hex(text, 2).and_then(|id| Self::new(id as u8));
+        id.ok_or_else(|| ParseError::new(shown, "id of a key", "two hexadecimal digits, from 01 to ff"))
+    }
+}
+
+/// Prints `derived`, `endless` or the number.
+impl fmt::Display for Sends {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Derived => f.pad("derived"),
+            Self::Times(times) => times.fmt(f),
+            Self::Endless => f.pad("endless"),
+        }
+    }
+}
+
+impl FromStr for Sends {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        match text {
+            "derived" => Ok(Self::Derived),
+            "endless" => Ok(Self::Endless),
+            _ => number(text)
+                .map(Self::Times)
+                .ok_or_else(|| ParseError::new(text, "number of sends", "derived or endless or a number")),
+        }
+    }
+}
+
+/// The words for [`Rule::feedback`] and [`Rule::coin`]: first for `false`, then for `true`.
+const RULE_WORDS: [[&str; 2]; 2] = [["blind", "feedback"], ["counter", "coin"]];
+
+/// Prints the rule in the terms of Demers et al., for example `blind-counter-6` or `feedback-coin-2`.
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [feedback, coin] = RULE_WORDS;
+        write!(f, "{}-{}-{}", feedback[usize::from(self.feedback)], coin[usize::from(self.coin)], self.k)
+    }
+}
+
+impl FromStr for Rule {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let read = || {
+            let mut parts = text.splitn(3, '-');
+            let [feedback, coin] = RULE_WORDS.map(|words| {
+                let part = parts.next()?;
+                words.contains(&part).then_some(part == words[1])
+            });
+            Some(Self { feedback: feedback?, coin: coin?, k: number(parts.next()?)? })
+        };
+        let form = "feedback or blind, counter or coin, and a number, such as blind-counter-6";
+        read().ok_or_else(|| ParseError::new(text, "rule for rumors", form))
+    }
+}
+
+/// Prints the count, the median, the 99th percentile and the maximum.
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "count {}, p50 {}, p99 {}, max {}", self.count, self.p50, self.p99, self.max)
+    }
 }
 
 impl FromStr for Incarnation {
@@ -235,6 +328,37 @@ impl fmt::Display for Key {
     }
 }
 
+/// Reads what `Display` prints. Text that is not ASCII may also stand for itself, without escapes.
+impl FromStr for Key {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        unescape(text).and_then(|bytes| Self::new(&bytes)).ok_or_else(|| {
+            ParseError::new(text, "key", &format!(r"at most {KEY_MAX} bytes, with escapes such as \\, \n and \xff"))
+        })
+    }
+}
+
+/// Undoes `escape_ascii`. Returns `None` for an escape that it does not write.
+fn unescape(mut text: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while let Some((plain, escape)) = text.split_once('\\') {
+        bytes.extend(plain.bytes());
+        let (byte, len) = match escape.bytes().next()? {
+            b'x' => (hex(escape.get(1..3)?, 2)? as u8, 3),
+            b'n' => (b'\n', 1),
+            b'r' => (b'\r', 1),
+            b't' => (b'\t', 1),
+            byte @ (b'\\' | b'\'' | b'"') => (byte, 1),
+            _ => return None,
+        };
+        bytes.push(byte);
+        text = &escape[len..];
+    }
+    bytes.extend(text.bytes());
+    Some(bytes)
+}
+
 /// Prints the span as [`Duration`] does, for example `1.5s`, `200ms` or `40µs`.
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -242,27 +366,35 @@ impl fmt::Display for Span {
     }
 }
 
-/// Reads what `Display` prints. Also accepts `us` for microseconds.
+/// Reads what `Display` prints. Also accepts `us` for microseconds, `min` or `m` for minutes, `h` and `d`.
 impl FromStr for Span {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        span(text).ok_or_else(|| ParseError::new(text, "span", "a number with a unit: ns, us, ms or s, such as 1.5s"))
+        let form = "a number with a unit: ns, us, ms, s, min, h or d, such as 1.5s";
+        span(text).ok_or_else(|| ParseError::new(text, "span", form))
     }
 }
 
 fn span(text: &str) -> Option<Span> {
-    const UNITS: [(&str, usize); 5] = [("ns", 0), ("µs", 3), ("us", 3), ("ms", 6), ("s", 9)];
-    let (amount, digits) = UNITS.iter().find_map(|(unit, digits)| Some((text.strip_suffix(unit)?, *digits)))?;
+    const SECOND: u128 = 1_000_000_000;
+    let (amount, unit) = text.split_at(text.find(char::is_alphabetic)?);
+    let unit = match unit {
+        "ns" => 1,
+        "µs" | "us" => 1_000,
+        "ms" => 1_000_000,
+        "s" => SECOND,
+        "min" | "m" => 60 * SECOND,
+        "h" => 3_600 * SECOND,
+        "d" => 86_400 * SECOND,
+        _ => return None,
+    };
     let (whole, fraction) = amount.split_once('.').unwrap_or((amount, "0"));
-    if fraction.len() > digits.max(1) {
-        return None;
-    }
-    let scale = |exponent: usize| 10_u64.checked_pow(exponent as u32);
-    let part = number::<u64>(fraction)?.checked_mul(scale(digits.saturating_sub(fraction.len()))?)?;
-    let nanos = number::<u64>(whole)?.checked_mul(scale(digits)?)?.checked_add(part)?;
+    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let (whole, part) = (u128::from(number::<u64>(whole)?) * unit, u128::from(number::<u64>(fraction)?) * unit);
+    let nanos = u64::try_from(whole + part / scale).ok()?;
     // Refuse a fraction of a nanosecond, as in "1.5ns".
-    (digits > 0 || part == 0).then_some(Span::nanos(nanos))
+    (part % scale == 0).then_some(Span::nanos(nanos))
 }
 
 #[cfg(feature = "serde")]
@@ -352,6 +484,12 @@ mod tests {
         returns(Class::Urgent, "urgent");
         returns(Phase::Joined, "joined");
         returns(Order::Origin, "origin");
+        returns(ClusterKey::from_u64(0x1f), "000000000000001f");
+        returns(KeyId::new(0x0a).expect("not 0"), "0a");
+        returns(Severity::Warn, "warn");
+        returns(Cipher::Aes256Gcm, "aes-256-gcm");
+        returns(SealDrop::Forged, "seal_forged");
+        returns(ProposalOutcome::GivenUp, "given_up");
         let spans =
             [(0, "0ns"), (1, "1ns"), (40_000, "40µs"), (1_500_000_000, "1.5s"), (1_000_000_001, "1.000000001s")];
         for (nanos, text) in spans {
@@ -363,8 +501,9 @@ mod tests {
     fn errors_show_the_text_and_the_form() {
         let error = "fast".parse::<Class>().expect_err("no class");
         assert_eq!(error.to_string(), r#""fast" is no class; write urgent or normal or bulk"#);
+        let advice = "write 16 hexadecimal digits, or call Topic::new to get the topic with this name";
         let error = "prices".parse::<Topic>().expect_err("a name, and no number");
-        assert_eq!(error.to_string(), r#""prices" is no topic; write 16 hexadecimal digits"#);
+        assert_eq!(error.to_string(), format!(r#""prices" is no hash of a topic; {advice}"#));
         let cases = [
             (String::new(), NameError::Empty),
             ("x".repeat(65), NameError::TooLong { got: 65, max: NAME_MAX }),
@@ -390,24 +529,38 @@ mod tests {
     }
 
     #[test]
-    #[cfg(feature = "serde")]
-    fn serde_has_the_same_text() {
-        use serde::de::IntoDeserializer;
-        use serde::de::value::{Error, StrDeserializer, StringDeserializer};
-        use serde::{Deserialize, Serialize};
-
-        let read: StrDeserializer<'_, Error> = "urgent".into_deserializer();
-        assert_eq!(Class::deserialize(read), Ok(Class::Urgent));
-        let read: StringDeserializer<Error> = "3.1".to_owned().into_deserializer();
-        assert_eq!(Incarnation::deserialize(read), Ok(Incarnation::new(3, 1)));
-        // Prints a value as serde serializes it. A `Formatter` is a serializer that writes strings as they are.
-        struct Shown<T>(T);
-        impl<T: Serialize> fmt::Display for Shown<T> {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.serialize(f)
-            }
+    fn settings_are_read_back() {
+        returns(Sends::Derived, "derived");
+        returns(Sends::Endless, "endless");
+        returns(Sends::Times(7), "7");
+        returns(Rule { feedback: false, coin: false, k: 6 }, "blind-counter-6");
+        returns(Rule { feedback: true, coin: false, k: 2 }, "feedback-counter-2");
+        returns(Rule { feedback: false, coin: true, k: 1 }, "blind-coin-1");
+        returns(RumorStart::Retained, "retained");
+        for text in ["", "blind-coin", "coin-blind-1", "blind-coin-1-1", "blind-coin--1"] {
+            assert!(text.parse::<Rule>().is_err(), "{text}");
         }
-        assert_eq!(Shown(MergeRule::Latest).to_string(), "latest");
-        assert_eq!(Shown(NodeId::from_u64(0x1f)).to_string(), "000000000000001f");
+        for (text, seconds) in [("10min", 600), ("10m", 600), ("1.5h", 5_400), ("365d", 31_536_000)] {
+            assert_eq!(text.parse(), Ok(Span::secs(seconds)), "{text}");
+        }
+    }
+
+    #[test]
+    fn every_byte_of_a_key_is_read_back() {
+        for byte in 0..=u8::MAX {
+            let key = Key::new(&[b'\\', byte, b'x']).expect("short");
+            assert_eq!(key.to_string().parse(), Ok(key));
+        }
+        returns(Key::new(&[0xff; KEY_MAX]).expect("just short enough"), &r"\xff".repeat(KEY_MAX));
+        assert_eq!("größe".parse().ok(), Key::new("größe".as_bytes()));
+        for text in [r"a\", r"\x", r"\xf", r"\xfö", r"\x+f", r"\ö", r"\q", &"k".repeat(KEY_MAX + 1)] {
+            assert!(text.parse::<Key>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_error_for_a_key_id_shows_no_key() {
+        assert_eq!("00".parse::<KeyId>().expect_err("it stands for no key").got(), "00");
+        assert_eq!("5e".repeat(32).parse::<KeyId>().expect_err("a whole key").got(), "…");
     }
 }

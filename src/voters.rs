@@ -38,14 +38,14 @@ closed_enum! {
 /// assert_eq!(voters.seen(members).standing(), Standing::Minority);
 /// # Ok::<(), &str>(())
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Voters {
     count: u32,
     tag: Option<(Box<str>, Box<str>)>,
 }
 
 /// The declared number of voters, and how many of them a node sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SeenVoters {
     /// The declared number of voters.
     pub declared: u32,

@@ -80,6 +80,17 @@ pub enum RumorStart {
     Retained,
 }
 
+impl RumorStart {
+    /// The name by which a configuration selects this start.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Now => "now",
+            Self::Retained => "retained",
+        }
+    }
+}
+
 /// All parameters of the protocol.
 ///
 /// Some defaults depend on the [`Profile`]: LAN, WAN or local. All other defaults are the same in the three profiles.
@@ -88,7 +99,7 @@ pub enum RumorStart {
 /// `expected_loss_permille` must be the same at all nodes. From them, each node computes when a change has reached all
 /// members. If the results differ, no data is lost. But as long as members write keys, the nodes compare their state
 /// again and again, and nothing reports this.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The interval at which a node probes other members (SWIM's T). Default: 1 s (LAN), 5 s (WAN), 500 ms (local).
     /// memberlist has 1 s, 5 s and 1 s. With a longer interval, failures are detected later, and idle nodes send fewer

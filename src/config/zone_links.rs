@@ -16,7 +16,7 @@ use crate::time::Span;
 /// let mut link = bruit::ZoneLink::default();
 /// link.interval = Duration::from_secs(30);
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct ZoneLink {
     /// The interval at which each node contacts members of the other zone, to compare the data of the two zones, and to
@@ -41,7 +41,7 @@ impl Default for ZoneLink {
 ///
 /// Nodes exchange most data within their zone. Pass this to [`Params::with_zone_links`](super::Params::with_zone_links)
 /// to change how they exchange data with other zones. All nodes should have the same settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ZoneLinks {
     every: ZoneLink,
     pairs: Vec<(Name, Name, ZoneLink)>,

@@ -1,6 +1,7 @@
 //! Counters as plain fields of a node: one for each reason to drop a datagram, for each kind of section and for each
 //! notable event.
 
+use core::fmt;
 use core::ops::AddAssign;
 
 use crate::error::DropReason;
@@ -19,7 +20,7 @@ macro_rules! counters {
         ///
         /// The counters that each probe updates are adjacent in memory, so that they share cache lines. This is why
         /// `kinds` is in reverse order: the most frequent kinds are at its end, next to the first named counters.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, PartialEq, Eq)]
         #[repr(C)]
         pub struct Counters {
             dropped: [u64; DropReason::ALL.len()],
@@ -264,6 +265,29 @@ counters! {
     /// Requests for votes about fences that this node refused, because the vote would contradict an earlier one or this
     /// node's own view of the members, or because this node was not a member.
     votes_refused,
+}
+
+/// Prints only the counters that are not 0. There are some two hundred, and most of them never count anything.
+impl fmt::Debug for Counters {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Counters");
+        let mut print = |prefix: &str, name: &str, count: u64| {
+            if count > 0 {
+                fields.field(&[prefix, name].concat(), &count);
+            }
+        };
+        for (name, count) in self.named() {
+            print("", name, count);
+        }
+        for reason in DropReason::ALL {
+            print("dropped.", reason.name(), self.dropped(*reason));
+        }
+        for kind in Kind::ALL {
+            print("received.", kind.name(), self.received(*kind));
+            print("sent.", kind.name(), self.sent(*kind));
+        }
+        fields.finish_non_exhaustive()
+    }
 }
 
 impl AddAssign<&Self> for Counters {

@@ -26,7 +26,7 @@ impl fmt::Debug for Histogram {
 }
 
 /// A summary of a distribution, in microseconds. All values but `count` have two significant digits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Summary {
     /// The number of recorded durations.
     pub count: u64,

@@ -51,7 +51,7 @@ const SUPPORTS_ZONES: u8 = 1 << 6;
 const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES) == 0);
 
 /// The datagrams and bytes that this node has exchanged with a zone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ZoneTraffic {
     /// Datagrams sent to members of the zone.
     pub sent_datagrams: u64,

@@ -43,7 +43,7 @@ use super::system;
 ///
 /// [`Handle::fence`]: super::Handle::fence
 /// [`Notice::Released`]: crate::Notice::Released
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Fence {
     /// The deadline, on the clock of `system::since_boot`.
     until: Duration,

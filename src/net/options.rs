@@ -10,7 +10,7 @@ use crate::error::{ConfigError, in_range};
 pub const BATCH_MAX: usize = 1_024;
 
 /// The settings of a node's socket and its event loop.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Options {
     /// The address and port to listen on. Default: `0.0.0.0:4100`. For port 0 the kernel chooses a port. The node
     /// advertises that port if the port of [`Identity::addr`](crate::Identity::addr) is 0 too. `[::]` accepts IPv4 as

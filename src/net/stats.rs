@@ -41,7 +41,7 @@ pub struct Member {
 }
 
 /// A zone as the node sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Zone {
     /// The name of the zone. Empty for the members that are in no zone.
@@ -84,7 +84,7 @@ impl IoMode {
 }
 
 /// The use of one of the limits in [`Limits`](crate::Limits), for example how many slots for members are taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Usage {
     /// The name of the limit in [`Limits`](crate::Limits).
     pub name: &'static str,
@@ -95,7 +95,7 @@ pub struct Usage {
 }
 
 /// The identity of a node, its health, and how full its tables and queues are.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Info {
     /// The node's name.
     pub name: Name,
@@ -141,7 +141,7 @@ pub struct Info {
 }
 
 /// The distribution of one measured quantity, with its name and unit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Figure {
     /// The name of the measured quantity.
     pub name: &'static str,
@@ -153,7 +153,7 @@ pub struct Figure {
 
 /// A histogram of a measured duration since the start: the number of measurements in each range. Monitoring systems can
 /// add up the counts of several nodes, and subtract earlier counts from later ones.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Ranges {
     /// The name of the measured quantity, as in [`Figure::name`].
@@ -177,7 +177,7 @@ impl Ranges {
 }
 
 /// A suspected member, and the members that accuse it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Suspicion {
     /// The name of the suspect.
@@ -187,7 +187,7 @@ pub struct Suspicion {
 }
 
 /// Everything counted and measured since the start, as of one moment.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Stats {
     /// The time since the event loop published these counters and histograms. It is near zero unless the loop hangs or
     /// has ended.

@@ -3,9 +3,10 @@
 use core::fmt;
 
 use super::incoming::Incoming;
+use super::leaving::Shutdown;
 use super::rumors::{Delivery, Rumor};
 use super::state::{Change, Merged};
-use super::stats::{IoMode, Member};
+use super::stats::{IoMode, Member, Usage};
 use crate::excerpt::Excerpt;
 use crate::text::named_variants;
 
@@ -77,5 +78,23 @@ impl fmt::Display for Merged {
             }
             Self::Conflict => f.write_str("several values, which were written concurrently"),
         }
+    }
+}
+
+/// Prints a sentence without a full stop.
+impl fmt::Display for Shutdown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Left { told } => write!(f, "left the cluster; members that acknowledged it: {told}"),
+            Self::Stopped => f.write_str("ended without leaving the cluster; the other members may see a crash"),
+            Self::Hangs => f.write_str("the event loop hangs, or was never run; the node ends when the loop goes on"),
+        }
+    }
+}
+
+/// Prints the name of the limit and its use, for example `members: 3 of 1024`.
+impl fmt::Display for Usage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {} of {}", self.name, self.used, self.max)
     }
 }

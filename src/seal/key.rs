@@ -113,7 +113,7 @@ mod text {
     use crate::seal::cipher::{Cipher, KEY_LEN, Secret};
 
     /// The reason why a text is no key. The error message never contains the text, because it may be a mistyped key.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
     #[non_exhaustive]
     pub enum KeyError {
         /// The text does not have 64 characters.

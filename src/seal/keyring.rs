@@ -15,7 +15,7 @@ pub const KEYS_MAX: usize = 4;
 pub struct Keyring(ArrayVec<Key, KEYS_MAX>);
 
 /// The reason why some keys are no [`Keyring`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum KeyringError {
     /// There is no key.

@@ -62,7 +62,7 @@ closed_enum! {
 }
 
 /// The number of datagrams dropped for each [`SealDrop`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SealDrops([u64; SealDrop::ALL.len()]);
 
 impl SealDrops {

@@ -7,6 +7,7 @@ mod handle;
 mod hosts;
 mod incoming;
 mod networks;
+mod printing;
 mod rounds;
 mod rumors;
 mod several_loops;
