@@ -9,7 +9,7 @@ use crate::state::StateRef;
 
 /// A member as it was when an event was reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct MemberRef {
     /// The id of the member: the hash of its name.
     pub id: NodeId,

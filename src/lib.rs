@@ -64,8 +64,11 @@
 //! - `net` (default): sockets, threads and the event loop, best on Linux.
 //! - `seal`: encrypts and authenticates datagrams, see [`seal`]. Needs a C compiler.
 //! - `aes`: the same as `seal`, and keys for AES-256-GCM.
-//! - `serde`: ids, names and members can be serialized and deserialized, events only serialized. In JSON, ids and names
-//!   have the same text as `Display` prints.
+//! - `serde`: settings, ids, names, members, rumors and values can be serialized and deserialized. Events, notices and
+//!   statistics can be serialized, and secret keys never. In formats such as JSON, ids and names have the same text as
+//!   `Display` prints. [`Config`], [`Limits`], [`ZoneLinks`] and `net::Options` can be part of your program's
+//!   configuration file: missing fields get their defaults, unknown fields are refused, and durations are texts such as
+//!   `500ms` or `10min`. The ranges of the values are checked later, by [`Params`] and at the start of the node.
 //! - `tracing`: the event loop reports what happens to a node as events of the crate `tracing`, so that it appears in
 //!   the log of your program. The target is `bruit`. There are events for changes of the membership, for what an
 //!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/tracing.md` lists them.
@@ -98,6 +101,8 @@ mod config;
 mod error;
 mod event;
 mod excerpt;
+#[cfg(feature = "serde")]
+mod human_duration;
 mod id;
 mod limits;
 mod measure;
@@ -110,6 +115,8 @@ mod notice;
 #[cfg(feature = "plan")]
 pub mod plan;
 mod proposals;
+#[cfg(feature = "serde")]
+mod reports;
 mod rng;
 mod rumor;
 pub mod seal;

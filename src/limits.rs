@@ -21,7 +21,11 @@ const STATE_OWNERS_MAX: u32 = 2 * STATE_KEYS;
 ///
 /// When a capacity is exhausted, new entries are refused and counted. Entries that are in a table already are not
 /// affected, except where a field says so. All memory for the capacities is allocated when the node starts.
+///
+/// With the feature `serde`, missing fields get the values of [`Limits::default`]. They do not grow with `members`, as
+/// those of [`Limits::for_members`] do.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 pub struct Limits {
     /// The maximum number of members in the member table, this node included. Default: 1,024. Dead and departed members
     /// count too. When the table is full, a new member replaces the one that has been down for longest. If all members

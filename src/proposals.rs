@@ -21,6 +21,7 @@ const FAILURES_MAX: u32 = 20;
 
 /// A change to the members of a consensus group, for the group to decide on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Proposal {
     /// Add this member as a learner: it receives the log, but has no vote.
     AddLearner {
@@ -99,6 +100,7 @@ impl ProposalOutcome {
 
 /// The present members of a consensus group, given by their ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct ConsensusGroup<'a> {
     /// The members that vote.
     pub voters: &'a [NodeId],
@@ -108,19 +110,41 @@ pub struct ConsensusGroup<'a> {
 
 /// The rules by which [`Proposals`] suggests changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct ProposalRules {
     /// The number of voters that the group should have. An odd number is best: four voters survive the failure of one,
     /// and so do three.
     pub voters: u32,
     /// The time for which a member must be up without any change before it is added or promoted. Default: 30 s. At
     /// least 100 ms.
+    #[cfg_attr(feature = "serde", serde(default = "defaults::stable_for", with = "crate::human_duration"))]
     pub stable_for: Duration,
     /// The time for which a member must be down before it is replaced or removed. Default: 10 min. At least
     /// `stable_for`. Choose a time in which a host that can return usually has returned.
+    #[cfg_attr(feature = "serde", serde(default = "defaults::gone_for", with = "crate::human_duration"))]
     pub gone_for: Duration,
     /// The number of members to keep track of. Default: 1,024, like [`Limits::members`](crate::Limits::members).
     /// Further members are ignored, except for those of the group.
+    #[cfg_attr(feature = "serde", serde(default = "defaults::members"))]
     pub members: u32,
+}
+
+/// The values of missing fields. The number of voters has no default, so [`ProposalRules`] as a whole has none.
+#[cfg(feature = "serde")]
+mod defaults {
+    use super::{Duration, ProposalRules};
+
+    pub(super) const fn stable_for() -> Duration {
+        ProposalRules::new(1).stable_for
+    }
+
+    pub(super) const fn gone_for() -> Duration {
+        ProposalRules::new(1).gone_for
+    }
+
+    pub(super) const fn members() -> u32 {
+        ProposalRules::new(1).members
+    }
 }
 
 impl ProposalRules {

@@ -39,13 +39,22 @@ closed_enum! {
 /// # Ok::<(), &str>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Voters {
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "at_least_one"))]
     count: u32,
     tag: Option<(Box<str>, Box<str>)>,
 }
 
+/// Reads a number of voters. Refuses 0, as [`Voters::new`] does.
+#[cfg(feature = "serde")]
+fn at_least_one<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    serde::Deserialize::deserialize(deserializer).map(core::num::NonZeroU32::get)
+}
+
 /// The declared number of voters, and how many of them a node sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SeenVoters {
     /// The declared number of voters.
     pub declared: u32,

@@ -17,11 +17,13 @@ use crate::time::Span;
 /// link.interval = Duration::from_secs(30);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 #[non_exhaustive]
 pub struct ZoneLink {
     /// The interval at which each node contacts members of the other zone, to compare the data of the two zones, and to
     /// find out whether the other zone can be reached. Default: 10 s. If it is shorter than the probe interval, the
     /// probe interval applies.
+    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
     pub interval: Duration,
     /// The number of members of the other zone that each node contacts in an interval. Default: 1.
     pub fanout: u32,
@@ -41,6 +43,8 @@ impl Default for ZoneLink {
 ///
 /// Nodes exchange most data within their zone. Pass this to [`Params::with_zone_links`](super::Params::with_zone_links)
 /// to change how they exchange data with other zones. All nodes should have the same settings.
+///
+/// With the feature `serde`, the fields are `every`, `down_after` and `pairs`. Each pair has two `zones` and a `link`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ZoneLinks {
     every: ZoneLink,
@@ -114,6 +118,60 @@ impl ZoneLinks {
             }
         }
         in_range("zones.down_after", Span::from(self.down_after).as_nanos(), least * 10, 365 * day)
+    }
+}
+
+#[cfg(feature = "serde")]
+mod form {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+    use super::{Duration, Name, ZoneLink, ZoneLinks};
+
+    /// The serialized form of [`ZoneLinks`], whose pairs are not checked yet.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename = "ZoneLinks", default, deny_unknown_fields)]
+    struct Links {
+        every: ZoneLink,
+        #[serde(with = "crate::human_duration")]
+        down_after: Duration,
+        pairs: Vec<Pair>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Pair {
+        zones: (Name, Name),
+        link: ZoneLink,
+    }
+
+    impl Links {
+        fn of(links: &ZoneLinks) -> Self {
+            let pairs = links.pairs.iter().map(|&(a, b, link)| Pair { zones: (a, b), link }).collect();
+            Self { every: links.every, down_after: links.down_after, pairs }
+        }
+    }
+
+    impl Default for Links {
+        fn default() -> Self {
+            Self::of(&ZoneLinks::default())
+        }
+    }
+
+    impl Serialize for ZoneLinks {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            Links::of(self).serialize(serializer)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for ZoneLinks {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let Links { every, down_after, pairs } = Links::deserialize(deserializer)?;
+            let mut links = Self::default().with_every(every).with_down_after(down_after);
+            for Pair { zones: (a, b), link } in pairs {
+                links = links.with_pair((a.as_str(), b.as_str()), link).map_err(de::Error::custom)?;
+            }
+            Ok(links)
+        }
     }
 }
 

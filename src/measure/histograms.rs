@@ -27,6 +27,7 @@ impl fmt::Debug for Histogram {
 
 /// A summary of a distribution, in microseconds. All values but `count` have two significant digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Summary {
     /// The number of recorded durations.
     pub count: u64,
@@ -125,6 +126,7 @@ impl Default for Histogram {
 
 /// The histograms that a node records itself. The event loop around it records more.
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct NodeHistograms {
     /// The time from a direct ping to its ack.
     pub probe_rtt: Histogram,

@@ -3,6 +3,7 @@
 /// The numbers of requests that a node has refused to certain senders since its start. [`Counters`](crate::Counters) has everything else that it
 /// refuses. Later versions may add fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Refused {
     /// Requests of non-members that got no answer because their network had used up its share of

@@ -52,6 +52,7 @@ const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_
 
 /// The datagrams and bytes that this node has exchanged with a zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ZoneTraffic {
     /// Datagrams sent to members of the zone.
     pub sent_datagrams: u64,

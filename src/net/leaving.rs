@@ -25,6 +25,7 @@ const STOPPED_WITHIN: Duration = Duration::from_millis(100);
 
 /// How a node has ended, as [`Handle::shutdown`] reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Shutdown {
     /// The node has left the cluster, and then ended.

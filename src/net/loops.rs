@@ -28,6 +28,8 @@ use crate::rumor::LOOPS_MAX;
 /// rumors apply to each of them. The limits on datagrams and bytes per second are divided among them. The rumors of one
 /// publisher are handled by one event loop, so several help only if many members publish. Members of earlier builds,
 /// and those with one event loop, need no setting. More than one works only on Linux.
+///
+/// With the feature `serde`, the fields are `count`, which is a number or `auto`, and `pinned`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Loops {
     count: u8,
@@ -90,6 +92,50 @@ impl FromStr for Loops {
     /// Reads a number from 1 to 32, or `auto` for one event loop for each processor core.
     fn from_str(text: &str) -> Result<Self, ConfigError> {
         if text == "auto" { Ok(Self::one_for_each_core()) } else { Self::new(text.parse().unwrap_or(0)) }
+    }
+}
+
+#[cfg(feature = "serde")]
+mod form {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+    use super::Loops;
+    use crate::text::number_or_word;
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename = "Loops", default, deny_unknown_fields)]
+    struct Fields {
+        #[serde(deserialize_with = "count")]
+        count: u8,
+        pinned: bool,
+    }
+
+    impl Default for Fields {
+        fn default() -> Self {
+            Self { count: Loops::ONE.count, pinned: Loops::ONE.is_pinned }
+        }
+    }
+
+    /// Reads a number of event loops, and checks its range.
+    fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
+        let loops = if deserializer.is_human_readable() {
+            number_or_word(deserializer, "a number or \"auto\"")
+        } else {
+            Loops::new(u8::deserialize(deserializer)?.into()).map_err(de::Error::custom)
+        };
+        loops.map(|loops| loops.count)
+    }
+
+    impl Serialize for Loops {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            Fields { count: self.count, pinned: self.is_pinned }.serialize(serializer)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Loops {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            Fields::deserialize(deserializer).map(|fields| Self { count: fields.count, is_pinned: fields.pinned })
+        }
     }
 }
 

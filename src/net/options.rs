@@ -11,6 +11,7 @@ pub const BATCH_MAX: usize = 1_024;
 
 /// The settings of a node's socket and its event loop.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 pub struct Options {
     /// The address and port to listen on. Default: `0.0.0.0:4100`. For port 0 the kernel chooses a port. The node
     /// advertises that port if the port of [`Identity::addr`](crate::Identity::addr) is 0 too. `[::]` accepts IPv4 as
@@ -28,6 +29,7 @@ pub struct Options {
     /// The time for which the event loop keeps looking for datagrams after the last one, before it sleeps. Default: 0,
     /// so it sleeps at once. A longer time lowers the latency, as the scheduler need not wake the loop, but keeps up to
     /// one core busy. Other threads that wait for this core may run in between.
+    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
     pub spin: Duration,
     /// The highest number of datagrams that one system call receives or sends. Default: 32. With a larger batch the
     /// event loop needs fewer system calls under load. Each datagram of the batch takes `max_datagram` plus 65,536

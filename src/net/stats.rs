@@ -42,6 +42,7 @@ pub struct Member {
 
 /// A zone as the node sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Zone {
     /// The name of the zone. Empty for the members that are in no zone.
@@ -85,6 +86,7 @@ impl IoMode {
 
 /// The use of one of the limits in [`Limits`](crate::Limits), for example how many slots for members are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Usage {
     /// The name of the limit in [`Limits`](crate::Limits).
     pub name: &'static str,
@@ -96,6 +98,7 @@ pub struct Usage {
 
 /// The identity of a node, its health, and how full its tables and queues are.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Info {
     /// The node's name.
     pub name: Name,
@@ -142,6 +145,7 @@ pub struct Info {
 
 /// The distribution of one measured quantity, with its name and unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Figure {
     /// The name of the measured quantity.
     pub name: &'static str,
@@ -154,6 +158,7 @@ pub struct Figure {
 /// A histogram of a measured duration since the start: the number of measurements in each range. Monitoring systems can
 /// add up the counts of several nodes, and subtract earlier counts from later ones.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Ranges {
     /// The name of the measured quantity, as in [`Figure::name`].
@@ -178,6 +183,7 @@ impl Ranges {
 
 /// A suspected member, and the members that accuse it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Suspicion {
     /// The name of the suspect.
@@ -188,19 +194,25 @@ pub struct Suspicion {
 
 /// Everything counted and measured since the start, as of one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Stats {
     /// The time since the event loop published these counters and histograms. It is near zero unless the loop hangs or
     /// has ended.
     pub age: Duration,
     /// The counters of the node; see [`Counters`](crate::Counters).
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::reports::as_map"))]
     pub counters: Vec<(&'static str, u64)>,
     /// The number of received datagrams that the node dropped, by reason.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::reports::as_map"))]
     pub drops: Vec<(DropReason, u64)>,
     /// The number of messages received, by kind. A datagram can contain several messages.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::reports::as_map"))]
     pub received: Vec<(Kind, u64)>,
     /// The number of messages sent, by kind. A datagram can contain several messages.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::reports::as_map"))]
     pub sent: Vec<(Kind, u64)>,
     /// The counters of the event loop: system calls, and datagrams that the kernel refused or dropped.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::reports::as_map"))]
     pub io: Vec<(&'static str, u64)>,
     /// The distributions of everything that the node and its event loop measure.
     pub histograms: Vec<Figure>,

@@ -47,13 +47,21 @@ impl serde::Serialize for KeyId {
     }
 }
 
+#[cfg(feature = "serde")]
+impl<'de> serde::Deserialize<'de> for KeyId {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
 /// A key that all nodes of a cluster share: 32 random bytes for one [`Cipher`]. An attacker that has the key can read and
 /// forge all datagrams of the cluster.
 ///
 /// As text, a key is 64 hexadecimal digits. The name of the cipher and a space precede them, as in `aes-256-gcm 00ff…`,
 /// unless it is AEGIS-128L.
 ///
-/// Clones share one copy in memory, which is wiped when the last of them is dropped. `Debug` prints only the id.
+/// Clones share one copy in memory, which is wiped when the last of them is dropped. `Debug` prints only the id. A key
+/// cannot be serialized, so that it never ends up in a log or a copy of the settings.
 #[derive(Clone)]
 pub struct Key {
     id: KeyId,
