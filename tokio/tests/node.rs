@@ -83,7 +83,8 @@ async fn until(what: &str, mut come_true: impl FnMut() -> bool) {
     }
 }
 
-/// Polls a future once, and then drops it. Returns its output if it was ready.
+/// Polls a future once, and then drops it. Returns its output if it was ready. A command is rarely ready, but may be:
+/// on a busy machine, other threads can carry it out before this one looks for the result.
 async fn cancelled<F: Future>(future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     poll_fn(|cx| match future.as_mut().poll(cx) {
@@ -137,8 +138,7 @@ async fn a_cancelled_next_loses_nothing(way: Way) {
 async fn a_cancelled_publication_arrives_once(way: Way) {
     let [speaker, listener] = two(way).await;
     for byte in 0..10 {
-        let id = cancelled(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
-        assert_eq!(id, None, "the node has to answer first");
+        cancelled(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
         assert_eq!(hear(&listener).await, byte);
     }
 }
@@ -146,8 +146,8 @@ async fn a_cancelled_publication_arrives_once(way: Way) {
 async fn cancelled_commands_are_carried_out_as_a_whole(way: Way) {
     let speaker = start(way, "speaker", &[]).await;
     let listener = start(way, "listener", &[speaker.handle().addr()]).await;
-    assert!(cancelled(listener.subscribe(None, Order::Origin)).await.is_none());
-    assert!(cancelled(speaker.call(|node| node.watch_key(b"k"))).await.is_none());
+    cancelled(listener.subscribe(None, Order::Origin)).await;
+    cancelled(speaker.call(|node| node.watch_key(b"k"))).await;
     let used = |node: &Node, limit: &str| {
         node.handle().info().limits.iter().find(|usage| usage.name == limit).expect("the name of a limit").used
     };
@@ -182,7 +182,7 @@ async fn a_cancelled_start_leaves_no_node_behind() {
     let seed = start(Node::new, "seed", &[]).await;
     let bind = SocketAddr::from(([127, 0, 9, 1], 4_100));
     let starts = builder("b", &[seed.handle().addr()]).bind(bind);
-    assert!(cancelled(bruit_tokio::start(starts.clone())).await.is_none());
+    cancelled(bruit_tokio::start(starts.clone())).await;
     // The port is taken until the first node has ended.
     let began = Instant::now();
     let node = loop {
@@ -196,7 +196,7 @@ async fn a_cancelled_start_leaves_no_node_behind() {
 
 async fn a_cancelled_shutdown_goes_on(way: Way) {
     let [stays, leaves] = two(way).await;
-    assert!(cancelled(leaves.shutdown(PATIENCE)).await.is_none());
+    cancelled(leaves.shutdown(PATIENCE)).await;
     assert!(has_left(&stays).await);
     assert_eq!(leaves.shutdown(PATIENCE).await, Shutdown::Left { told: 1 });
     while leaves.next().await.is_some() {}
