@@ -51,3 +51,12 @@ fn systemd_is_told_of_the_state() {
     until("it reports that it ends", || next().starts_with("STOPPING=1\n"));
     assert_eq!(agent.end(), Some(0));
 }
+
+#[test]
+fn the_systemd_unit_permits_pinned_loops() {
+    let unit = include_str!("../../../../contrib/systemd/bruit.service");
+    let mut filters = unit.lines().filter_map(|line| line.strip_prefix("SystemCallFilter="));
+    // The last line that names a call or its group decides.
+    let last = filters.rfind(|filter| filter.contains("@resources") || filter.contains("sched_setaffinity"));
+    assert!(last.is_some_and(|filter| !filter.starts_with('~')), "{last:?}");
+}
