@@ -3,6 +3,10 @@
 #   kubectl apply -f statefulset.yaml
 #   kubectl exec bruit-0 -- /bruit members
 #   kubectl port-forward bruit-0 9464        # then open http://127.0.0.1:9464/
+#
+# To encrypt, make a Secret before the first start, and remove the `#` from the lines about the key at three places below:
+#
+#   bruit keygen bruit.key && kubectl create secret generic bruit-key --from-file=bruit.key
 ---
 # Other agents may have to join before any is ready, so the name of the service stands for all pods at any time.
 apiVersion: v1
@@ -70,6 +74,8 @@ spec:
           env:
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
+            #- name: BRUIT_KEY_FILE
+            #  value: /etc/bruit/bruit.key
           ports:
             - name: gossip
               containerPort: 4100
@@ -100,6 +106,13 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/bruit
+            #- name: key
+            #  mountPath: /etc/bruit
+            #  readOnly: true
       volumes:
         - name: run
           emptyDir: {}
+        #- name: key
+        #  secret:
+        #    secretName: bruit-key
+        #    defaultMode: 0400
