@@ -3,6 +3,7 @@
 use bruit::net::{Delivery, Rumor};
 use bruit::{Event, NodeId};
 use bruit_terminal::output::{DIM, DOUBTFUL, PLAIN, Paint, micros};
+use bruit_terminal::screen::is_unprintable;
 use serde_json::Value;
 
 use crate::agent::names::Names;
@@ -74,10 +75,15 @@ pub fn line(doc: &Value, paint: Paint) -> String {
             };
             let hops = number("hops");
             let way = format!("#{}  {age}  {hops} {}", number("sequence"), if hops == 1 { "hop" } else { "hops" });
-            format!("{}  {}  {}  {payload}", text("origin"), printable(text("topic")), paint.paint(DIM, &way))
+            format!(
+                "{}  {}  {}  {payload}",
+                printable(text("origin")),
+                printable(text("topic")),
+                paint.paint(DIM, &way)
+            )
         }
         "rumors_lost" => {
-            let (from, to, origin) = (number("from"), number("to"), text("origin"));
+            let (from, to, origin) = (number("from"), number("to"), printable(text("origin")));
             paint.paint(DOUBTFUL, &format!("rumors {from} to {to} of {origin} are lost: no member has them any more"))
         }
         "resync" => {
@@ -90,7 +96,7 @@ pub fn line(doc: &Value, paint: Paint) -> String {
 
 /// Returns a text with its control characters escaped, so that the terminal does not interpret them.
 pub fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
+    text.chars().map(|c| if is_unprintable(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 /// Returns bytes as pairs of hexadecimal digits.

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{BAD, Paint};
+use bruit_terminal::screen::in_order;
 use clap::Parser;
 
 /// Runs the command. `bruit agent` has an argument parser of its own, because the parser for all commands would take
@@ -40,8 +41,9 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if failure.code != Code::PipeClosed {
+                let text = in_order(&failure.to_string());
                 // Ignore an error here: a closed terminal or a full disk must not change the exit code.
-                let _ = writeln!(std::io::stderr(), "{} {failure}", Paint::stderr().paint(BAD, "error:"));
+                let _ = writeln!(std::io::stderr(), "{} {text}", Paint::stderr().paint(BAD, "error:"));
             }
             ExitCode::from(failure.code as u8)
         }

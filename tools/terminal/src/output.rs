@@ -4,8 +4,10 @@ use std::fmt::{Display, Write as _};
 use std::io::{self, IsTerminal, Write as _};
 
 use anstyle::{AnsiColor, Style};
+use unicode_width::UnicodeWidthStr;
 
 use crate::failure::Failure;
+use crate::screen::printable;
 
 /// Plain text.
 pub const PLAIN: Style = Style::new();
@@ -71,6 +73,13 @@ pub fn count<N: Display + PartialEq + From<u8>>(n: N, thing: &str) -> String {
     format!("{n} {thing}{}", if n == N::from(1) { "" } else { "s" })
 }
 
+/// Returns the first five names as a list, and the number of the others.
+pub fn named(names: &[String]) -> String {
+    const NAMED_MAX: usize = 5;
+    let first = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    if names.len() > NAMED_MAX { format!("{first} and {} more", names.len() - NAMED_MAX) } else { first }
+}
+
 /// One cell of a table.
 #[derive(Debug)]
 pub struct Cell {
@@ -79,9 +88,9 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Creates a cell with a style.
+    /// Creates a cell with a style. Characters that would disturb the table are replaced, see [`printable`].
     pub fn new(style: Style, text: impl Into<String>) -> Self {
-        Self { text: text.into(), style }
+        Self { text: printable(&text.into()), style }
     }
 }
 
@@ -126,14 +135,14 @@ impl Table {
     }
 
     fn width(&self, column: usize, title: &str) -> usize {
-        let cells = self.rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.text.chars().count());
-        cells.chain([title.trim_start_matches('>').chars().count()]).max().unwrap_or(0)
+        let cells = self.rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.text.width());
+        cells.chain([title.trim_start_matches('>').width()]).max().unwrap_or(0)
     }
 
     fn line(&self, out: &mut String, cells: &[Cell], widths: &[usize], paint: Paint) {
         let mut line = String::new();
         for ((cell, width), title) in cells.iter().zip(widths).zip(&self.titles) {
-            let pad = " ".repeat(width - cell.text.chars().count());
+            let pad = " ".repeat(width - cell.text.width());
             let text = paint.paint(cell.style, &cell.text);
             // Writing to a string cannot fail.
             let _ = if title.starts_with('>') { write!(line, "{pad}{text}  ") } else { write!(line, "{text}{pad}  ") };
@@ -199,6 +208,15 @@ mod tests {
              a       1.20 ms\n\
              longer     9 µs  eu\n"
         );
+    }
+
+    #[test]
+    fn names_cannot_disturb_columns() {
+        let mut table = Table::new(&["", ""]);
+        for name in ["東京", "e\u{301}", "a\u{202e}b", "abcde"] {
+            table.row([name.into(), "x".into()]);
+        }
+        assert_eq!(table.render(Paint(false)), "東京   x\ne\u{301}      x\na\u{fffd}b    x\nabcde  x\n");
     }
 
     #[test]

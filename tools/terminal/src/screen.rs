@@ -1,5 +1,7 @@
 //! Shows a text that changes on a terminal, in place and without flicker.
 
+use unicode_width::UnicodeWidthChar;
+
 /// The escape sequence that moves the cursor to the upper left corner.
 const HOME: &str = "\u{1b}[H";
 /// The escape sequence that clears the rest of the line.
@@ -21,9 +23,9 @@ pub fn frame(text: &str, (width, height): (usize, usize)) -> String {
     out + SCREEN_END
 }
 
-/// Cuts off a line after `width` characters. Colours take no room.
+/// Cuts off a line after `width` columns. Colours take no room.
 fn fit(line: &str, width: usize) -> String {
-    let (mut out, mut left, mut is_escape, mut is_coloured) = (String::new(), width, false, false);
+    let (mut out, mut left, mut is_escape, mut is_coloured) = (String::new(), Some(width), false, false);
     for c in line.chars() {
         if c == '\u{1b}' {
             (is_escape, is_coloured) = (true, true);
@@ -31,17 +33,34 @@ fn fit(line: &str, width: usize) -> String {
         if is_escape {
             out.push(c);
             is_escape = c != 'm';
-        } else if left > 0 {
-            out.push(c);
-            left -= 1;
+        } else {
+            left = left.and_then(|left| left.checked_sub(c.width().unwrap_or(0)));
+            if left.is_some() {
+                out.push(c);
+            }
         }
     }
     if is_coloured { out + PLAIN } else { out }
 }
 
-/// Returns the text with a replacement for each control character, which a terminal could take for a command.
+/// Whether a character changes the direction of the text after it: the property `Bidi_Control` of Unicode.
+const fn changes_direction(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Whether a terminal could take a character for a command, for the end of a line, or for a change of direction.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control() || changes_direction(c) || matches!(c, '\u{2028}' | '\u{2029}')
+}
+
+/// Returns the text with a replacement for each character that [`is_unprintable`].
 pub fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    text.replace(is_unprintable, "\u{fffd}")
+}
+
+/// Returns the text with a replacement for each character that changes its direction. Colours and the ends of lines stay.
+pub fn in_order(text: &str) -> String {
+    text.replace(changes_direction, "\u{fffd}")
 }
 
 #[cfg(test)]
@@ -52,6 +71,8 @@ mod tests {
     fn frames_fit_the_terminal() {
         let shown = frame("123456\n\u{1b}[31m123456\u{1b}[0m\nthird", (4, 3));
         assert_eq!(shown, "\u{1b}[H1234\u{1b}[K\n\u{1b}[31m1234\u{1b}[0m\u{1b}[0m\u{1b}[K\n\u{1b}[J");
+        assert_eq!((fit("東京都a", 5), fit("東京都a", 6)), ("東京".to_owned(), "東京都".to_owned()));
+        assert_eq!(printable("a\u{202e}\u{2066}\u{200f}ש"), "a\u{fffd}\u{fffd}\u{fffd}ש");
         assert_eq!(printable("a\u{1b}[2Jb\n"), "a\u{fffd}[2Jb\u{fffd}");
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bruit_config::LogFormat;
 use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
 use bruit_terminal::plain_file;
+use bruit_terminal::screen::in_order;
 use serde_json::Value;
 
 use super::monitor::Recent;
@@ -122,7 +123,7 @@ impl Looks {
         };
         let time = self.paint.paint(DIM, &timestamp());
         let event = self.paint.paint(style, &format!("{name:<13}"));
-        format!("{time} {} {event} {sentence}", self.name)
+        in_order(&format!("{time} {} {event} {sentence}", self.name))
     }
 }
 

@@ -4,6 +4,8 @@
 //! it. A backslash is doubled. So different keys never have the same spelling, every spelling can be read back, and
 //! most keys are spelled as they are.
 
+use bruit_terminal::screen::is_unprintable;
+
 use crate::rumor::{from_hex, to_hex};
 
 /// Returns a key as text, in which control characters, backslashes and bytes that are not UTF-8 are escaped.
@@ -14,7 +16,7 @@ pub fn spelled(key: &[u8]) -> String {
         for c in chunk.valid().chars() {
             match c {
                 '\\' => text += "\\\\",
-                c if c.is_control() => text += &escaped(c.encode_utf8(&mut [0; 4]).as_bytes()),
+                c if is_unprintable(c) => text += &escaped(c.encode_utf8(&mut [0; 4]).as_bytes()),
                 c => text.push(c),
             }
         }

@@ -84,7 +84,7 @@ fn head(status: &Status, paint: Paint) -> String {
     let agent = &status.agent;
     let zone = if agent.zone.is_empty() { String::new() } else { format!(", zone {}", agent.zone) };
     let place = format!("cluster {}{zone}, {}, {}", agent.cluster, agent.addr, status.time);
-    let mut out = format!("{}  {}\n", paint.paint(BOLD, agent.name.as_str()), paint.paint(DIM, &printable(&place)));
+    let mut out = format!("{}  {}\n", paint.paint(BOLD, &printable(&agent.name)), paint.paint(DIM, &printable(&place)));
     if status.problems.is_empty() {
         out += &format!("{}\n", paint.paint(GOOD, &format!("ok: {}", status.summary)));
     }
@@ -96,7 +96,7 @@ fn head(status: &Status, paint: Paint) -> String {
         };
         out += &format!("{}\n", paint.paint(style, &printable(&format!("{mark}: {}", problem.text))));
         if !problem.advice.is_empty() {
-            out += &format!("  {}\n", problem.advice);
+            out += &format!("  {}\n", printable(&problem.advice));
         }
     }
     out + "\n" + &figures(status, paint)
@@ -125,7 +125,7 @@ fn figures(status: &Status, paint: Paint) -> String {
         let Some((median, most)) = messages.age_p50_us.zip(messages.age_p99_us) else { continue };
         let (rate, median, most) = (rate(messages.per_s), micros(median), micros(most));
         let text = format!("{rate}/s; half arrive within {median}, 99 % within {most}");
-        table.row([Cell::new(DIM, printable(&messages.kind)), text.into()]);
+        table.row([Cell::new(DIM, messages.kind.as_str()), text.into()]);
     }
     table.render(paint)
 }
@@ -141,7 +141,7 @@ fn zones(status: &Status, paint: Paint) -> String {
     let mut table = Table::new(&["zone", ">alive", ">suspect", ">dead", ">unreachable", ">sent/s", ">received/s"]);
     for shown in &status.zones {
         let zone = &shown.zone;
-        let name = if zone.zone.is_empty() { "(none)".to_owned() } else { printable(&zone.zone) };
+        let name = if zone.zone.is_empty() { "(none)".to_owned() } else { zone.zone.clone() };
         let count = |number: u32, style| Cell::new(if number > 0 { style } else { DIM }, number.to_string());
         table.row([
             name.into(),
@@ -166,9 +166,9 @@ fn members(status: &Status, paint: Paint) -> String {
         let by = if member.suspected_by.is_empty() { "" } else { " by " };
         let heard = member.last_heard_ms.map_or_else(|| "-".to_owned(), |ms| format!("{} s", ms / 1_000));
         table.row([
-            printable(&member.name).into(),
-            member_state::cell(state, printable(&format!("{state}{by}{}", member.suspected_by.join(", ")))),
-            printable(&member.zone).into(),
+            member.name.as_str().into(),
+            member_state::cell(state, format!("{state}{by}{}", member.suspected_by.join(", "))),
+            member.zone.as_str().into(),
             member.rtt_us.map_or_else(|| "-".to_owned(), micros).into(),
             heard.into(),
             member.addr.clone().into(),
