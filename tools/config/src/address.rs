@@ -54,6 +54,14 @@ impl FromStr for HttpAddr {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if let Ok(port) = text.strip_prefix(':').unwrap_or(text).trim().parse::<u16>() {
+            return Err(format!(
+                "`{text}` is only a port; write 127.0.0.1:{port} for this host alone, or 0.0.0.0:{port} for all hosts"
+            ));
+        }
+        if parse_ip(split(text.trim())?.0).is_none() {
+            return Err(format!("`{text}` has no IP address; write one with the port, as in 127.0.0.1:9464"));
+        }
         let addr = socket_addr(text, 0)?;
         match split(text.trim())? {
             (_, Some(_)) => Ok(Self(addr)),

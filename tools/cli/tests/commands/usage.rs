@@ -111,3 +111,23 @@ fn completions_and_manual_pages_exist() {
     }
     assert_eq!(bruit(&["man", "nothing"], "").code, 2);
 }
+
+#[test]
+fn all_manual_pages_are_written_at_once() {
+    let dir = scratch("man").join("man1");
+    let out = bruit(&["man", "--dir", dir.to_str().expect("a plain path")], "");
+    assert_eq!(out.code, 0, "{out:?}");
+    let page = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
+    assert!(page("bruit.1").contains(".SH \"EXIT STATUS\"") && !page("bruit.1").contains("EXTRA"));
+    assert!(page("bruit-config-check.1").contains("changed") && page("bruit-load.1").contains("publishers"));
+    assert!(!dir.join("bruit-help.1").exists());
+}
+
+#[test]
+fn http_addresses_are_explained() {
+    for (given, advice) in [("9464", "write 127.0.0.1:9464"), (":80", "0.0.0.0:80"), ("web:80", "as in 127.0.0.1:9464")]
+    {
+        let out = bruit(&["config", "check", "--http", given], "");
+        assert!(out.code == 2 && out.stderr.contains(advice) && !out.stderr.contains("4100"), "{out:?}");
+    }
+}
