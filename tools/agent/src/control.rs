@@ -63,6 +63,16 @@ pub enum Request {
     Stat {},
     /// Return the state of the agent and its cluster at a glance.
     Status {},
+    /// Compare the settings of the members with the agent's, and test the network to them. The answer is an
+    /// [`Examination`](crate::examination::Examination).
+    Examine {
+        /// Whether to leave out all checks that send datagrams.
+        #[serde(default)]
+        local: bool,
+        /// How long each step waits for the members, at most 6 s. The agent chooses a time if this is missing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timeout_ms: Option<u64>,
+    },
     /// Send every event that happens after this request, one per line, until either side closes the connection.
     Events {},
     /// Publish a rumor to all subscribers of a topic.
@@ -235,6 +245,9 @@ pub enum Next {
 
 /// The beginning of the error message with which an agent refuses a line that is not a valid request.
 pub const NOT_A_REQUEST: &str = "not a request";
+
+/// The beginning of the error message with which an agent refuses requests while no seed has an address.
+pub const NOT_STARTED: &str = "the agent has not started its node yet";
 
 /// A connection to an agent.
 #[derive(Debug)]

@@ -113,7 +113,10 @@ pub fn sentence(event: &Event) -> (Level, String) {
             )
         }
         Event::Diverged { .. } => {
-            format!("{event}; `bruit views` shows which members differ, and `bruit reset-state` rebuilds the state")
+            format!(
+                "{event}; the network may lose long datagrams, which `bruit doctor` tests; otherwise `bruit views` shows \
+                 which members differ, and `bruit reset-state` rebuilds the state"
+            )
         }
         other => other.to_string(),
     };

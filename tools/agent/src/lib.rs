@@ -7,6 +7,7 @@ pub mod allocations;
 pub mod command;
 pub mod control;
 pub mod event;
+pub mod examination;
 pub mod key_edit;
 pub mod key_file;
 mod key_text;

@@ -62,8 +62,9 @@ pub fn sentence(notice: &Notice) -> String {
         Notice::NoSeedAnswers { asked, waited } => {
             let waited = humantime::format_duration(Duration::from_secs((*waited).as_millis() / 1_000));
             let who = match asked {
-                1 => "the join address has not answered".to_owned(),
-                _ => format!("none of the {asked} join addresses has answered"),
+                1 => "the join address has not answered",
+                // The number also counts addresses that the node has learned from others, so it is left out.
+                _ => "no join address has answered",
             };
             format!(
                 "still joining after {waited}: {who}; check that a node of the same cluster label runs there and that UDP passes in both \

@@ -52,6 +52,22 @@ pub struct Status {
     pub conflicts: Vec<String>,
     /// The last events and notices, the newest first.
     pub recent: Vec<Line>,
+    /// The seeds that are given by a name, with the results of their last lookups.
+    #[serde(default)]
+    pub seed_names: Vec<SeedName>,
+}
+
+/// A seed that is given by a name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeedName {
+    /// The seed, as HOST:PORT.
+    pub name: String,
+    /// How many addresses the last lookup has found.
+    pub addresses: u32,
+    /// The reason why the last lookup has failed. Null if it has not, or if none has ended yet.
+    pub error: Option<String>,
+    /// How long the last lookup took, or how long the present one has lasted if that is longer.
+    pub took_ms: u64,
 }
 
 /// Something that is wrong.

@@ -348,6 +348,10 @@ pub struct Socket {
     pub receive_buffer_bytes: u64,
     /// Size of the buffer for datagrams that wait to be sent.
     pub send_buffer_bytes: u64,
+    /// The size of the receive buffer that the agent has asked for: `net.recv_buffer`. Missing in answers from earlier
+    /// builds.
+    #[serde(default)]
+    pub receive_buffer_wanted_bytes: Option<u64>,
 }
 
 /// The answer to `bruit stat --json`.

@@ -11,6 +11,7 @@
 mod address;
 mod check;
 mod class;
+mod compared;
 mod file;
 mod keys;
 mod layers;
@@ -23,6 +24,7 @@ mod zones;
 pub use address::{DEFAULT_PORT, HttpAddr, Seed, socket_addr};
 pub use check::wrong_seed;
 pub use class::RumorClass;
+pub use compared::{Compared, compared, compared_defaults};
 pub use keys::{KEYS, Key};
 pub use layers::{Environment, Flags, Origin, Resolved, environment, resolve, resolve_with};
 pub use named::named;

@@ -32,6 +32,7 @@ pub fn size_at_most(request: &Request, shared: &Shared) -> usize {
     match request {
         Request::Members {}
         | Request::Status {}
+        | Request::Examine { .. }
         | Request::Trace(_)
         | Request::Views(_)
         | Request::Keyring {}
@@ -169,7 +170,11 @@ pub fn info(shared: &Shared) -> Info {
         },
         io: info.io.name().to_owned(),
         loops: Some(shared.loops as u32),
-        socket: Socket { receive_buffer_bytes: info.recv_buffer as u64, send_buffer_bytes: info.send_buffer as u64 },
+        socket: Socket {
+            receive_buffer_bytes: info.recv_buffer as u64,
+            send_buffer_bytes: info.send_buffer as u64,
+            receive_buffer_wanted_bytes: Some(shared.recv_buffer as u64),
+        },
         since_last_round_ms: millis(info.since_last_round),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),

@@ -12,10 +12,11 @@ use serde_json::Value;
 
 use super::answers;
 use super::asker::Asker;
+use super::gate::{Gate, Waiting};
 use super::server::refuse;
 use super::state::{self, Watcher};
 use super::{Message, Shared};
-use super::{keyring, load, monitor, tags};
+use super::{examine, keyring, load, monitor, tags};
 use crate::control::{Publish, REQUEST_MAX, Request, RumorOrder};
 use crate::requests::{self, Line, parse, refusal};
 use crate::sockets::Stream;
@@ -36,7 +37,7 @@ const CHUNK: usize = 64 << 10;
 
 /// Answers the requests of a client, until the client goes, sends no request for too long, or does not read its
 /// answers.
-pub fn answer(stream: &Stream, shared: &Arc<Shared>) {
+pub fn answer(stream: &Stream, gate: &Gate) {
     // Ignore the result, because this call fails only for a timeout of zero.
     let _ = stream.set_write_timeout(Some(WRITE_WITHIN));
     let mut out = stream;
@@ -52,6 +53,13 @@ pub fn answer(stream: &Stream, shared: &Arc<Shared>) {
                 let no = Failure::new(Code::Usage, format_args!("a request can have at most {REQUEST_MAX} bytes"));
                 return refuse(stream, &no, WRITE_WITHIN);
             }
+        };
+        let shared = &match gate.pass() {
+            Ok(shared) => shared,
+            Err(waiting) => match answer_without_node(&mut out, &line, &waiting) {
+                Ok(()) => continue,
+                Err(_) => return,
+            },
         };
         // Each of these functions returns an error if the client has gone or does not read.
         let goes_on = match parse(&line) {
@@ -77,6 +85,20 @@ pub fn answer(stream: &Stream, shared: &Arc<Shared>) {
         if !goes_on.unwrap_or(false) {
             return;
         }
+    }
+}
+
+/// Answers a request while no seed has an address. The agent can report its status, and it can end.
+fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std::io::Result<()> {
+    match parse(line) {
+        Ok(Request::Status {}) => send_document(out, &monitor::status_without_node(waiting)),
+        Ok(Request::Leave { .. }) => {
+            let sent = send_document(out, &Left { schema: 1, left: true, told: 0, took_ms: 0 });
+            waiting.end();
+            sent
+        }
+        Ok(_) => send(out, &refusal(&waiting.refusal())),
+        Err(no) => send(out, &refusal(&no)),
     }
 }
 
@@ -140,6 +162,9 @@ fn answer_to(request: &Request, shared: &Shared, asker: Asker<'_>) -> String {
         Request::Info {} => Ok(output::json(&answers::info(shared))),
         Request::Stat {} => Ok(output::json(&answers::stat(shared))),
         Request::Status {} => Ok(output::json(&monitor::status(shared))),
+        Request::Examine { local, timeout_ms } => {
+            Ok(output::json(&examine::examine(shared, asker, *local, *timeout_ms)))
+        }
         Request::Join { addrs } => answers::join(shared, addrs).map(|doc| output::json(&doc)),
         Request::Remove { node } => answers::remove(shared, node).map(|doc| output::json(&doc)),
         Request::Tags { set, unset } => tags::change(shared, set, unset).map(|doc| output::json(&doc)),

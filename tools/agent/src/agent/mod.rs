@@ -17,6 +17,8 @@ mod asker;
 mod connection;
 mod departures;
 mod event_program;
+mod examine;
+mod gate;
 mod http;
 pub mod interfaces;
 mod key_watch;
@@ -71,6 +73,8 @@ use crate::runner;
 use crate::sockets;
 use advertising::Advertising;
 use departures::Departures;
+use examine::Examiner;
+use gate::Gate;
 use interfaces::Interfaces;
 use key_watch::KeyWatch;
 use keyring::Following;
@@ -116,6 +120,8 @@ struct Shared {
     profile: Profile,
     /// How many event loops work for the node.
     loops: usize,
+    /// The size of the receive buffer that the settings ask for.
+    recv_buffer: usize,
     control: PathBuf,
     /// The address at which the agent answers HTTP requests, if it does.
     http: Option<SocketAddr>,
@@ -126,6 +132,7 @@ struct Shared {
     listeners: Listeners,
     watchers: Watchers,
     loads: Loads,
+    examiner: Examiner,
     surveys: Surveys,
     standings: Standings,
     partitions: Partitions,
@@ -136,7 +143,7 @@ struct Shared {
     /// The keys with which the node encrypts its datagrams, and how it uses them. `None` if it was started without any.
     sealing: Mutex<Option<Sealing>>,
     following: Following,
-    connections: Connections,
+    connections: Arc<Connections>,
     unread: Unread,
     names: Names,
     seeds: Seeds,
@@ -176,8 +183,10 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let (main, inbox) = channel();
     signals::listen(main.clone())?;
     let resolver = Resolver::of_system();
+    let gate = Arc::new(Gate::new(settings, resolver.clone(), log.recent(), main.clone()));
+    let listening = Listening::begin(&resolved, gate, &log)?;
     let Some(found) = seeds::first(settings, &resolver, &log, (&main, &inbox))? else { return Ok(()) };
-    let agent = Agent::start(args, &resolved, (&found, resolver), log, (main, inbox))?;
+    let agent = Agent::start(args, &resolved, (&found, resolver), listening, log, (main, inbox))?;
     for warning in &resolved.warnings {
         agent.log.say(Level::Warn, warning);
     }
@@ -196,13 +205,35 @@ struct Agent {
     _listening: Listening,
 }
 
-/// Removes the files of the control sockets when it is dropped. The thread that accepts clients never ends by itself,
-/// so that thread cannot remove them.
-struct Listening(Arc<Sockets>);
+/// The control sockets and the HTTP address at which the agent answers. Dropping this value removes the files of the
+/// sockets. The thread that accepts clients never ends by itself, so that thread cannot remove them.
+struct Listening {
+    sockets: Arc<Sockets>,
+    http: Option<SocketAddr>,
+    gate: Arc<Gate>,
+}
+
+impl Listening {
+    /// Begins to accept clients. Their requests reach the node through `gate`.
+    fn begin(resolved: &Resolved, gate: Arc<Gate>, log: &Log) -> Result<Self, Failure> {
+        let settings = &resolved.settings;
+        let paths = settings.control.clone().map_or_else(|| sockets::default_paths(&settings.name), |path| vec![path]);
+        let sockets = Arc::new(Sockets::claim(paths, resolved.origin("control"), log)?);
+        let mut listening = Self { sockets: Arc::clone(&sockets), http: None, gate: Arc::clone(&gate) };
+        if let Some(addr) = settings.http {
+            let (listener, gate) = (http::listen(addr.0)?, Arc::clone(&gate));
+            listening.http = listener.local_addr().ok();
+            thread("http", move || http::serve(&listener, gate)).map_err(no_thread)?;
+        }
+        let log = log.clone();
+        thread("accept", move || server::serve(&sockets, &gate, &log)).map_err(no_thread)?;
+        Ok(listening)
+    }
+}
 
 impl Drop for Listening {
     fn drop(&mut self) {
-        self.0.close();
+        self.sockets.close();
     }
 }
 
@@ -211,35 +242,35 @@ impl Agent {
         args: Args,
         resolved: &Resolved,
         (found, resolver): (&Found, Resolver),
+        listening: Listening,
         log: Log,
         (main, inbox): (Sender<Message>, Receiver<Message>),
     ) -> Result<Self, Failure> {
+        listening.gate.start();
         let settings = resolved.settings.clone();
         let advertised = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &found.addrs);
-        let paths = settings.control.clone().map_or_else(|| sockets::default_paths(&settings.name), |path| vec![path]);
-        let sockets = Arc::new(Sockets::claim(paths, resolved.origin("control"), &log)?);
-        let listening = Listening(Arc::clone(&sockets));
         let addrs = seeds::usable(&found.addrs, &settings, advertised.addr, &log);
-        let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
         let ended = Arc::new(AtomicBool::new(false));
         let params = params(&settings)?;
         let sealing = params.sealing().cloned();
         let handle = start_node(&settings, params, (advertised.addr, &addrs), &main, &ended)?;
-        let (seeds, orders) = Seeds::new(resolver);
+        let (seeds, orders) = Seeds::new(resolver, &settings);
         let shared = Arc::new(Shared {
             handle,
             seeds,
             advertising: Advertising::new(&settings, &advertised, &found.addrs),
             profile: settings.profile,
             loops: settings.loops.count(),
-            control: sockets.path(),
-            http: http.as_ref().and_then(|listener| listener.local_addr().ok()),
+            recv_buffer: settings.net.recv_buffer,
+            control: listening.sockets.path(),
+            http: listening.http,
             monitor: Monitor::new(&settings),
             recent: log.recent(),
             subscribers: Subscribers::default(),
             listeners: Listeners::default(),
             watchers: Watchers::default(),
             loads: Loads::default(),
+            examiner: Examiner::new(&settings),
             surveys: Surveys::default(),
             standings: Standings::new(&settings),
             partitions: Partitions::default(),
@@ -248,7 +279,7 @@ impl Agent {
             has_fence: settings.fence_ttl.is_some(),
             following: Following::new(settings.key_file.as_deref(), sealing.as_ref()),
             sealing: Mutex::new(sealing),
-            connections: Connections::default(),
+            connections: Arc::clone(&listening.gate.connections),
             unread: Unread::default(),
             names: Names::default(),
             main,
@@ -266,12 +297,7 @@ impl Agent {
             event_program::start(command.clone(), &shared, &log).map_err(no_thread)?;
         }
         systemd::start_watchdog(&shared).map_err(no_thread)?;
-        let (served, to) = (Arc::clone(&shared), log.clone());
-        thread("accept", move || server::serve(&sockets, &served, &to)).map_err(no_thread)?;
-        if let Some(listener) = http {
-            let asked = Arc::clone(&shared);
-            thread("http", move || http::serve(&listener, asked)).map_err(no_thread)?;
-        }
+        listening.gate.open(Arc::clone(&shared));
         let (heard, to) = (Arc::clone(&shared), log.clone());
         thread("events", move || hear(&heard, &to)).map_err(no_thread)?;
         let (noticed, to) = (Arc::clone(&shared), log.clone());
@@ -476,6 +502,7 @@ fn log_notices(shared: &Shared, log: &Log) {
             }
             shared.subscribers.tell(1, || subscribers::document(notice.name(), fields.clone()));
             log.event(notice.severity(), notice.name(), fields, &sentence);
+            shared.monitor.note_notice(&notice, &shared.handle);
             shared.advertising.heed(&notice, shared, log);
             if matches!(notice, Notice::ZoneUnreachable { .. } | Notice::ZoneReachable { .. } | Notice::TagsChanged) {
                 shared.standings.report(&shared.handle, &shared.subscribers, log);

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 
 use bruit_config::Seed;
 
+use super::answers::millis;
+use crate::status::SeedName;
+
 /// The longest time for which [`Resolver::resolve`] waits for answers if it knows at least one address.
 const FIRST_IS_ENOUGH: Duration = Duration::from_secs(1);
 /// The most names that are looked up at the same time. Further lookups fail.
@@ -25,6 +28,13 @@ struct Name {
     /// Whether a thread is looking the name up now.
     looked_up: bool,
     answer: Option<Result<Vec<SocketAddr>, String>>,
+    /// When the present lookup began.
+    began: Option<Instant>,
+    /// The number of addresses that the last lookup has found, or its error. Unlike `answer`, it stays during the next
+    /// lookup.
+    last: Option<Result<usize, String>>,
+    /// How long the last lookup took.
+    took: Duration,
 }
 
 /// Looks up the addresses of host names. Cheap to clone.
@@ -114,6 +124,25 @@ impl Resolver {
         found
     }
 
+    /// Returns the results of the last lookups of those seeds that are not given by a usable address. Starts no lookup.
+    pub fn report(&self, seeds: &[Seed]) -> Vec<SeedName> {
+        let report = |seed: &Seed| {
+            let name = match seed.addr() {
+                Some(Ok(_)) => return None,
+                Some(Err(why)) => Name { last: Some(Err(why)), ..Name::default() },
+                None => self.names().get(seed).cloned().unwrap_or_default(),
+            };
+            let took = name.began.map_or(name.took, |began| began.elapsed().max(name.took));
+            let (addresses, error) = match name.last {
+                Some(Ok(addresses)) => (addresses as u32, None),
+                Some(Err(why)) => (0, Some(why)),
+                None => (0, None),
+            };
+            Some(SeedName { name: seed.to_string(), addresses, error, took_ms: millis(took) })
+        };
+        seeds.iter().filter_map(report).collect()
+    }
+
     /// Starts a lookup unless one is already running for this name. Returns the answer of the previous lookup, if there
     /// was one.
     fn begin(&self, seed: &Seed) -> Option<Result<Vec<SocketAddr>, String>> {
@@ -131,7 +160,7 @@ impl Resolver {
             name.answer = Some(Err(format!("{LOOKUPS_MAX} names are being looked up already")));
             return before;
         }
-        name.looked_up = true;
+        (name.looked_up, name.began) = (true, Some(Instant::now()));
         drop(names);
         let (resolver, asked) = (self.clone(), seed.clone());
         if let Err(error) = super::thread("resolver", move || resolver.look_up(&asked)) {
@@ -149,8 +178,11 @@ impl Resolver {
     }
 
     fn answer(&self, seed: &Seed, answer: Result<Vec<SocketAddr>, String>) {
-        let name = Name { looked_up: false, answer: Some(answer) };
-        self.names().insert(seed.clone(), name);
+        let mut names = self.names();
+        let took = names.get(seed).and_then(|name| name.began).map_or(Duration::ZERO, |began| began.elapsed());
+        let last = Some(answer.as_ref().map(Vec::len).map_err(String::clone));
+        names.insert(seed.clone(), Name { looked_up: false, answer: Some(answer), began: None, last, took });
+        drop(names);
         self.0.answered.notify_all();
     }
 }
@@ -207,5 +239,8 @@ mod tests {
         assert_eq!(resolver.resolve(&asked, patience).addrs, [at("10.0.0.2:1")]);
         assert_eq!(resolver.resolve(&asked, patience).failed, [(seed("peers"), "it has no address".to_owned())]);
         assert_eq!(resolver.resolve(&asked, patience).failed, [(seed("peers"), "gone".to_owned())]);
+        let report = resolver.report(&[seed("10.0.0.1:1"), seed("peers")]);
+        assert_eq!(report.len(), 1, "an address needs no lookup");
+        assert_eq!((report[0].name.as_str(), report[0].error.as_deref()), ("peers:4100", Some("gone")));
     }
 }

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bruit::net::CommandError;
@@ -19,6 +19,7 @@ use super::resolver::{Found, Resolver};
 use super::signals::Signal;
 use super::{Message, Shared, address, join_patience, no_thread, thread};
 use crate::event::Level;
+use crate::status::SeedName;
 
 /// The first pause between two attempts to join through the seeds. The pause doubles while the node knows no other live
 /// member.
@@ -158,6 +159,8 @@ enum Order {
 pub struct Seeds {
     pub resolver: Resolver,
     orders: Sender<Order>,
+    /// The seeds that were resolved last.
+    resolved: Mutex<Vec<Seed>>,
 }
 
 /// The receiving end of the channel to the thread that resolves the seeds.
@@ -165,9 +168,15 @@ pub struct Orders(Receiver<Order>);
 
 impl Seeds {
     /// Creates both ends of the channel to the thread that resolves the seeds. `resolver` looks up their names.
-    pub fn new(resolver: Resolver) -> (Self, Orders) {
+    pub fn new(resolver: Resolver, settings: &Settings) -> (Self, Orders) {
         let (orders, receiver) = channel();
-        (Self { resolver, orders }, Orders(receiver))
+        (Self { resolver, orders, resolved: Mutex::new(of(settings)) }, Orders(receiver))
+    }
+
+    /// Returns the results of the last lookups of the seeds.
+    pub fn names(&self) -> Vec<SeedName> {
+        let seeds = self.resolved.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.resolver.report(&seeds)
     }
 
     /// Replaces the list of seeds and resolves all of them now.
@@ -295,6 +304,7 @@ impl Keeper {
 
     /// Resolves the names of the seeds, and joins the cluster through the addresses that are new.
     fn resolve(&mut self) {
+        self.shared.seeds.resolved.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&self.seeds);
         let found = self.shared.seeds.resolver.resolve(&self.seeds, ANSWER_WITHIN);
         self.said.say(&found, &self.log);
         self.shared.advertising.note_seeds(&found.addrs, &self.shared, &self.log);

@@ -14,9 +14,10 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use super::connection;
+use super::gate::Gate;
 use super::log::Log;
 use super::socket::Sockets;
-use super::{Shared, thread};
+use super::thread;
 use crate::control::Refused;
 use crate::sockets::{self, Listener, Stream};
 
@@ -35,7 +36,7 @@ const ASKS_WITHIN: Duration = Duration::from_millis(50);
 pub struct Connections(AtomicU32);
 
 /// An open connection, which counts towards [`CONNECTIONS_MAX`] until this value is dropped.
-struct Place(Arc<Shared>);
+struct Place(Arc<Gate>);
 
 impl Connections {
     /// Returns how many connections are open.
@@ -47,11 +48,11 @@ impl Connections {
 impl Place {
     /// Counts a new connection, unless too many are open. Only the accepting thread calls this, so the check and the
     /// increment need not be atomic together.
-    fn take(shared: &Arc<Shared>) -> Option<Self> {
-        let open = &shared.connections.0;
+    fn take(gate: &Arc<Gate>) -> Option<Self> {
+        let open = &gate.connections.0;
         (open.load(Ordering::Relaxed) < CONNECTIONS_MAX).then(|| {
             open.fetch_add(1, Ordering::Relaxed);
-            Self(Arc::clone(shared))
+            Self(Arc::clone(gate))
         })
     }
 }
@@ -73,14 +74,14 @@ impl Spare {
 }
 
 /// Accepts clients for as long as the process lives.
-pub fn serve(sockets: &Sockets, shared: &Arc<Shared>, log: &Log) {
+pub fn serve(sockets: &Sockets, gate: &Arc<Gate>, log: &Log) {
     let mut listeners = sockets.listeners();
     let mut spare = Spare::new();
     let mut looked_after = Instant::now();
     loop {
         wait(&listeners, LOOK_AFTER);
         for listener in &listeners {
-            accept_all(listener, shared, &mut spare);
+            accept_all(listener, gate, &mut spare);
         }
         if looked_after.elapsed() >= LOOK_AFTER {
             if sockets.restore(log) {
@@ -101,11 +102,11 @@ fn wait(listeners: &[Arc<Listener>], patience: Duration) {
     }
 }
 
-fn accept_all(listener: &Arc<Listener>, shared: &Arc<Shared>, spare: &mut Spare) {
+fn accept_all(listener: &Arc<Listener>, gate: &Arc<Gate>, spare: &mut Spare) {
     loop {
         let error = match listener.accept() {
             Ok((stream, _)) => {
-                begin(stream, listener, shared);
+                begin(stream, listener, gate);
                 continue;
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => return,
@@ -143,8 +144,8 @@ fn is_out_of_descriptors(error: &std::io::Error) -> bool {
 }
 
 /// Answers a client on a separate thread, or tells it why this is not possible.
-fn begin(stream: Stream, listener: &Arc<Listener>, shared: &Arc<Shared>) {
-    let Some(place) = Place::take(shared) else {
+fn begin(stream: Stream, listener: &Arc<Listener>, gate: &Arc<Gate>) {
+    let Some(place) = Place::take(gate) else {
         let no = Failure::new(Code::Failed, format_args!("{CONNECTIONS_MAX} control connections are open already"))
             .advise("close some; each `events`, `subscribe`, `watch` and --watch keeps one open");
         if sockets::admit(listener, &stream, ASKS_WITHIN).is_ok() {

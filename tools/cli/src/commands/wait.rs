@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bruit::Standing;
 use bruit::wire::State;
-use bruit_agent::control::{Client, Control, Next, Request};
+use bruit_agent::control::{Client, Control, NOT_STARTED, Next, Request};
 use bruit_agent::view::{Info, Members};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
@@ -78,7 +78,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     // Subscribe to the events before the condition is checked for the first time, so that no change is missed in
     // between.
     let mut events = Client::connect_until(&args.control, end)?;
-    events.ask_raw(&Request::Events {})?;
+    while let Err(no) = events.ask_raw(&Request::Events {}) {
+        if !no.cause.starts_with(NOT_STARTED) || Instant::now() >= end {
+            return Err(no);
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
     let mut client = Client::connect(&args.control)?;
     loop {
         let line = client.ask_raw(&Request::Members {})?;

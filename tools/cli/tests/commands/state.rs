@@ -363,10 +363,10 @@ fn watchers_see_state_then_changes() {
         "it receives no other changes"
     );
     let watches = || json_of(&a, &["info"])["limits"]["watches"]["used"].clone();
-    // Two of them are the agent's own.
-    assert_eq!(watches(), 4);
+    // Three of them are the agent's own.
+    assert_eq!(watches(), 5);
     drop((watcher, other));
-    until("the watches end", || watches() == 2);
+    until("the watches end", || watches() == 3);
 }
 
 #[test]

@@ -17,7 +17,8 @@ use bruit::net::fresh_boot;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
-use super::{Shared, monitor, thread};
+use super::gate::Gate;
+use super::{monitor, thread};
 use request::{Method, Refusal, Request};
 use response::Response;
 
@@ -66,7 +67,7 @@ pub fn listen(addr: SocketAddr) -> Result<TcpListener, Failure> {
 
 /// The data that the threads of all connections need.
 struct Server {
-    shared: Arc<Shared>,
+    gate: Arc<Gate>,
     /// Whether the agent accepts HTTP connections only from this host.
     is_local: bool,
     connections: AtomicU32,
@@ -82,9 +83,9 @@ impl Drop for Place {
 }
 
 /// Accepts clients for as long as the process lives.
-pub fn serve(listener: &TcpListener, shared: Arc<Shared>) {
+pub fn serve(listener: &TcpListener, gate: Arc<Gate>) {
     let is_local = listener.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
-    let server = Arc::new(Server { shared, is_local, connections: AtomicU32::new(0) });
+    let server = Arc::new(Server { gate, is_local, connections: AtomicU32::new(0) });
     loop {
         match listener.accept() {
             Ok((stream, _)) => begin(stream, &server),
@@ -158,16 +159,25 @@ fn respond(request: &Request, server: &Server) -> Response {
         );
         return Response::text(403, &why);
     }
-    let shared = &server.shared;
+    let agent = server.gate.pass();
     match request.path.as_str() {
         "/" => page(),
-        "/status.json" => Response::new(200, "application/json", output::json(&monitor::status(shared)) + "\n"),
-        "/metrics" => match monitor::metrics(shared) {
-            Ok(text) => Response::new(200, monitor::CONTENT_TYPE, text),
-            Err(_) => Response::text(500, "the metrics cannot be written"),
-        },
-        "/healthz" => state(monitor::healthy(shared)),
-        "/readyz" => state(monitor::ready(shared)),
+        "/status.json" => {
+            let status = match &agent {
+                Ok(shared) => monitor::status(shared),
+                Err(waiting) => monitor::status_without_node(waiting),
+            };
+            Response::new(200, "application/json", output::json(&status) + "\n")
+        }
+        "/metrics" => {
+            match agent.map_or_else(|_| monitor::metrics_without_node(), |shared| monitor::metrics(&shared)) {
+                Ok(text) => Response::new(200, monitor::CONTENT_TYPE, text),
+                Err(_) => Response::text(500, "the metrics cannot be written"),
+            }
+        }
+        // An agent that waits for the resolver is healthy, because a restart would not help it.
+        "/healthz" => state(agent.map_or(Ok(()), |shared| monitor::healthy(&shared))),
+        "/readyz" => state(agent.map_err(|waiting| waiting.refusal().cause).and_then(|shared| monitor::ready(&shared))),
         _ => Response::text(404, "not found; there are /, /status.json, /metrics, /healthz and /readyz"),
     }
 }

@@ -244,12 +244,12 @@ impl<'a> Part<'a> {
             return true;
         }
         let handle = &self.shared.handle;
-        let mut written = write(handle, reply, ttl);
+        let mut written = write(handle, REPLY_KEY, reply, ttl);
         if let Err(CommandError::Refused(refusal @ (Refusal::ValueTooLong { .. } | Refusal::StateFull { .. }))) =
             written
         {
             let why = Reply { run: self.run, cannot: Some(refusal.to_string()), figures: None };
-            written = write(handle, &why.encode(&[]), ttl);
+            written = write(handle, REPLY_KEY, &why.encode(&[]), ttl);
         }
         if matches!(written, Err(CommandError::QueueFull | CommandError::NoAnswer)) {
             return false;
@@ -261,8 +261,9 @@ impl<'a> Part<'a> {
     }
 }
 
-fn write(handle: &Handle, value: &[u8], ttl: Duration) -> Result<(), CommandError> {
+/// Writes an attribute that reaches all members at once, and expires after `ttl`.
+pub fn write(handle: &Handle, key: &str, value: &[u8], ttl: Duration) -> Result<(), CommandError> {
     let ttl = Some(Span::millis(ttl.as_millis() as u64));
-    let (key, class) = (REPLY_KEY.as_bytes(), Class::Urgent);
+    let (key, class) = (key.as_bytes(), Class::Urgent);
     handle.write(&Write { key, value: Some(value), class, durable: false, ttl })
 }

@@ -20,6 +20,8 @@ use crate::status::Counts;
 
 /// The media type of the answer.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// The description of the metric `bruit_joined`.
+const JOINED_HELP: &str = "Whether the agent is a member of a cluster.";
 
 /// Returns the present metrics.
 ///
@@ -28,11 +30,35 @@ pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; cha
 pub fn metrics(shared: &Shared) -> Result<String, fmt::Error> {
     let snapshot = Snapshot::new(shared);
     let fence = shared.has_fence.then(|| shared.handle.fence().remaining().as_secs_f64());
+    encoded(Box::new(Scrape { snapshot, fence }))
+}
+
+/// Returns the metrics of an agent whose node has not started.
+///
+/// # Errors
+/// Never in practice: text is written into memory.
+pub fn metrics_without_node() -> Result<String, fmt::Error> {
+    encoded(Box::new(WithoutNode))
+}
+
+fn encoded(collector: Box<dyn Collector>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Scrape { snapshot, fence }));
+    registry.register_collector(collector);
     let mut text = String::with_capacity(64 << 10);
     text::encode(&mut text, &registry)?;
     Ok(text)
+}
+
+/// The metrics of an agent whose node has not started.
+#[derive(Debug)]
+struct WithoutNode;
+
+impl Collector for WithoutNode {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = Out(encoder);
+        out.gauge("bruit_joined", JOINED_HELP, None, 0)?;
+        process(&mut out)
+    }
 }
 
 /// The values from which the answer to one request for the metrics is written.
@@ -67,7 +93,7 @@ impl Scrape {
         out.family("bruit_agent", "The identity of the agent.", None, MetricType::Info)?.encode_info(&labels)?;
 
         let joined = u64::from(info.phase == Phase::Joined);
-        out.gauge("bruit_joined", "Whether the agent is a member of a cluster.", None, joined)?;
+        out.gauge("bruit_joined", JOINED_HELP, None, joined)?;
         let help = "The local health score of Lifeguard; 0 is healthy.";
         out.gauge("bruit_health_score", help, None, u64::from(info.health))?;
         out.seconds("bruit_uptime", "The time since the start of the agent.", info.uptime.as_secs_f64())?;

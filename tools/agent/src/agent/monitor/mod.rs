@@ -9,6 +9,7 @@ mod keys_in_conflict;
 mod metrics;
 mod problems;
 mod rates;
+mod reachability;
 mod recent;
 mod snapshot;
 mod status;
@@ -16,16 +17,18 @@ mod status;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use bruit::Event;
+use bruit::net::Handle;
+use bruit::{Event, Notice};
 use bruit_config::Settings;
 
 pub use health::{healthy, ready};
 use keys_in_conflict::KeysInConflict;
-pub use metrics::{CONTENT_TYPE, metrics};
+pub use metrics::{CONTENT_TYPE, metrics, metrics_without_node};
 use rates::Rates;
+use reachability::Reachability;
 pub use recent::Recent;
 use snapshot::LastKnown;
-pub use status::status;
+pub use status::{status, status_without_node};
 
 /// The data that the agent keeps in order to answer later requests for its status and its metrics.
 #[derive(Debug, Default)]
@@ -36,6 +39,7 @@ pub struct Monitor {
     conflicts: KeysInConflict,
     missing: problems::Missing,
     last_known: LastKnown,
+    reachability: Reachability,
 }
 
 impl Monitor {
@@ -48,6 +52,11 @@ impl Monitor {
     pub fn note(&self, event: &Event) {
         self.conflicts.note(event);
         self.missing.note(event);
+    }
+
+    /// Notes a notice of the node.
+    pub fn note_notice(&self, notice: &Notice, handle: &Handle) {
+        self.reachability.note(notice, handle);
     }
 }
 

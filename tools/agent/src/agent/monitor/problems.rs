@@ -5,10 +5,11 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use bruit::Event;
-use bruit_terminal::output::{count, micros};
+use bruit_terminal::output::{count, micros, named};
 
+use super::snapshot::Snapshot;
 use super::{Monitor, Recent, lock};
-use crate::status::{Problem, Severity, Status};
+use crate::status::{Line, Problem, SeedName, Severity, Status};
 
 /// The agent reports a failed member for this long, even if the node has already removed it from the member table.
 const MISSING_FOR: Duration = Duration::from_secs(3_600);
@@ -17,13 +18,25 @@ const MISSING_MAX: usize = 64;
 /// How long a problem is shown after the node has last reported it by a notice. The node repeats the notice while the
 /// cause lasts, at growing intervals.
 const NOTICE_FOR: Duration = Duration::from_secs(600);
-/// The most names that the description of a problem lists. The others are only counted.
-const NAMED_MAX: usize = 5;
+/// A lookup of a name is slow if it takes this many milliseconds. A resolver needs so long if a name server does not
+/// answer.
+const SLOW_LOOKUP_MS: u64 = 1_000;
+/// The notices and events that explain why an agent cannot join, each with the remedy. If there are several, the first
+/// in this list counts.
+const OBSTACLES: [(&str, &str); 5] = [
+    ("name_conflict", "Another agent has its name. Give this one another --name, or end the other one"),
+    ("unknown_key", "The cluster encrypts with a key that this agent lacks. Give it the cluster's --key-file"),
+    ("unsealed", "This agent has a key, but its seed does not encrypt. Give all agents the same --key-file"),
+    ("join_refused", "A member has refused it. The line about the refusal says why"),
+    ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
+];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 9] = [
+const NOTICES: [&str; 11] = [
     "no_seed_answers",
     "other_cluster",
+    "unknown_key",
+    "unsealed",
     "unreachable",
     "setting_too_small",
     "narrow_path",
@@ -77,22 +90,79 @@ impl Found {
 ///
 /// The text of a problem changes only if the problem does, because a screen reader reads out each new text. Figures
 /// that change all the time, such as durations, are in the advice instead.
-pub fn find(status: &Status, monitor: &Monitor, recent: &Recent) -> Vec<Problem> {
+pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Recent) -> Vec<Problem> {
     let mut found = Found(Vec::new());
-    of_agent(status, &mut found);
+    let lines = recent.warnings(&NOTICES, NOTICE_FOR);
+    let obstacle = OBSTACLES.iter().find(|(event, _)| lines.iter().any(|line| line.event == *event));
+    let unreachable = monitor.reachability.advice(snapshot);
+    if let Some(advice) = &unreachable {
+        let text = format!("Members cannot reach this agent at {}, the address that it advertises", status.agent.addr);
+        found.add(Severity::Critical, "unreachable", text, advice);
+    }
+    of_agent(status, obstacle.map(|(_, remedy)| *remedy), &mut found);
+    of_seeds(&status.seed_names, Severity::Warning, &mut found);
     of_members(status, &monitor.missing, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
-    for line in recent.warnings(&NOTICES, NOTICE_FOR) {
-        if status.agent.phase == "joining" || !matches!(line.event.as_str(), "no_seed_answers" | "join_refused") {
-            found.add(Severity::Warning, &line.event, line.text, "");
-        }
+    let is_joining = status.agent.phase == "joining";
+    let applies = |line: &Line| match line.event.as_str() {
+        // An obstacle shows that a seed has answered.
+        "no_seed_answers" => is_joining && obstacle.is_none(),
+        "join_refused" | "unknown_key" | "unsealed" => is_joining,
+        "unreachable" => unreachable.is_none(),
+        _ => true,
+    };
+    for line in lines.into_iter().filter(applies) {
+        found.add(Severity::Warning, &line.event, line.text, "");
     }
     found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     found.0
 }
 
-fn of_agent(status: &Status, found: &mut Found) {
+/// Returns the problems of an agent whose node has not started, because no seed has an address.
+pub fn without_node(seeds: &[SeedName]) -> Vec<Problem> {
+    let mut found = Found(Vec::new());
+    of_seeds(seeds, Severity::Critical, &mut found);
+    found.add(
+        Severity::Critical,
+        "not_joined",
+        "This agent cannot begin to join, because no seed has an address".to_owned(),
+        "It goes on trying, and needs no restart when a name begins to resolve",
+    );
+    found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    found.0
+}
+
+/// Finds names of seeds that have no address, which is a problem of the given severity, and slow lookups.
+fn of_seeds(seeds: &[SeedName], severity: Severity, found: &mut Found) {
+    for seed in seeds {
+        let (name, time) = (&seed.name, micros(seed.took_ms * 1_000));
+        match &seed.error {
+            Some(why) => found.add(
+                severity,
+                "unresolved",
+                format!("The seed {name} does not resolve: {why}"),
+                "Correct the name in `join`, or check the resolver of the agent's host with `getent hosts NAME`",
+            ),
+            None if seed.took_ms < SLOW_LOOKUP_MS => {}
+            None if seed.addresses == 0 => found.add(
+                severity,
+                "unresolved",
+                format!("The resolver does not answer for the seed {name}"),
+                &format!("The lookup has lasted for {time}. Check the name servers of the agent's host"),
+            ),
+            None => found.add(
+                Severity::Warning,
+                "slow_resolver",
+                format!("The resolver is slow for the seed {name}"),
+                &format!("A lookup took {time}. Check the name servers and the search domains of the agent's host"),
+            ),
+        }
+    }
+}
+
+/// Finds the problems of the agent itself. `obstacle` is the remedy for the reason why it cannot join, if that is known.
+fn of_agent(status: &Status, obstacle: Option<&str>, found: &mut Found) {
     let agent = &status.agent;
     if u128::from(agent.since_last_round_ms) >= super::snapshot::STILL_AFTER.as_millis() {
         let time = micros(agent.since_last_round_ms * 1_000);
@@ -108,7 +178,9 @@ fn of_agent(status: &Status, found: &mut Found) {
             Severity::Critical,
             "not_joined",
             "This agent is still joining".to_owned(),
-            "Check that its seeds run, have the same cluster label, and can be reached over UDP",
+            obstacle.unwrap_or(
+                "Check that its seeds run, have the same cluster label and keys, and can be reached over UDP",
+            ),
         ),
         "leaving" | "left" => {
             found.add(Severity::Warning, "leaving", "This agent is leaving the cluster".to_owned(), "");
@@ -255,8 +327,24 @@ fn with_zone(name: &str, zone: &str) -> String {
     if zone.is_empty() { name.to_owned() } else { format!("{name} ({zone})") }
 }
 
-/// Returns the first names as a list, and the number of the others.
-fn named(names: &[String]) -> String {
-    let first = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
-    if names.len() > NAMED_MAX { format!("{first} and {} more", names.len() - NAMED_MAX) } else { first }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_and_slow_lookups_are_problems() {
+        let cases = [
+            (1, None, SLOW_LOOKUP_MS - 1, None),
+            (0, None, SLOW_LOOKUP_MS - 1, None),
+            (1, None, SLOW_LOOKUP_MS, Some("slow_resolver")),
+            (0, None, SLOW_LOOKUP_MS, Some("unresolved")),
+            (0, Some("no such name"), 0, Some("unresolved")),
+        ];
+        for (addresses, error, took_ms, kind) in cases {
+            let seed = SeedName { name: "s:1".to_owned(), addresses, error: error.map(str::to_owned), took_ms };
+            let mut found = Found(Vec::new());
+            of_seeds(std::slice::from_ref(&seed), Severity::Warning, &mut found);
+            assert_eq!(found.0.first().map(|problem| problem.kind.as_str()), kind, "{seed:?}");
+        }
+    }
 }

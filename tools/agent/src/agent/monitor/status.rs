@@ -7,12 +7,13 @@ use bruit::net::Zone;
 use bruit::{DropReason, NodeId};
 use bruit_terminal::output::count;
 
+use super::super::gate::Waiting;
 use super::super::{Shared, answers, standing};
 use super::problems;
 use super::rates::Window;
 use super::snapshot::Snapshot;
 use crate::event::timestamp;
-use crate::status::{About, Counts, Drops, Limit, Member, Messages, Severity, Status, Traffic, ZoneStatus};
+use crate::status::{About, Counts, Drops, Limit, Member, Messages, Problem, Severity, Status, Traffic, ZoneStatus};
 use crate::view::Usage;
 
 /// The kinds of messages whose age is measured at their arrival, with the names of their histograms.
@@ -52,7 +53,7 @@ pub fn status(shared: &Shared) -> Status {
             *count += 1;
         }
     }
-    let mut status = Status {
+    let status = Status {
         schema: 1,
         time: timestamp(),
         severity: Severity::Ok,
@@ -68,8 +69,39 @@ pub fn status(shared: &Shared) -> Status {
         limits: snapshot.info.limits.iter().map(limit).collect(),
         conflicts: snapshot.conflicts.clone(),
         recent: shared.recent.lines(),
+        seed_names: shared.seeds.names(),
     };
-    status.problems = problems::find(&status, &shared.monitor, &shared.recent);
+    let problems = problems::find(&status, &snapshot, &shared.monitor, &shared.recent);
+    judged(status, problems)
+}
+
+/// Returns the status of an agent whose node has not started, because no seed has an address.
+pub fn status_without_node(waiting: &Waiting) -> Status {
+    let status = Status {
+        schema: 1,
+        time: timestamp(),
+        severity: Severity::Ok,
+        summary: String::new(),
+        problems: Vec::new(),
+        agent: waiting.about(),
+        counts: Counts::default(),
+        members: Vec::new(),
+        zones: Vec::new(),
+        traffic: Traffic::default(),
+        messages: Vec::new(),
+        drops: Vec::new(),
+        limits: Vec::new(),
+        conflicts: Vec::new(),
+        recent: waiting.recent(),
+        seed_names: waiting.seed_names(),
+    };
+    let problems = problems::without_node(&status.seed_names);
+    judged(status, problems)
+}
+
+/// Adds the problems to the status, with the severity and the summary that follow from them.
+fn judged(mut status: Status, problems: Vec<Problem>) -> Status {
+    status.problems = problems;
     status.severity = status.problems.first().map_or(Severity::Ok, |worst| worst.severity);
     status.summary = summary(&status);
     status

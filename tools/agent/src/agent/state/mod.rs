@@ -13,6 +13,6 @@ mod writing;
 pub use averaging::{contribute, estimate, withdraw};
 pub use folding::agg;
 pub use reading::{conflicts, get, keys};
-pub use surveying::{Surveys, reset, trace, views};
+pub use surveying::{Holders, Surveys, reset, trace, views};
 pub use watching::{Watcher, Watchers, tell_changes};
 pub use writing::{set, unset, write_shared};

@@ -1,7 +1,7 @@
 //! Asks the other members which writes they hold, and for the fingerprints of their data. A node can run only one such
 //! survey at a time, so requests take turns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,44 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 #[derive(Debug, Default)]
 pub struct Surveys(Mutex<()>);
 
+/// The members that have answered a survey about a write.
+#[derive(Debug, Default)]
+pub struct Holders {
+    /// The members that hold the write, and all earlier ones of its owner.
+    pub hold: BTreeSet<NodeId>,
+    /// The members that did not hold it when they answered last.
+    pub lack: BTreeSet<NodeId>,
+}
+
+impl Holders {
+    fn of(surveyed: &Surveyed) -> Self {
+        let mut holders = Self::default();
+        for (id, progress) in &surveyed.members {
+            if let Some(progress) = progress {
+                let holds = progress.complete >= surveyed.coverage.version;
+                if holds { &mut holders.hold } else { &mut holders.lack }.insert(*id);
+            }
+        }
+        holders
+    }
+}
+
 impl Surveys {
+    /// Asks all members whether they hold a write of this node, which is given by its generation and version. Waits
+    /// until all `awaited` members hold it, but not longer than `timeout`.
+    pub fn holders(
+        &self,
+        handle: &Handle,
+        asker: Asker<'_>,
+        (life, version): (u32, u64),
+        awaited: &BTreeSet<NodeId>,
+        timeout: Duration,
+    ) -> Result<Holders, Failure> {
+        let turn = self.turn(handle, asker, Instant::now() + timeout)?;
+        let enough = |surveyed: &Surveyed| awaited.is_subset(&Holders::of(surveyed).hold);
+        Ok(Holders::of(&turn.survey(Some((handle.id(), life, version)), enough)?))
+    }
+
     /// Waits until no other survey runs. The next request can start when the returned guard is dropped.
     fn turn<'a>(&'a self, handle: &'a Handle, asker: Asker<'a>, end: Instant) -> Result<Turn<'a>, Failure> {
         loop {
@@ -45,7 +82,8 @@ impl Surveys {
             }
             if Instant::now() >= end {
                 return Err(Failure::new(Code::NotMet, "another request to all members is still running").advise(
-                    "an agent runs only one `set --wait`, `trace`, `views` or `reset-state` at a time; try again later",
+                    "an agent runs only one `set --wait`, `trace`, `views`, `doctor` or `reset-state` at a time; try again \
+                     later",
                 ));
             }
             wait(asker)?;

@@ -18,6 +18,7 @@ use bruit_terminal::output;
 use serde_json::Value;
 
 use super::super::departures;
+use super::super::examine::{self, QUESTION_KEY};
 use super::super::lines::{Reader, Taken, Waiting, Writer, queue};
 use super::super::load;
 use super::super::log::Log;
@@ -31,10 +32,10 @@ use crate::load::RUN_KEY;
 use crate::state::documents::Key;
 
 /// The prefixes of the keys that the agent watches for itself. Other agents write such keys to begin a load test, to
-/// announce a departure, and to change the encryption keys of the cluster. Only an agent with a key file watches the last
-/// prefix. If clients need more watches than the limit allows, the agent stops watching these keys, the last in the list
-/// first.
-const OWN: [&str; 3] = [RUN_KEY, departures::KEY, WANTED];
+/// announce a departure, to change the encryption keys of the cluster, and to ask for settings. Only an agent with a key
+/// file watches the third prefix. If clients need more watches than the limit allows, the agent stops watching these
+/// keys, the last in the list first.
+const OWN: [&str; 4] = [RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
 /// The most changes that wait for one watcher.
 const WAITING_MAX: usize = 256;
 
@@ -98,6 +99,8 @@ pub fn tell_changes(shared: &Arc<Shared>, log: &Log) {
                 let key = changed.key.as_bytes();
                 if key == RUN_KEY.as_bytes() && !changed.shared {
                     load::on_change(shared, Some(changed.owner));
+                } else if key == QUESTION_KEY.as_bytes() && !changed.shared {
+                    examine::on_question(shared, changed.owner);
                 } else if key == departures::KEY.as_bytes() {
                     departures::look(shared, log);
                 } else if key.starts_with(WANTED.as_bytes()) {

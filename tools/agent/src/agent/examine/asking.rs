@@ -1,0 +1,160 @@
+//! Asks the members for their settings, and tests whether a long value reaches them.
+//!
+//! The agent writes three values in turn into one attribute: the short question, the long value, and an empty value that
+//! expires. After each, a survey shows which members hold it. A member that holds the first and the last, but not the
+//! long one, does not receive long datagrams.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use bruit::NodeId;
+use bruit::net::{Member, fresh_boot};
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output;
+
+use super::super::asker::Asker;
+use super::super::state::Holders;
+use super::super::{Shared, answers, load};
+use super::exchange::{QUESTION_KEY, Question, Reply};
+use super::replying::replies;
+use crate::examination::{Comparison, LongValue};
+use crate::load::TTL;
+
+/// The time to live of the empty value that ends an examination.
+const EMPTY_TTL: Duration = Duration::from_secs(1);
+/// The pause between two looks for new replies.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// One examination of the cluster. Dropping this value withdraws the question.
+pub struct Asking<'a> {
+    shared: &'a Shared,
+    asker: Asker<'a>,
+    /// The other members that are up, in the order of their names.
+    others: &'a [Member],
+    /// How long each step waits for the members.
+    patience: Duration,
+    is_withdrawn: bool,
+}
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        if !self.is_withdrawn {
+            // If this fails, the attribute expires by itself.
+            let _ = self.write(&[], EMPTY_TTL);
+        }
+    }
+}
+
+impl<'a> Asking<'a> {
+    /// Prepares an examination of the members `others`. Each step waits for them up to `patience`.
+    pub const fn new(shared: &'a Shared, asker: Asker<'a>, others: &'a [Member], patience: Duration) -> Self {
+        Self { shared, asker, others, patience, is_withdrawn: true }
+    }
+
+    /// Asks for the settings. Also returns which members have received the question.
+    pub fn compare(&mut self) -> Result<(Comparison, Holders), Failure> {
+        let examiner = &self.shared.examiner;
+        let nonce = fresh_boot().map_err(|error| Failure::new(Code::Failed, error))?.as_u64();
+        let turn_ms = u32::try_from(examiner.turn.as_millis()).unwrap_or(u32::MAX);
+        let question = Question::new(nonce, examiner.reply.settings, turn_ms, self.ids());
+        let sample: BTreeSet<NodeId> = self.ids().filter(|id| question.turn(*id) == 0).collect();
+        // Read the replies to earlier questions before they expire, because they make other agents keep silent.
+        let mut replied = replies(&self.shared.handle);
+        let began = Instant::now();
+        let version = self.write(output::json(&question).as_bytes(), TTL)?;
+        let reached = self.holders(version, &self.ids().collect(), self.patience)?;
+
+        let turns = self.ids().map(|id| question.turn(id)).max().unwrap_or(0);
+        // The reply of the last turn needs time to arrive as well.
+        let turns_end = Instant::now() + if turns == 0 { Duration::ZERO } else { examiner.turn * (turns + 1) };
+        loop {
+            replied.extend(replies(&self.shared.handle));
+            let is_settled = began.elapsed() >= self.patience || sample.iter().all(|id| replied.contains_key(id));
+            if is_settled && Instant::now() >= turns_end {
+                break;
+            }
+            if self.asker.has_gone() {
+                return Err(Failure::new(Code::Failed, "the client has closed its connection"));
+            }
+            std::thread::sleep(LOOK_EVERY);
+        }
+        Ok((self.comparison(&question, &sample, &replied, &reached), reached))
+    }
+
+    fn comparison(
+        &self,
+        question: &Question,
+        sample: &BTreeSet<NodeId>,
+        replied: &BTreeMap<NodeId, Reply>,
+        reached: &Holders,
+    ) -> Comparison {
+        let examiner = &self.shared.examiner;
+        let mut alike: BTreeMap<u64, (&Reply, Vec<String>)> = BTreeMap::new();
+        for member in self.others {
+            if let Some(reply) = replied.get(&member.id) {
+                alike.entry(reply.settings).or_insert((reply, Vec::new())).1.push(member.name.to_string());
+            }
+        }
+        let same = alike.remove(&question.settings).map_or(0, |(_, members)| members.len());
+        let all: Vec<u64> = replied.values().map(|reply| reply.settings).collect();
+        let is_sampled = sample.len() < self.others.len();
+        let more_may_differ = is_sampled && alike.keys().any(|settings| question.has_enough(*settings, &all));
+        let compare =
+            |(reply, members): (&Reply, Vec<String>)| reply.compare(members, &examiner.compared, self.shared.profile);
+        let mut groups: Vec<_> = alike.into_values().map(compare).collect();
+        groups.sort_by(|a, b| a.members.cmp(&b.members));
+        Comparison {
+            asked: sample.len() as u32,
+            same: same as u32,
+            silent: self.names(|id| sample.contains(id) && !replied.contains_key(id)),
+            unreached: self.names(|id| !reached.hold.contains(id) && !replied.contains_key(id)),
+            groups,
+            more_may_differ,
+        }
+    }
+
+    /// Sends the long value. `reached` says which members have received the question.
+    pub fn send_long_value(&mut self, reached: &Holders) -> Result<LongValue, Failure> {
+        let bytes = self.shared.examiner.long_bytes;
+        let long = self.write(&vec![b'.'; bytes], TTL)?;
+        let mut holders = self.holders(long, &reached.hold, self.patience)?;
+        let mut lost = BTreeSet::new();
+        let missing: BTreeSet<NodeId> = reached.hold.difference(&holders.hold).copied().collect();
+        if !missing.is_empty() {
+            // Ask again: a member may have answered at the beginning, and have been stopped since then.
+            let again = self.holders(long, &missing, self.patience / 4)?;
+            holders.hold.extend(again.hold);
+            let lacking = again.lack.intersection(&missing).copied().collect();
+            let empty = self.write(&[], EMPTY_TTL)?;
+            lost = self.holders(empty, &lacking, self.patience / 2)?.hold.intersection(&lacking).copied().collect();
+        }
+        Ok(LongValue {
+            bytes: bytes as u32,
+            arrived: self.ids().filter(|id| holders.hold.contains(id)).count() as u32,
+            lost: self.names(|id| lost.contains(id)),
+            behind: self.names(|id| reached.lack.contains(id) && !holders.hold.contains(id)),
+        })
+    }
+
+    /// Replaces the value of the attribute. Returns the generation and the version of the write.
+    fn write(&mut self, value: &[u8], ttl: Duration) -> Result<(u32, u64), Failure> {
+        let handle = &self.shared.handle;
+        load::write(handle, QUESTION_KEY, value, ttl).map_err(answers::refused)?;
+        self.is_withdrawn = value.is_empty();
+        let written = handle.value(handle.id(), QUESTION_KEY.as_bytes()).map_err(answers::refused)?;
+        let written = written.ok_or_else(|| Failure::new(Code::Failed, "the question has expired too early"))?;
+        Ok((written.life, written.version))
+    }
+
+    fn holders(&self, write: (u32, u64), awaited: &BTreeSet<NodeId>, patience: Duration) -> Result<Holders, Failure> {
+        self.shared.surveys.holders(&self.shared.handle, self.asker, write, awaited, patience)
+    }
+
+    fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.others.iter().map(|member| member.id)
+    }
+
+    fn names(&self, is_chosen: impl Fn(&NodeId) -> bool) -> Vec<String> {
+        self.others.iter().filter(|member| is_chosen(&member.id)).map(|member| member.name.to_string()).collect()
+    }
+}
