@@ -64,6 +64,8 @@ impl Location {
 pub struct Agents {
     setup: Setup,
     locations: Vec<Location>,
+    /// The number in the name of the first agent.
+    first_name: usize,
     agents: Vec<Option<Agent>>,
     reports: Receiver<ViewReport>,
     report: Sender<ViewReport>,
@@ -77,9 +79,18 @@ impl Agents {
     /// # Errors
     /// If an agent does not start.
     pub fn start(setup: Setup, locations: Vec<Location>) -> Result<Self, Failure> {
+        Self::start_named(setup, locations, 0)
+    }
+
+    /// Like [`Agents::start`], but the numbers in the names begin at `first_name`. Such agents can join a cluster of other
+    /// nodes, but their reports about each other cannot be used.
+    ///
+    /// # Errors
+    /// If an agent does not start.
+    pub fn start_named(setup: Setup, locations: Vec<Location>, first_name: usize) -> Result<Self, Failure> {
         let (report, reports) = channel();
         let agents = locations.iter().map(|_| None).collect();
-        let mut all = Self { setup, locations, agents, reports, report, folder: Folder::make("lab")? };
+        let mut all = Self { setup, locations, first_name, agents, reports, report, folder: Folder::make("lab")? };
         let mut seeds = Vec::new();
         for member in 0..all.locations.len() {
             let agent = all.spawn(member, &seeds)?;
@@ -167,7 +178,7 @@ impl Agents {
     }
 
     fn spawn(&self, member: usize, seeds: &[String]) -> Result<Agent, Failure> {
-        let name = name(member);
+        let name = name(self.first_name + member);
         let control = self.folder.path().join(format!("{name}.sock"));
         let stderr_path = self.folder.path().join(format!("{name}.err"));
         let mut command = self.command(member, seeds);

@@ -10,6 +10,7 @@ mod quiet;
 mod receive;
 mod rss;
 mod rumor;
+pub mod scrape;
 mod soak;
 mod storm;
 pub mod strangers;
@@ -56,6 +57,8 @@ pub enum Command {
     Soak(soak::Args),
     /// Measure the memory of agent processes with their default limits
     Rss(rss::Args),
+    /// Fetch the metrics of an agent in a large cluster: time for each scrape, and allocations of its event loop
+    Scrape(scrape::Args),
     /// Send an agent datagrams from strangers without the key: what it makes of them, and what each of them costs
     Strangers(strangers::Args),
 }
@@ -78,6 +81,7 @@ impl Command {
             Self::Newcomer(args) => newcomer::run(&args),
             Self::Soak(args) => soak::run(&args),
             Self::Rss(args) => rss::run(&args),
+            Self::Scrape(args) => scrape::run(&args),
             Self::Strangers(args) => strangers::run(&args),
         }
     }
