@@ -483,9 +483,11 @@ fn unresolved_seeds_prevent_a_new_cluster() {
     let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
     let said = lines.by_ref().map_while(Result::ok).find(|line| line.contains("no seed has an address"));
     assert!(said.is_some(), "it says what it waits for");
-    assert!(!control.exists());
+    let members = bruit(&["members", "--control", control.to_str().expect("a path")], "");
+    assert!(members.code == 3 && members.stderr.contains("no seed has an address"), "{members:?}");
     assert!(std::process::Command::new("kill").arg(child.id().to_string()).status().expect("kill(1)").success());
     assert_eq!(end_of(&mut child, PATIENCE), Some(0), "SIGTERM ends it here too");
+    assert!(!control.exists());
     assert_eq!(bruit(&[&args[..], &["--join-once"]].concat(), "").code, 3);
 }
 
@@ -535,23 +537,6 @@ fn stopped_agents_do_not_block_clients() {
     a.signal("CONT");
     assert_eq!(out.code, 3, "{}", out.stderr);
     assert!(out.stderr.contains("does not answer"), "{}", out.stderr);
-}
-
-#[test]
-fn doctor_names_what_is_wrong() {
-    let dir = scratch("doctor");
-    let [a, _b, mut c] = three(&dir);
-    let healthy = a.ask(&["doctor"]);
-    assert_eq!(healthy.code, 0, "{healthy:?}");
-    assert!(healthy.stdout.contains("the agent is a member of the cluster test"), "{healthy:?}");
-    c.signal("KILL");
-    c.end();
-    a.wait(&["--members", "1", "--state", "dead"]);
-    let report = a.ask(&["doctor", "--json"]);
-    assert_eq!((report.code, &report.json()["severity"]), (4, &json!("critical")), "{report:?}");
-    let checks = report.json()["checks"].as_array().expect("a list").clone();
-    let members = checks.iter().find(|check| check["check"] == "members").expect("it is always there");
-    assert_eq!(members["text"], "1 member has failed: c");
 }
 
 /// During a rolling upgrade, new commands meet agents that do not know all requests yet.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::doctor::said;
 use crate::support::{self, TIMEOUT, bruit, end_of, scratch, until};
 
 /// Hosts on one switch, with the addresses 10.77.0.1, 10.77.0.2 and so on. Dropping this value removes the hosts.
@@ -127,6 +128,14 @@ impl Hosts {
         let file = self.dir.join("rules");
         fs::write(&file, rules).expect("our own file");
         done(Command::new("ip").args(["netns", "exec", &space, "nft", "-f"]).arg(&file))
+    }
+
+    /// Sends a request to the HTTP port 9464 of a host. Returns the whole response.
+    fn get(&self, host: u8, path: &str) -> String {
+        let script = format!("exec 3<>/dev/tcp/127.0.0.1/9464; printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3");
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &self.space(&host.to_string()), "bash", "-c", &script]);
+        support::run(command, "").stdout
     }
 
     /// Starts an agent on a host, and waits until it has started.
@@ -449,4 +458,50 @@ fn link_local_members_reach_each_other() {
     let first = hosts.start(1, "a", &["--bind", "fe80::1%eth0"]);
     let second = hosts.start(2, "b", &["--bind", "[fe80::2%eth0]:4100", "--join", "fe80::1%eth0"]);
     [&first, &second].iter().for_each(|agent| agent.waits_for("2"));
+}
+
+#[test]
+fn agents_answer_while_no_seed_resolves() {
+    let Some(hosts) = Hosts::connected("unresolved-seeds", 1) else { return };
+    let mut a = hosts.spawn(1, "a", &["--join", "s1.example", "--join", "s2.example", "--http", "127.0.0.1:9464"]);
+    a.log("message");
+    let out = a.ask(&["doctor", "--json"]);
+    assert_eq!(out.code, 4, "{out:?}");
+    assert!(said(&out, "resolver").contains("critical: The seed s1.example:4100 does not resolve"), "{out:?}");
+    assert!(hosts.get(1, "/healthz").starts_with("HTTP/1.1 200"));
+    let ready = hosts.get(1, "/readyz");
+    assert!(ready.starts_with("HTTP/1.1 503") && ready.contains("no seed has an address"), "{ready}");
+    assert!(hosts.get(1, "/metrics").contains("\nbruit_joined 0\n"));
+
+    let mut b = hosts.spawn(1, "b", &["--join", "s3.example", "--bind", "0.0.0.0:4101"]);
+    b.log("message");
+    assert_eq!((b.ask(&["leave"]).code, end_of(&mut b.child, support::PATIENCE)), (0, Some(0)));
+
+    hosts.names(1, "10.77.0.1 s1.example\n");
+    a.waits_for("1");
+    let resolver = said(&a.ask(&["doctor", "--json"]), "resolver");
+    assert!(resolver.contains("warning: The seed s2.example:4100 does not resolve"), "{resolver}");
+    assert!(!resolver.contains("s1.example:4100 does not"), "{resolver}");
+    assert!(a.ask(&["top"]).stdout.contains("s2.example:4100 does not resolve"));
+}
+
+#[test]
+fn doctor_finds_narrow_routes_and_lost_datagrams() {
+    let Some(hosts) = Hosts::connected("mtu", 2) else { return };
+    let a = hosts.start(1, "a", &[]);
+    let b = hosts.start(2, "b", &["--join", "10.77.0.1"]);
+    [&a, &b].iter().for_each(|agent| agent.waits_for("2"));
+    let network = |args: &[&str]| said(&a.ask(&[&["doctor", "--json"], args].concat()), "network");
+    assert!(network(&["--local"]).contains("at least 1500 bytes"));
+    hosts.on(1, &["route", "add", "10.77.0.2", "dev", "eth0", "mtu", "1000"]);
+    let narrow = network(&["--local"]);
+    assert!(narrow.contains("warning: the route to b has an MTU of 1000 bytes"), "{narrow}");
+    hosts.on(1, &["route", "del", "10.77.0.2"]);
+
+    let rules =
+        "table ip narrow {\n chain in {\n  type filter hook input priority 0\n  udp length gt 700 drop\n }\n}\n";
+    if let Err(why) = hosts.nft(2, rules) {
+        return skipped("mtu", &format!("it needs nftables to drop datagrams ({why})"));
+    }
+    until("the loss is found", || network(&[]).contains("critical: long datagrams do not reach b"));
 }

@@ -1,0 +1,124 @@
+//! `bruit doctor`: checks an agent, its cluster and its host for what usually goes wrong.
+
+mod agent;
+mod host;
+mod network;
+mod settings;
+
+use std::time::Duration;
+
+use bruit_agent::control::{Client, Control, Request};
+use bruit_agent::examination::Examination;
+use bruit_agent::status::{Severity, Status};
+use bruit_agent::view::Info;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, GOOD, Paint, count};
+use bruit_terminal::screen::printable;
+use serde::Serialize;
+
+/// How long the agent may take for all steps of an examination.
+const EXAMINED_WITHIN: Duration = Duration::from_secs(60);
+
+/// Check an agent, its cluster and its host for what usually goes wrong
+///
+/// Each line names a check, with its result and what to do. Exit code 4 if something does not work now. The agent asks
+/// the other members for their settings, and sends them a long value. This takes a few seconds if some do not answer.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    control: Control,
+    /// Print one JSON document
+    #[arg(long)]
+    json: bool,
+    /// Send nothing to the other members: do not compare settings, and do not test long datagrams
+    #[arg(long)]
+    local: bool,
+    /// How long each step waits for the other members, at most 6s [default: 2s, or six gossip intervals if that is more]
+    #[arg(long, value_name = "TIME", conflicts_with = "local")]
+    timeout: Option<humantime::Duration>,
+}
+
+/// The result of one check.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Check {
+    check: &'static str,
+    severity: Severity,
+    text: String,
+    advice: String,
+}
+
+#[derive(Serialize)]
+struct Report {
+    schema: u32,
+    severity: Severity,
+    checks: Vec<Check>,
+    examination: Option<Examination>,
+}
+
+impl Check {
+    fn ok(check: &'static str, text: impl Into<String>) -> Self {
+        Self { check, severity: Severity::Ok, text: text.into(), advice: String::new() }
+    }
+
+    fn warning(check: &'static str, text: String, advice: impl Into<String>) -> Self {
+        Self { check, severity: Severity::Warning, text, advice: advice.into() }
+    }
+
+    fn critical(check: &'static str, text: String, advice: impl Into<String>) -> Self {
+        Self { severity: Severity::Critical, ..Self::warning(check, text, advice) }
+    }
+}
+
+/// Runs all checks and prints the results.
+pub fn run(args: &Args) -> Result<(), Failure> {
+    let mut client = Client::connect(&args.control)?;
+    let status: Status = client.ask(&Request::Status {})?;
+    let mut checks = agent::checks(&status);
+    let mut examination = None;
+    if agent::has_node(&status) {
+        let info: Info = client.ask(&Request::Info {})?;
+        match examine(&mut client, args) {
+            Ok(found) => {
+                checks.extend(network::checks(&found));
+                checks.extend(settings::checks(&found));
+                examination = Some(found);
+            }
+            Err(no) => {
+                let text = format!("settings and long datagrams were not checked: {}", no.cause);
+                checks.push(Check::warning("settings", text, no.advice.unwrap_or_default()));
+            }
+        }
+        checks.extend(host::checks(&info));
+    }
+    let severity = checks.iter().map(|check| check.severity).max().unwrap_or(Severity::Ok);
+    let failed = checks.iter().filter(|check| check.severity == Severity::Critical).count();
+    output::print(&if args.json {
+        format!("{}\n", output::json(&Report { schema: 1, severity, checks, examination }))
+    } else {
+        checks.iter().map(|check| line(check, Paint::stdout())).collect()
+    })?;
+    if failed == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(Code::NotMet, format_args!("{} failed", count(failed as u64, "check"))))
+}
+
+fn examine(client: &mut Client, args: &Args) -> Result<Examination, Failure> {
+    let timeout_ms = args.timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+    client.patience(Some(EXAMINED_WITHIN))?;
+    client.ask(&Request::Examine { local: args.local, timeout_ms })
+}
+
+fn line(check: &Check, paint: Paint) -> String {
+    let (style, result) = match check.severity {
+        Severity::Ok => (GOOD, "ok"),
+        Severity::Warning => (DOUBTFUL, "warning"),
+        Severity::Critical => (BAD, "critical"),
+    };
+    let mut line =
+        format!("{} {:<9} {}\n", paint.paint(style, &format!("{result:<8}")), check.check, printable(&check.text));
+    if !check.advice.is_empty() {
+        line += &format!("{:<19}{}\n", "", paint.paint(DIM, &printable(&check.advice)));
+    }
+    line
+}

@@ -1,0 +1,94 @@
+//! Tests `bruit doctor` with agents on loopback. The tests that need a resolver or a network of their own are in `hosts`.
+
+use std::net::UdpSocket;
+
+use bruit::Profile;
+use bruit::net::Builder;
+
+use crate::support::{Agent, Outcome, bruit, cluster, scratch, until};
+
+/// Returns the results of one check in the output of `doctor --json`, each as a line `severity: text -> advice`.
+pub fn said(out: &Outcome, check: &str) -> String {
+    let report = out.json();
+    let lines = report["checks"].as_array().expect("a list").iter().filter(|line| line["check"] == check);
+    let text = |line: &serde_json::Value, key: &str| line[key].as_str().expect("text").to_owned();
+    lines
+        .map(|line| format!("{}: {} -> {}\n", text(line, "severity"), text(line, "text"), text(line, "advice")))
+        .collect()
+}
+
+/// Runs `doctor --json` until a check has this text, and returns that run.
+fn until_said(agent: &Agent, args: &[&str], check: &str, text: &str) -> Outcome {
+    let mut last = None;
+    until(text, || said(last.insert(agent.ask(&[&["doctor", "--json"], args].concat())), check).contains(text));
+    last.expect("it has run")
+}
+
+#[test]
+fn doctor_names_what_is_wrong() {
+    let dir = scratch("doctor");
+    let [a, b, c] = cluster(&dir);
+    until("all is well", || {
+        let out = a.ask(&["doctor"]);
+        let lines = ["a member of the cluster test", "2 answered with the same settings", "has reached 2 of 2 other"];
+        out.code == 0 && lines.iter().all(|line| out.stdout.contains(line))
+    });
+    drop(c);
+    a.wait(&["--members", "1", "--state", "dead"]);
+    let report = until_said(&a, &["--local"], "members", "critical: 1 member has failed: c");
+    assert_eq!((report.code, report.json()["severity"].as_str()), (4, Some("critical")), "{report:?}");
+    drop(b);
+}
+
+#[test]
+fn doctor_names_settings_that_differ() {
+    let dir = scratch("doctor-settings");
+    let config = dir.join("b.toml");
+    std::fs::write(&config, "[protocol]\nfanout = 2\n[limits]\nstate_keys = 99\noutbox = 99\n").expect("a file");
+    let a = Agent::start_with(&dir, "a", &[], &["--voters", "3"]);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", config.to_str().expect("a path")]);
+    let builder = Builder::new("program").expect("a name").cluster("test").profile(Profile::Local);
+    let bind = "127.0.0.1:0".parse().expect("an address");
+    let _program = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
+    a.wait(&["--members", "3"]);
+    let keys = || b.ask(&["keys", "bruit.doctor", "--json"]).json()["keys"].to_string();
+    assert!(said(&a.ask(&["doctor", "--json", "--local"]), "settings").contains("not compared"));
+    assert_eq!(keys(), "[]", "nothing is written while nobody asks");
+
+    let out = until_said(&a, &["--timeout", "500ms"], "settings", "1 with others; 1 did not answer: program");
+    let settings = said(&out, "settings");
+    for line in [
+        "critical: b: voters is 5 there and 3 here -> Harmful",
+        "warning: b: limits.state_keys is 99 there and 4096 here -> Harmful",
+        "warning: b: protocol.fanout is 2 there and 3 here -> Harmless",
+    ] {
+        assert!(settings.contains(line), "{line}: {settings}");
+    }
+    assert!(out.code == 4 && !settings.contains("outbox"), "{settings}");
+    until("question and reply expire", || keys() == "[]");
+}
+
+#[test]
+fn unreachable_agents_are_critical() {
+    let dir = scratch("doctor-address");
+    let deaf = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    let addr = deaf.local_addr().expect("it is bound").to_string();
+    let a = Agent::start(&dir, "a", &[]);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--advertise", &addr]);
+    let out = until_said(&b, &["--local"], "address", &format!("critical: Members cannot reach this agent at {addr}"));
+    assert_eq!(out.code, 4, "{out:?}");
+}
+
+#[test]
+fn doctor_names_the_obstacle_to_joining() {
+    let dir = scratch("doctor-joining");
+    let key = dir.join("key").to_str().expect("a plain path").to_owned();
+    assert_eq!(bruit(&["keygen", &key], "").code, 0);
+    let a = Agent::start_with(&dir, "a", &[], &["--key-file", &key]);
+    let keyless = Agent::start(&dir, "b", &[&a.addr]);
+    let twin = Agent::start_with(&scratch("doctor-twin"), "a", &[&a.addr], &["--key-file", &key]);
+    for (agent, advice) in [(&keyless, "The cluster encrypts with a key"), (&twin, "Another agent has its name")] {
+        let out = until_said(agent, &[], "joined", &format!("still joining -> {advice}"));
+        assert!(!said(&out, "joined").contains("join address"), "{out:?}");
+    }
+}
