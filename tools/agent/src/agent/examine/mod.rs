@@ -76,7 +76,7 @@ pub fn examine(shared: &Shared, asker: Asker<'_>, local: bool, timeout_ms: Optio
     let (handle, examiner) = (&shared.handle, &shared.examiner);
     let mut others = handle.members();
     others.retain(|member| member.state.is_up() && !member.is_self);
-    others.sort_by(|a, b| a.name.cmp(&b.name));
+    others.sort_by_key(|member| member.name);
     let mut found = Examination {
         schema: 1,
         others: others.len() as u32,
