@@ -22,7 +22,7 @@ pub struct Args {
 
 /// Prints the manual page, or writes all pages.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let mut command = Cli::command().disable_help_subcommand(true);
+    let mut command = Cli::command().disable_help_subcommand(args.dir.is_some());
     command.build();
     if let Some(folder) = &args.dir {
         fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
