@@ -68,7 +68,7 @@ fn one_and_two_event_loops_receive_everything() {
 
 #[test]
 fn a_rate_that_nobody_reaches_is_explained() {
-    let args = ["receive", "--find-max", "--loops", "2", "--rate", "100000000", "--seconds", "1"];
+    let args = ["receive", "--find-max", "--loops", "2", "--rate", "100000000", "--seconds", "1", "--runs", "1"];
     let out = Command::new(env!("CARGO_BIN_EXE_bruit-lab")).args(args).output().expect("it runs");
     let said = String::from_utf8_lossy(&out.stdout);
     assert!(!out.status.success() && said.contains("2 event loop(s) fail at the first rate: lower --rate"), "{said}");

@@ -19,7 +19,7 @@ use crate::report::{Report, Table};
 use crate::{cores, interrupt};
 
 /// The time between two rumors of a feed whose ages are measured.
-const SAMPLE_EVERY: Duration = Duration::from_micros(500);
+const SAMPLE_EVERY: Duration = Duration::from_millis(2);
 /// The highest rate that is tried, in rumors a second.
 const RATE_MAX: u64 = 1 << 30;
 /// The search ends when the lowest failed rate is less than this part above the highest passed one.
@@ -37,17 +37,21 @@ struct Passed {
     p99: Duration,
 }
 
-/// Searches the highest rate for each number of event loops.
+/// Searches the highest rate for each number of event loops, several times. The searches take turns, so that other work
+/// on the machine disturbs them alike.
 pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result<Report, Failure> {
     let limit = Duration::from_millis(args.age_ms);
     let mut progress = Progress::new();
-    let mut found = Vec::new();
-    for loops in all_loops {
-        let best = search(args.rate, |rate| {
-            progress.show(format_args!("{} event loop(s): trying {rate} rumors a second", loops.count()));
-            Ok(trial(args, *loops, rate)?.filter(|passed| passed.p99 <= limit))
-        });
-        found.push((loops.count(), best?));
+    let mut found: Vec<(usize, Vec<Passed>)> = all_loops.iter().map(|loops| (loops.count(), Vec::new())).collect();
+    for run in 1..=args.runs {
+        for (loops, (count, best)) in all_loops.iter().zip(&mut found) {
+            best.extend(search(args.rate, |rate| {
+                progress
+                    .show(format_args!("run {run} of {}, {count} event loop(s): {rate} rumors a second", args.runs));
+                Ok(trial(args, *loops, rate)?.filter(|passed| passed.p99 <= limit))
+            })?);
+            best.sort_unstable_by_key(|passed| passed.rate);
+        }
     }
     drop(progress);
     Ok(report(args, machine, &found))
@@ -150,23 +154,28 @@ impl Schedule {
     }
 }
 
-fn report(args: &Args, machine: &Machine, found: &[(usize, Option<Passed>)]) -> Report {
+fn report(args: &Args, machine: &Machine, found: &[(usize, Vec<Passed>)]) -> Report {
     let title = format!(
         "the most rumors of {PAYLOAD} bytes, of {} publishers, that one node receives for {} s with a p99 age of at most {} ms",
         args.publishers, args.seconds, args.age_ms
     );
     let mut report = Report::new("receive", &title, machine);
-    let mut table = Table::new(&["event loops", "rumors a second", "ratio", "age, p50", "age, p99"]);
-    let first = found.first().and_then(|(_, passed)| *passed).map_or(f64::NAN, |passed| passed.rate as f64);
+    let mut table =
+        Table::new(&["event loops", "rumors a second, median", "least", "most", "ratio", "age, p50", "age, p99"]);
+    let median = |all: &[Passed]| all.get(all.len() / 2).copied();
+    let first = found.first().and_then(|(_, all)| median(all));
     let ms = |age: Duration| age.as_secs_f64() * 1e3;
     let mut runs = Vec::new();
-    for (loops, passed) in found {
+    for (loops, all) in found {
         let remedy = "lower --rate, or raise --age-ms";
-        report.require(passed.is_some(), format_args!("{loops} event loop(s) fail at the first rate: {remedy}"));
-        let Some(Passed { rate, p50, p99 }) = *passed else { continue };
-        let (million, ratio) = (three_digits(rate as f64 / 1e6), three_digits(rate as f64 / first));
-        table.row([loops.to_string(), format!("{million} million"), ratio, millis(ms(p50)), millis(ms(p99))]);
-        runs.push(json!({ "loops": loops, "rate": rate, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
+        report.require(all.len() == args.runs, format_args!("{loops} event loop(s) fail at the first rate: {remedy}"));
+        let Some(Passed { rate, p50, p99 }) = median(all) else { continue };
+        let rates = [rate, all[0].rate, all[all.len() - 1].rate]
+            .map(|rate| format!("{} million", three_digits(rate as f64 / 1e6)));
+        let ratio = first.map_or_else(|| "-".to_owned(), |first| three_digits(rate as f64 / first.rate as f64));
+        table.row([loops.to_string()].into_iter().chain(rates).chain([ratio, millis(ms(p50)), millis(ms(p99))]));
+        let rates: Vec<u64> = all.iter().map(|passed| passed.rate).collect();
+        runs.push(json!({ "loops": loops, "rate": rate, "rates": rates, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
     }
     report.table(&table);
     report.line("each event loop shares its core with the thread that sends its rumors");

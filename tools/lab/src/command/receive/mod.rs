@@ -16,7 +16,7 @@ use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use self::feed::{Feed, RUMORS_IN_MESSAGE};
-use super::seconds;
+use super::{runs, seconds};
 use crate::failure::Failure;
 use crate::figures::{rounded, three_digits};
 use crate::interrupt;
@@ -60,6 +60,9 @@ pub struct Args {
     /// With --find-max: the age in milliseconds within which 99 % of the rumors must arrive
     #[arg(long, default_value_t = 10, requires = "find_max", value_parser = RangedU64ValueParser::<u64>::new().range(1..=500))]
     age_ms: u64,
+    /// With --find-max: how often to search for each number of event loops
+    #[arg(long, default_value_t = 5, requires = "find_max", value_parser = runs())]
+    runs: usize,
 }
 
 /// The result of one measurement.
@@ -156,8 +159,7 @@ fn start(loops: Loops) -> Result<Nodes, Failure> {
         datagrams_per_second: 1 << 20,
         ..Config::new(Profile::Local)
     };
-    let limits = Limits { rumors: 65_536, rumor_bytes: 16 << 20, rumor_window: 65_536, ..Limits::for_members(8) };
-    let limits = Limits { origins: 512, ..limits };
+    let limits = Limits { origins: 512, ..Limits::for_members(8) };
     let setup = Setup {
         cluster: CLUSTER,
         tags: &[],
