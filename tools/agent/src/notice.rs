@@ -51,6 +51,9 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         }
         Notice::Fence { valid } => vec![("valid", (*valid).into())],
         Notice::Released(released) => member(released),
+        Notice::NotPinned { event_loop, os_error } => {
+            vec![("event_loop", (*event_loop).into()), ("os_error", (*os_error).into())]
+        }
         other => vec![("notice", format!("{other:?}").into())],
     }
 }

@@ -59,7 +59,7 @@ struct Run {
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
     if args.pin {
-        crate::cores::pin(0)?;
+        crate::cores::limit_to(0..1)?;
     }
     let mut progress = Progress::new();
     let run = |number| storm(args, number, &mut progress);

@@ -48,7 +48,7 @@ pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result
             best.extend(search(args.rate, |rate| {
                 progress
                     .show(format_args!("run {run} of {}, {count} event loop(s): {rate} rumors a second", args.runs));
-                Ok(trial(args, *loops, rate)?.filter(|passed| passed.p99 <= limit))
+                Ok(trial_on_own_cores(args, *loops, rate)?.filter(|passed| passed.p99 <= limit))
             })?);
             best.sort_unstable_by_key(|passed| passed.rate);
         }
@@ -81,6 +81,12 @@ fn search(
         }
         rate = (highest * 2).min(highest.midpoint(failed));
     }
+}
+
+/// Runs a trial whose threads all stay on as many cores as there are event loops.
+fn trial_on_own_cores(args: &Args, loops: Loops, rate: u64) -> Result<Option<Passed>, Failure> {
+    let run = || cores::limit_to(0..loops.count()).and_then(|()| trial(args, loops, rate));
+    std::thread::scope(|scope| scope.spawn(run).join().expect("a trial does not panic"))
 }
 
 /// Sends a new node rumors at a rate. Returns `None` if they could not be sent in time, or if any is lost.
@@ -134,7 +140,7 @@ impl Schedule {
     /// Sends each message when it is due, from the core of its event loop. An age counts from this time, so it includes
     /// the time for which a message was late. Returns the number of rumors, or `None` if the feed fell far behind.
     fn send(self, mut feed: Feed) -> Result<Option<u64>, Failure> {
-        cores::pin(feed.event_loop())?;
+        cores::limit_to(feed.event_loop()..feed.event_loop() + 1)?;
         let (mut sent, mut next_sample) = (0, Duration::ZERO);
         loop {
             interrupt::check()?;
