@@ -43,6 +43,7 @@ impl Deadlines {
     }
 
     /// Sets the deadline of `key` to `at`. This replaces any deadline that the key had.
+    #[inline(never)]
     pub fn set(&mut self, key: u32, at: Instant) {
         let position = match self.positions[key as usize].checked_sub(1) {
             None => {
@@ -58,6 +59,7 @@ impl Deadlines {
     }
 
     /// Sets the deadline of `key` to `at`, unless the key already has an earlier one.
+    #[inline]
     pub fn set_earlier(&mut self, key: u32, at: Instant) {
         if self.get(key).is_none_or(|due| at < due) {
             self.set(key, at);

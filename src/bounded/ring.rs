@@ -81,6 +81,7 @@ impl<T: Copy> Ring<T> {
     }
 
     /// Removes and returns the oldest item.
+    #[inline]
     pub fn pop(&mut self) -> Option<T> {
         self.pop_ref().copied()
     }

@@ -303,6 +303,7 @@ impl Context {
 
     /// Answers a datagram at the address from which it came, never at an address that the datagram contains (M4 in
     /// `docs/rules.md`).
+    #[inline(always)]
     pub(super) fn answer(&mut self, sender: Sender, message: Message) -> Result<(), DropReason> {
         let queued = self.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
         if queued { Ok(()) } else { Err(DropReason::NoRoom) }

@@ -7,7 +7,7 @@
 const SHORT_MAX: usize = 128;
 
 /// Returns the checksum of `bytes`.
-#[inline]
+#[inline(always)]
 pub(super) fn checksum(bytes: &[u8], seed: u64) -> u64 {
     if bytes.len() <= SHORT_MAX { xxhash_rust::xxh3::xxh3_64_with_seed(bytes, seed) } else { of_long(bytes, seed) }
 }
