@@ -40,7 +40,7 @@ pub struct Args {
     /// The time between two blocks (I); several values may be given
     #[arg(long, value_name = "TIME", value_delimiter = ',', value_parser = humantime::parse_duration)]
     interval: Vec<Duration>,
-    /// Use all values of the paper for C, D and I where they are not given: 432 combinations, eight minutes of
+    /// Use all values of the paper for C, D and I where they are not given: 432 combinations, 15 minutes of
     /// processor time
     #[arg(long)]
     whole: bool,
