@@ -12,7 +12,7 @@ pub struct Examination {
     pub others: u32,
     /// The agent's `protocol.max_datagram`.
     pub max_datagram: u32,
-    /// The route to a member that takes the shortest datagrams. Null if the system does not tell.
+    /// Among the routes to all members, the one with the smallest MTU. Null if the system does not tell.
     pub narrowest_route: Option<Route>,
     /// The comparison of the settings. Null if the members were not asked.
     pub settings: Option<Comparison>,
@@ -20,6 +20,8 @@ pub struct Examination {
     pub long_value: Option<LongValue>,
     /// The reason why the members were not asked, or why the long value was not sent.
     pub skipped: Option<String>,
+    /// Whether `skipped` is an error. If not, there was no reason to ask the members.
+    pub failed: bool,
 }
 
 /// The route from the agent's host to a member, as the kernel knows it.

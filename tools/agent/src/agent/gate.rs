@@ -18,11 +18,11 @@ use super::{Message, Shared, answers, seeds};
 use crate::control::NOT_STARTED;
 use crate::status::{About, Line, SeedName};
 
-/// Requests wait for the node until the first lookup of the seeds has taken this long. So the clients of an agent that
-/// starts normally are never refused.
-const FIRST_LOOKUP: Duration = Duration::from_millis(500);
+/// Requests wait this long for the first lookup of the seeds. After that, they are refused until a seed has an address.
+/// If one has an address at once, the resolver waits a second for the others, so this time is longer.
+const FIRST_LOOKUP: Duration = Duration::from_millis(1_250);
 
-/// The way from the threads that serve clients to the node.
+/// Gives the threads of clients access to the node once it runs, and to the waiting state before that.
 pub struct Gate {
     stage: Mutex<Stage>,
     changed: Condvar,

@@ -55,7 +55,8 @@ fn doctor_names_settings_that_differ() {
     assert!(said(&a.ask(&["doctor", "--json", "--local"]), "settings").contains("not compared"));
     assert_eq!(keys(), "[]", "nothing is written while nobody asks");
 
-    let out = until_said(&a, &["--timeout", "500ms"], "settings", "1 with others; 1 did not answer: program");
+    let out =
+        until_said(&a, &["--timeout", "500ms"], "settings", "1 with different settings; 1 did not answer: program");
     let settings = said(&out, "settings");
     for line in [
         "critical: b: voters is 5 there and 3 here -> Harmful",

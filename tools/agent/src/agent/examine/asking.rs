@@ -1,8 +1,8 @@
 //! Asks the members for their settings, and tests whether a long value reaches them.
 //!
 //! The agent writes three values in turn into one attribute: the short question, the long value, and an empty value that
-//! expires. After each, a survey shows which members hold it. A member that holds the first and the last, but not the
-//! long one, does not receive long datagrams.
+//! expires. Surveys show which members hold them. If a member holds the first and the last, but not the long one, the
+//! last two are written again. If the result is the same, the member does not receive long datagrams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -58,11 +58,13 @@ impl<'a> Asking<'a> {
         let turn_ms = u32::try_from(examiner.turn.as_millis()).unwrap_or(u32::MAX);
         let question = Question::new(nonce, examiner.reply.settings, turn_ms, self.ids());
         let sample: BTreeSet<NodeId> = self.ids().filter(|id| question.turn(*id) == 0).collect();
-        // Read the replies to earlier questions before they expire, because they make other agents keep silent.
+        // Replies to earlier questions can make an agent skip its own reply. So collect them now, before they expire.
         let mut replied = replies(&self.shared.handle);
         let began = Instant::now();
         let version = self.write(output::json(&question).as_bytes(), TTL)?;
         let reached = self.holders(version, &self.ids().collect(), self.patience)?;
+        // An agent that has not received this question may have been stopped since its earlier reply.
+        let earlier: BTreeSet<NodeId> = replied.keys().copied().filter(|id| !reached.hold.contains(id)).collect();
 
         let turns = self.ids().map(|id| question.turn(id)).max().unwrap_or(0);
         // The reply of the last turn needs time to arrive as well.
@@ -78,6 +80,7 @@ impl<'a> Asking<'a> {
             }
             std::thread::sleep(LOOK_EVERY);
         }
+        replied.retain(|id, _| !earlier.contains(id));
         Ok((self.comparison(&question, &sample, &replied, &reached), reached))
     }
 
@@ -115,25 +118,39 @@ impl<'a> Asking<'a> {
 
     /// Sends the long value. `reached` says which members have received the question.
     pub fn send_long_value(&mut self, reached: &Holders) -> Result<LongValue, Failure> {
-        let bytes = self.shared.examiner.long_bytes;
-        let long = self.write(&vec![b'.'; bytes], TTL)?;
-        let mut holders = self.holders(long, &reached.hold, self.patience)?;
-        let mut lost = BTreeSet::new();
-        let missing: BTreeSet<NodeId> = reached.hold.difference(&holders.hold).copied().collect();
-        if !missing.is_empty() {
-            // Ask again: a member may have answered at the beginning, and have been stopped since then.
-            let again = self.holders(long, &missing, self.patience / 4)?;
-            holders.hold.extend(again.hold);
-            let lacking = again.lack.intersection(&missing).copied().collect();
-            let empty = self.write(&[], EMPTY_TTL)?;
-            lost = self.holders(empty, &lacking, self.patience / 2)?.hold.intersection(&lacking).copied().collect();
+        let (mut arrived, mut lost) = self.try_long_value(&reached.hold)?;
+        if !lost.is_empty() {
+            // Ordinary loss can delay a single value for as long.
+            let (late, lost_again) = self.try_long_value(&lost)?;
+            arrived.extend(late);
+            lost = lost_again;
         }
         Ok(LongValue {
-            bytes: bytes as u32,
-            arrived: self.ids().filter(|id| holders.hold.contains(id)).count() as u32,
+            bytes: self.shared.examiner.long_bytes as u32,
+            arrived: self.ids().filter(|id| arrived.contains(id)).count() as u32,
             lost: self.names(|id| lost.contains(id)),
-            behind: self.names(|id| reached.lack.contains(id) && !holders.hold.contains(id)),
+            behind: self.names(|id| reached.lack.contains(id) && !arrived.contains(id)),
         })
+    }
+
+    /// Writes the long value once, and waits for the members `awaited`. Returns the members that have received it, and
+    /// those that have only received the empty value after it.
+    fn try_long_value(&mut self, awaited: &BTreeSet<NodeId>) -> Result<(BTreeSet<NodeId>, BTreeSet<NodeId>), Failure> {
+        let long = self.write(&vec![b'.'; self.shared.examiner.long_bytes], TTL)?;
+        let mut arrived = self.holders(long, awaited, self.patience)?.hold;
+        let missing: BTreeSet<NodeId> = awaited.difference(&arrived).copied().collect();
+        if missing.is_empty() {
+            return Ok((arrived, missing));
+        }
+        // Ask again: a member may have answered at the beginning, and have been stopped since then.
+        let again = self.holders(long, &missing, self.patience / 4)?;
+        arrived.extend(again.hold);
+        let mut lacking = missing;
+        lacking.retain(|id| again.lack.contains(id));
+        let empty = self.write(&[], EMPTY_TTL)?;
+        let have_empty = self.holders(empty, &lacking, self.patience / 2)?.hold;
+        lacking.retain(|id| have_empty.contains(id));
+        Ok((arrived, lacking))
     }
 
     /// Replaces the value of the attribute. Returns the generation and the version of the write.

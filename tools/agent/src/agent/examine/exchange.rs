@@ -13,6 +13,7 @@ use bruit_config::{Compared, compared_defaults};
 use bruit_terminal::output;
 use serde::{Deserialize, Serialize};
 
+use super::TURN;
 use crate::examination::{Difference, Group};
 
 /// The attribute with the [`Question`].
@@ -23,9 +24,9 @@ pub const REPLY_KEY: &str = "bruit.doctor.reply";
 const SAMPLE: usize = 32;
 /// Each turn has this many times as many agents as the one before.
 const GROWTH: u64 = 4;
-/// An agent after turn 0 keeps silent if this many have replied with the same settings as its own.
+/// An agent with a later turn does not reply if this many replies already have its settings.
 const ALIKE_MAX: usize = 8;
-/// An agent after turn 0 keeps silent if this many have replied with other settings than the asker's.
+/// An agent with a later turn does not reply if this many replies already differ from the asker's settings.
 const DIFFERING_MAX: usize = 48;
 
 /// The question for the settings of the other agents.
@@ -48,6 +49,18 @@ impl Question {
         numbers.sort_unstable();
         let sample_max = if numbers.len() > SAMPLE { numbers[SAMPLE - 1] } else { u32::MAX };
         Self { nonce, settings, sample_max, turn_ms }
+    }
+
+    /// Returns the question as an agent treats it that knows `members` members. The asker may know far fewer, for example
+    /// just after it has joined. Its question would then make all agents reply at once.
+    pub fn limited(self, members: u32) -> Self {
+        let sample_max = u64::from(u32::MAX) * SAMPLE as u64 * GROWTH / u64::from(members.max(1));
+        let (shortest, longest) = (TURN.0.as_millis() as u32, TURN.1.as_millis() as u32);
+        Self {
+            sample_max: self.sample_max.min(u32::try_from(sample_max).unwrap_or(u32::MAX)),
+            turn_ms: self.turn_ms.clamp(shortest, longest),
+            ..self
+        }
     }
 
     /// Returns the turn of an agent, which is at most 16.
@@ -106,7 +119,7 @@ impl Reply {
         changed.retain(|key, value| defaults.get(key) != Some(value));
         let mut reply = Self { settings: fingerprint(settings), profile: profile.name().into(), changed, cut: false };
         while output::json(&reply).len() > room {
-            // Leave out the keys of tables first, since those without a table concern the voters.
+            // Drop keys such as `protocol.*` first. Top-level keys such as `voters` matter most.
             let least = reply.changed.iter().max_by_key(|(key, value)| (key.contains('.'), key.len() + value.len()));
             let Some(key) = least.map(|(key, _)| key.clone()) else { break };
             reply.changed.remove(&key);
@@ -168,6 +181,17 @@ mod tests {
             assert_eq!(replies(nonce, |_| 1).len(), SAMPLE, "only the asker differs");
             assert!(replies(nonce, |n| u64::from(n % 10 == 0)).len() < 120, "a tenth differs");
             assert!(replies(nonce, |n| n).len() < 200, "all differ from each other");
+        }
+    }
+
+    #[test]
+    fn no_question_makes_all_agents_reply_at_once() {
+        let ids = || (1..1_000).map(|n| NodeId::from_name(&format!("node-{n}")));
+        let of_newcomer = Question::new(1, 0, 0, ids().take(2)).limited(1_000);
+        assert!(ids().filter(|id| of_newcomer.turn(*id) == 0).count() < 200 && of_newcomer.turn_ms == 300);
+        for members in [3, 40, 1_000] {
+            let usual = Question::new(1, 0, 500, ids().take(members as usize - 1));
+            assert_eq!(usual.limited(members), usual, "{members} members");
         }
     }
 

@@ -25,7 +25,7 @@ use replying::Replying;
 pub use exchange::QUESTION_KEY;
 pub use replying::on_question;
 
-/// How long each step waits for the members if the request has no time limit, unless gossip rounds are slow.
+/// The default timeout of each step. [`PATIENCE_ROUNDS`] can raise it.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Each step waits for at least this many gossip rounds if the request has no time limit.
 const PATIENCE_ROUNDS: u32 = 6;
@@ -98,6 +98,7 @@ pub fn examine(shared: &Shared, asker: Asker<'_>, local: bool, timeout_ms: Optio
         Some(reason) => Some(reason.to_owned()),
         None => ask(examiner, Asking::new(shared, asker, &others, patience), &mut found).err().map(|no| no.cause),
     };
+    found.failed = reason.is_none() && found.skipped.is_some();
     found
 }
 

@@ -35,6 +35,9 @@ pub fn on_question(shared: &Arc<Shared>, owner: NodeId) {
     }
     let Ok(Some(value)) = handle.value(owner, QUESTION_KEY.as_bytes()) else { return };
     let Ok(question) = serde_json::from_slice::<Question>(&value.value) else { return };
+    let mut members = 0;
+    handle.visit_members(|_| members += 1);
+    let question = question.limited(members);
     let (turn, own) = (question.turn(handle.id()), shared.examiner.reply.settings);
     if turn == 0 {
         return reply(shared);

@@ -11,7 +11,7 @@ const HEADERS_V4: u32 = 20 + 8;
 /// The bytes of the IP and UDP headers of a datagram over IPv6.
 const HEADERS_V6: u32 = 40 + 8;
 
-/// Returns the route to a member that takes the shortest datagrams from a socket that is bound to `bind`.
+/// Among the routes to all members, returns the one with the smallest MTU. The routes begin at the address `bind`.
 pub fn narrowest(bind: SocketAddr, members: &[Member]) -> Option<Route> {
     let route = |member: &Member| {
         let mut to = member.addr;

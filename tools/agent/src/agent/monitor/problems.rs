@@ -127,7 +127,7 @@ pub fn without_node(seeds: &[SeedName]) -> Vec<Problem> {
         Severity::Critical,
         "not_joined",
         "This agent cannot begin to join, because no seed has an address".to_owned(),
-        "It goes on trying, and needs no restart when a name begins to resolve",
+        "It goes on trying, and needs no restart when a name begins to resolve. After a change of `join`, restart it",
     );
     found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     found.0

@@ -33,7 +33,7 @@ use crate::state::documents::Key;
 
 /// The prefixes of the keys that the agent watches for itself. Other agents write such keys to begin a load test, to
 /// announce a departure, to change the encryption keys of the cluster, and to ask for settings. Only an agent with a key
-/// file watches the third prefix. If clients need more watches than the limit allows, the agent stops watching these
+/// file watches the one for encryption keys. If clients need more watches than the limit allows, the agent stops watching these
 /// keys, the last in the list first.
 const OWN: [&str; 4] = [RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
 /// The most changes that wait for one watcher.

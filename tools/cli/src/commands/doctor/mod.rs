@@ -64,6 +64,12 @@ impl Check {
         Self { check, severity: Severity::Warning, text, advice: advice.into() }
     }
 
+    /// Says why a check that needs the members was not made. This is a warning if the agent has tried to ask them.
+    fn skipped(check: &'static str, what: &str, found: &Examination) -> Self {
+        let text = format!("{what}: {}", found.skipped.as_deref().unwrap_or_default());
+        if found.failed { Self::warning(check, text, "Run `bruit doctor` again") } else { Self::ok(check, text) }
+    }
+
     fn critical(check: &'static str, text: String, advice: impl Into<String>) -> Self {
         Self { severity: Severity::Critical, ..Self::warning(check, text, advice) }
     }

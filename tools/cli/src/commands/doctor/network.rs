@@ -18,10 +18,7 @@ pub fn checks(found: &Examination) -> Vec<Check> {
         found.narrowest_route.iter().map(|route| of_route(route, found.max_datagram)).collect();
     match &found.long_value {
         Some(long) => checks.extend(of_long_value(long, found.others)),
-        None => {
-            let why = found.skipped.as_deref().unwrap_or_default();
-            checks.push(Check::ok(CHECK, format!("long datagrams were not tested: {why}")));
-        }
+        None => checks.push(Check::skipped(CHECK, "long datagrams were not tested", found)),
     }
     checks
 }
@@ -58,7 +55,11 @@ fn of_long_value(long: &LongValue, others: u32) -> Vec<Check> {
     }
     if !behind.is_empty() {
         let text = format!("earlier writes of this agent are missing at {}; long datagrams may be lost", named(behind));
-        checks.push(Check::warning(CHECK, text, format!("{LET_THROUGH}. If they do, run `bruit doctor` there")));
+        checks.push(Check::warning(
+            CHECK,
+            text,
+            format!("{LET_THROUGH}. If such datagrams pass, run `bruit doctor` on those members"),
+        ));
     }
     if checks.is_empty() {
         let unknown = others.saturating_sub(*arrived);

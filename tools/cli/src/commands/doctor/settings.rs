@@ -27,7 +27,7 @@ enum Harm {
 }
 
 impl Harm {
-    /// Returns the harm of one of the differences `all`.
+    /// Classifies `difference`. `all` holds every difference of the same group.
     fn of(difference: &Difference, all: &[Difference]) -> Self {
         let is_one_sided = |one: &Difference| one.here.is_empty() || one.there.is_empty();
         match difference.key.as_str() {
@@ -56,8 +56,8 @@ impl Harm {
                 "Harmful: both sides of a partition may act as the majority. Set the same values at every agent now"
             }
             Self::Voting => {
-                "Harmful at a voter: without voters and fence_ttl it gives no votes, and it may write in a minority. Set \
-                 the same values at every voter"
+                "Harmful if that agent is a voter: it votes only if voters and fence_ttl are set, and minority_writes may \
+                 let it write in a minority. Set the same values at every voter"
             }
             Self::Limits => {
                 "Harmful when the lower limit is reached: members, keys or rumors are then missing at that agent. Set the \
@@ -82,8 +82,7 @@ impl Harm {
 /// Returns the differences, and a line that says which members were checked.
 pub fn checks(found: &Examination) -> Vec<Check> {
     let Some(comparison) = &found.settings else {
-        let why = found.skipped.as_deref().unwrap_or_default();
-        return vec![Check::ok(CHECK, format!("not compared: {why}"))];
+        return vec![Check::skipped(CHECK, "not compared", found)];
     };
     let mut groups: Vec<&Group> = comparison.groups.iter().collect();
     groups.sort_by_key(|group| by_harm(group).into_keys().next().unwrap_or(Harm::Little));
@@ -138,7 +137,7 @@ fn coverage(comparison: &Comparison, others: u32) -> Check {
     let differing: usize = groups.iter().map(|group| group.members.len()).sum();
     let mut text = format!("of {}, {same} answered with the same settings", count(others, "other member"));
     if differing > 0 {
-        text += &format!(" and {differing} with others");
+        text += &format!(" and {differing} with different settings");
     }
     if !silent.is_empty() {
         text += &format!("; {} did not answer: {}", silent.len(), named(silent));
@@ -147,7 +146,7 @@ fn coverage(comparison: &Comparison, others: u32) -> Check {
     if *asked < others {
         notes.push(format!("Only {asked} random members had to answer; the others answer only if they differ"));
         if *more_may_differ {
-            notes.push("So many differ that not all of them have answered".to_owned());
+            notes.push("Many members differ, so others that differ may not have answered".to_owned());
         }
         if !unreached.is_empty() {
             notes.push(format!("{} did not confirm the question: {}", unreached.len(), named(unreached)));
@@ -165,6 +164,14 @@ mod tests {
 
     fn difference(key: &str, here: &str, there: &str) -> Difference {
         Difference { key: key.into(), here: here.into(), there: there.into(), from_profile: false }
+    }
+
+    #[test]
+    fn a_failed_examination_is_a_warning() {
+        for (failed, severity) in [(false, Severity::Ok), (true, Severity::Warning)] {
+            let found = Examination { skipped: Some("the reason".to_owned()), failed, ..Examination::default() };
+            assert!(checks(&found).iter().map(|check| check.severity).eq([severity]));
+        }
     }
 
     #[test]

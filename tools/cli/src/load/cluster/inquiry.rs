@@ -256,13 +256,13 @@ impl Inquiry {
                             .advise("check whether it still runs, and start the load test again"));
                     }
                 };
-                if let Some((id, reply, ages)) = self.reply(&said)? {
-                    if let Some((host, _)) = asked.remove(&id) {
-                        heard = Instant::now();
-                        match &reply.cannot {
-                            Some(why) => silent.push(Silent { name: host.name, why: why.clone() }),
-                            None => answers.push((host, reply, ages)),
-                        }
+                if let Some((id, reply, ages)) = self.reply(&said)?
+                    && let Some((host, _)) = asked.remove(&id)
+                {
+                    heard = Instant::now();
+                    match &reply.cannot {
+                        Some(why) => silent.push(Silent { name: host.name, why: why.clone() }),
+                        None => answers.push((host, reply, ages)),
                     }
                 }
                 if Instant::now() >= end {
