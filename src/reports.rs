@@ -1,4 +1,4 @@
-//! Serializes the counters and measurements of a node whose fields do not have the form that a reader expects.
+//! Serializes those counters and measurements whose internal layout is not useful to a reader.
 
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 

@@ -186,7 +186,7 @@ hex_ids! {
 
 /// Reads what `Display` prints: the hash, and not the name of the topic. For a name, use [`Topic::new`].
 ///
-/// Names are refused, because 16 digits would be a name too, and a mistyped hash would silently be another topic.
+/// Names are not accepted. Otherwise a mistyped hash would be read as the name of another topic.
 impl FromStr for Topic {
     type Err = ParseError;
 
@@ -200,7 +200,7 @@ impl FromStr for KeyId {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        // The error does not have a long text, since that may be the key itself in place of its id.
+        // Leave long input out of the error: the user may have pasted the secret key instead of its id.
         let shown = if text.len() <= 4 { text } else { "…" };
         let id = hex(text, 2).and_then(|id| Self::new(id as u8));
         id.ok_or_else(|| ParseError::new(shown, "id of a key", "two hexadecimal digits, from 01 to ff"))

@@ -45,7 +45,7 @@ impl Instant {
     /// A time before all others.
     pub(crate) const EARLIEST: Self = Self(i64::MIN);
 
-    /// Returns a number that orders pairs as tuples are ordered. Two such numbers are compared without a branch.
+    /// Packs `(self, second)` into one integer that sorts like the tuple. Two such numbers are compared without a branch.
     pub(crate) const fn rank_with(self, second: u32) -> i128 {
         (self.0 as i128) << 64 | second as i128
     }

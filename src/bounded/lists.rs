@@ -97,7 +97,7 @@ impl Lists {
         let (links, list_of) = (&mut *self.links, &mut *self.list_of);
         let first = links[own][NEXT];
         let (mut next, mut moved) = (first, 0);
-        // The link of the list itself lies behind those of the slots, so it ends the loop.
+        // The list's own link has an index above all slots, so `get_mut` returns `None` at the end of the list.
         while let Some(list) = list_of.get_mut(next as usize) {
             if !takes(next) {
                 break;

@@ -27,8 +27,8 @@ impl Events {
         self.ring.len()
     }
 
-    /// Does the same as [`Events::emit`] for a rumor. The event is written directly into the queue: it is as large as the
-    /// largest kind of event, and a rumor fills only a third of it.
+    /// Does the same as [`Events::emit`] for a rumor. Writes the event in place, because a rumor fills less than half of
+    /// an [`Event`].
     #[inline(always)]
     pub(super) fn emit_rumor(&mut self, rumor: RumorRef, counters: &mut Counters) {
         if self.lost > 0 || !self.ring.push_with(|| Event::Rumor(rumor)) {

@@ -20,8 +20,8 @@ const STREAM_AFTER: u8 = 8;
 /// many rumors in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
 
-/// The link to a peer to which this node forwards the rumors of a stream: the slot of the peer plus one, and the flag
-/// [`StreamLink::LAZY`]. 0 is no link. So a comparison of two numbers shows whether a link is the eager link to a peer.
+/// The link to a peer to which this node forwards the rumors of a stream. The low bits hold the peer's slot plus one,
+/// and the top bit is [`StreamLink::LAZY`]. 0 means no link. So [`StreamLinks::is_eager`] needs one comparison per link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct StreamLink(u32);
 
@@ -68,7 +68,7 @@ pub struct StreamLinks {
     in_succession: u8,
     /// The number of rumors in a row that arrived first from another peer than the parent.
     parent_misses: u8,
-    /// Whether `list` differs from the peers to which this node forwards the rumors of all other origins.
+    /// Whether `list` may differ from the peers to which this node forwards the rumors of all other origins.
     has_other_peers: bool,
     /// The number of links in `list`.
     len: u8,

@@ -189,7 +189,8 @@ impl<'b> Writer<'b> {
     }
 
     /// Lets `write` add records to one section of `kind`, and returns their number. This is faster than
-    /// [`Writer::push`] for each of them, because the state of the writer changes only once.
+    /// [`Writer::push`] for each of them, because the state of the writer changes only once. A section holds at most
+    /// 255 records, so further ones are refused even if there is room.
     #[inline(always)]
     pub(crate) fn push_records(&mut self, kind: Kind, write: impl FnOnce(&mut Records<'_>)) -> u8 {
         debug_assert!(kind.holds_many());

@@ -90,8 +90,8 @@ fn renew_digest(
     if !is_in_digests(cx, members, record) {
         return None;
     }
-    // Time alone changes the digest when the first rumor that can be supplied gets too old, and may end the digests of
-    // the origin when its last rumor does.
+    // The digest expires when the first rumor that can be supplied gets too old. It also expires when the last rumor
+    // gets too old, because this node may then stop sending digests of the origin.
     let first_published = update_supplied_after(cx, record, origin, store).unwrap_or(record.last_published);
     let expires = first_published.min(record.last_published) + cx.params.rumor_retention;
     let complete = record.window.complete();

@@ -52,7 +52,7 @@ struct EqualAges {
 }
 
 impl EqualAges {
-    /// Adds a new rumor. If it differs from the ones before it, these are counted first.
+    /// Adds a new rumor. If its class or age differs, first records the rumors collected so far.
     #[inline(always)]
     fn add(&mut self, cx: &mut Context, class: Class, age: Span) {
         if (class as usize, age) != (self.class, self.age) {
@@ -94,7 +94,7 @@ impl Rumors {
             cx.unmeasured = sender.slot;
         }
         let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
-        let rumors = self.skip_plain_copies(cx, rumors, travel_time);
+        let rumors = self.skip_leading_duplicates(cx, rumors, travel_time);
         let (mut feedback, mut ages) = (Feedback::new_const(), EqualAges::default());
         for rumor in rumors {
             if let Some(age) = self.on_rumor(cx, members, &sender, rumor, travel_time, &mut feedback) {
@@ -111,13 +111,13 @@ impl Rumors {
         }
     }
 
-    /// Counts the first rumors of a section for as long as they are copies that need nothing else: no feedback, and no
-    /// change to a queue. Returns the other rumors.
+    /// Skips and counts the duplicates at the start of a section that need no feedback and no change to a queue. Returns
+    /// the other rumors.
     ///
-    /// Three of four urgent rumors that arrive are such copies, unless their origin publishes steadily. This loop
+    /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
     /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
     #[inline(never)]
-    fn skip_plain_copies<'a>(
+    fn skip_leading_duplicates<'a>(
         &self,
         cx: &mut Context,
         mut rumors: RumorSection<'a>,
@@ -139,8 +139,8 @@ impl Rumors {
         rumors
     }
 
-    /// Processes one rumor, and returns its age if it is new. Nearly all rumors are copies of earlier ones, or the next one of their origin. Only the code
-    /// for these two cases is inlined.
+    /// Processes one rumor, and returns its age if it is new. Nearly every rumor is a duplicate, or has the next sequence
+    /// number of its origin. Only the code for these two cases is inlined.
     #[inline(always)]
     fn on_rumor(
         &mut self,

@@ -22,7 +22,7 @@ use crate::{cores, interrupt};
 const SAMPLE_EVERY: Duration = Duration::from_millis(2);
 /// The highest rate that is tried, in rumors a second.
 const RATE_MAX: u64 = 1 << 30;
-/// The search ends when the lowest failed rate is less than this part above the highest passed one.
+/// The search ends when the lowest failed rate exceeds the highest passed one by at most this fraction of it: 1/32.
 const PRECISION_PART: u64 = 32;
 /// The number of trials that must fail before a rate counts as too high. One may fail because of other work.
 const TRIALS: usize = 3;
