@@ -16,6 +16,8 @@ struct Watch {
     crashed_at: BTreeMap<HostId, Instant>,
     /// For some crashed members, the only members whose pings count.
     watchers: BTreeMap<HostId, [HostId; 2]>,
+    /// The hosts of the members in `watchers`.
+    watched_hosts: BTreeMap<NodeId, HostId>,
     first_pings: Vec<Span>,
     knows: BTreeMap<NodeId, BTreeSet<HostId>>,
 }
@@ -29,7 +31,13 @@ impl Observer for Watch {
         }
     }
 
-    fn event(&mut self, _: Instant, host: HostId, event: &Event) {
+    fn event(&mut self, at: Instant, host: HostId, event: &Event) {
+        if let Event::Suspected(member) = event {
+            // A random probe has found the member first. A neighbour that knows this need not ping it any more.
+            let watched = self.watched_hosts.get(&member.id).filter(|watched| self.watchers[*watched].contains(&host));
+            let crashed_at = watched.and_then(|watched| self.crashed_at.remove(watched));
+            self.first_pings.extend(crashed_at.map(|crashed_at| at.since(crashed_at)));
+        }
         if let Event::Failed(member) = event {
             self.knows.entry(member.id).or_default().insert(host);
         }
@@ -88,7 +96,8 @@ fn crashes_are_noticed_within_an_interval() {
 }
 
 /// The crashes follow each other quickly, so that a large cluster need not run for long. The suspicions lead to more
-/// random probes than usual. These could hide a late neighbour, so only the pings of the two neighbours count.
+/// random probes than usual. These could hide a late neighbour, so a crash counts as noticed only when one of
+/// the two neighbours pings the member, or hears that it is suspected.
 ///
 /// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs 15 GB of memory.
 #[test]
@@ -105,6 +114,8 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
             let pause = Span::nanos(world.rng().next_u64() % Span::millis(40).as_nanos());
             world.run_for(pause);
             world.observer.watchers.insert(four[1], [four[0], four[2]]);
+            let id = world.id(four[1]);
+            world.observer.watched_hosts.insert(id, four[1]);
             crash(&mut world, four[1]);
         }
         world.run_for(INTERVAL * 2);
@@ -113,7 +124,7 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     }
     first_pings.sort_unstable();
     let (median, latest) = (first_pings[crashes / 2], first_pings[crashes - 1]);
-    println!("{crashes} crashes among {nodes}: first ping after {median} in the median, and {latest} at most");
+    println!("{crashes} crashes among {nodes}: noticed after {median} in the median, and {latest} at most");
     assert!(latest <= INTERVAL, "{latest} among {nodes}");
 }
 
