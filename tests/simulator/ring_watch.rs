@@ -99,7 +99,7 @@ fn crashes_are_noticed_within_an_interval() {
 /// random probes than usual. These could hide a late neighbour, so a crash counts as noticed only when one of
 /// the two neighbours pings the member, or hears that it is suspected.
 ///
-/// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs 15 GB of memory.
+/// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs about 20 GB of memory.
 #[test]
 fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     let (default, crashes) = if cfg!(debug_assertions) { (100, 25) } else { (1_000, 1_000) };
@@ -111,14 +111,14 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
         let victims = hosts.chunks_exact(4).take(crashes - first_pings.len());
         let expected = victims.len();
         for four in victims {
-            let pause = Span::nanos(world.rng().next_u64() % Span::millis(40).as_nanos());
+            let pause = Span::nanos(world.rng().next_u64() % (Span::secs(20) / nodes).as_nanos());
             world.run_for(pause);
             world.observer.watchers.insert(four[1], [four[0], four[2]]);
             let id = world.id(four[1]);
             world.observer.watched_hosts.insert(id, four[1]);
             crash(&mut world, four[1]);
         }
-        world.run_for(INTERVAL * 2);
+        world.run_for(INTERVAL);
         assert_eq!(world.observer.first_pings.len(), expected, "seed {seed}");
         first_pings.append(&mut world.observer.first_pings);
     }
