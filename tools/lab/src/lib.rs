@@ -18,8 +18,8 @@
 pub mod bare_sockets;
 pub mod cluster;
 pub mod command;
-pub mod cores;
-mod delay;
+mod cores;
+pub mod delay;
 pub mod failure;
 pub mod figures;
 pub mod folder;

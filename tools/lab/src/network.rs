@@ -10,7 +10,7 @@
 //! share of UDP datagrams at random, and counts them. To cut off a host, its interface at the switch is taken down.
 //!
 //! `netem` delays datagrams on their way from the switch to a host. Many kernels are built without it. Then a thread of
-//! this process takes the place of the bridge (`Switch`).
+//! this process takes the place of the bridge ([`Switch`]).
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -117,7 +117,7 @@ impl Network {
         self.delayed_by
     }
 
-    /// Returns how many datagrams were lost because this machine was too busy to forward them. Only a `Switch` counts
+    /// Returns how many datagrams were lost because this machine was too busy to forward them. Only a [`Switch`] counts
     /// them, so the result is 0 without one.
     #[must_use]
     pub fn missed(&self) -> u64 {
