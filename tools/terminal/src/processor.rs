@@ -1,26 +1,27 @@
-//! The processor time of this process and of its threads. Windows does not report it through the functions used here.
+//! The processor time of this process and of its threads. Windows and NetBSD do not report it through the
+//! functions used here.
 
 use std::time::Duration;
 
 /// Returns the processor time that this process has used, or `None` if the system does not report it.
 #[must_use]
 pub fn process_time() -> Option<Duration> {
-    #[cfg(unix)]
+    #[cfg(all(unix, not(target_os = "netbsd")))]
     return time_of(rustix::time::ClockId::ProcessCPUTime);
-    #[cfg(not(unix))]
+    #[cfg(any(not(unix), target_os = "netbsd"))]
     None
 }
 
 /// Returns the processor time that this thread has used, or `None` if the system does not report it.
 #[must_use]
 pub fn thread_time() -> Option<Duration> {
-    #[cfg(unix)]
+    #[cfg(all(unix, not(target_os = "netbsd")))]
     return time_of(rustix::time::ClockId::ThreadCPUTime);
-    #[cfg(not(unix))]
+    #[cfg(any(not(unix), target_os = "netbsd"))]
     None
 }
 
-#[cfg(unix)]
+#[cfg(all(unix, not(target_os = "netbsd")))]
 fn time_of(clock: rustix::time::ClockId) -> Option<Duration> {
     let time = rustix::time::clock_gettime(clock);
     Some(Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec.try_into().ok()?))
