@@ -7,6 +7,7 @@
 mod params;
 mod zone_links;
 
+use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 pub use crate::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
@@ -101,7 +102,7 @@ impl RumorStart {
 /// again and again, and nothing reports this.
 ///
 /// With the feature `serde`, missing fields get the defaults of [`Profile::Lan`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 pub struct Config {
     /// The interval at which a node probes other members (SWIM's T). Default: 1 s (LAN), 5 s (WAN), 500 ms (local).
@@ -496,6 +497,13 @@ impl Config {
             conflict_wait: Duration::from_millis(200),
             ..Self::lan()
         }
+    }
+}
+
+impl Hash for Rule {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { feedback, coin, k } = self;
+        (feedback, coin, k).hash(state);
     }
 }
 

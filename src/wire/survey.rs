@@ -57,7 +57,7 @@ const _: () = {
 };
 
 /// The answer of a member to a survey: how much it has received of one owner's writes, and its fingerprints.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Progress {
     /// The version up to which the member has received everything that the owner has written.
     pub complete: u64,

@@ -116,7 +116,7 @@ pub struct Contributed {
 debug_with_excerpt! { Contributed, "Contributed" { stamp, absent, dominated, wall_ms; said } }
 
 /// The answers of the members to a survey, which asks them up to which version they hold the writes of one owner.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Surveyed {
     /// The version that the survey asks for, and the number of members that hold it.

@@ -47,7 +47,7 @@ struct SurveyRequest {
 }
 
 /// The progress of a survey.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Coverage {
     /// The owner of the writes that members are asked about.
     pub owner: NodeId,
