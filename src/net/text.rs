@@ -1,4 +1,4 @@
-//! Prints the types of `net`, such as rumors with their payload. The other types are printed by `src/text.rs`.
+//! Prints the types of `net`, such as rumors with their payload. The other types are printed by `src/text`.
 
 use core::fmt;
 

@@ -1,0 +1,77 @@
+//! The text form of enums without data, which is the name of the variant.
+
+use super::ParseError;
+use crate::class::Class;
+use crate::config::{Mode, Profile, RumorStart};
+use crate::error::DropReason;
+use crate::membership::{Capacity, JoinRefusal};
+use crate::merge_rule::MergeRule;
+use crate::node::Phase;
+use crate::proposals::ProposalOutcome;
+use crate::rumor::Order;
+use crate::seal::{Cipher, SealDrop};
+use crate::sentences::Severity;
+use crate::voters::Standing;
+use crate::wire::{Kind, State};
+
+/// Returns the value in `all` whose name is `text`. The error lists the permitted names.
+pub(crate) fn named<T: Copy>(
+    text: &str,
+    what: &'static str,
+    all: &[T],
+    name: impl Fn(T) -> &'static str,
+) -> Result<T, ParseError> {
+    let found = all.iter().copied().find(|value| name(*value) == text);
+    found.ok_or_else(|| {
+        ParseError::new(text, what, &all.iter().map(|value| name(*value)).collect::<Vec<_>>().join(" or "))
+    })
+}
+
+/// Implements the text form of enums, which is the name of the variant.
+macro_rules! named_variants {
+    ($($type:ty, $what:literal, $all:expr;)*) => {$(
+        impl core::fmt::Display for $type {
+            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                f.pad(self.name())
+            }
+        }
+
+        impl core::str::FromStr for $type {
+            type Err = $crate::text::ParseError;
+
+            fn from_str(text: &str) -> Result<Self, Self::Err> {
+                $crate::text::named(text, $what, &$all, Self::name)
+            }
+        }
+
+        #[cfg(feature = "serde")]
+        $crate::text::serde_form! {
+            $type, u8,
+            |value| $all.iter().position(|other| other == value).map_or(u8::MAX, |at| at as u8),
+            |at| $all.get(usize::from(at)).copied()
+        }
+    )*};
+}
+#[cfg(feature = "net")]
+pub(crate) use named_variants;
+
+named_variants! {
+    Class, "class", *Class::ALL;
+    MergeRule, "merge rule", *MergeRule::ALL;
+    State, "state of a member", *State::ALL;
+    Standing, "standing", *Standing::ALL;
+    DropReason, "reason to drop a datagram", *DropReason::ALL;
+    Kind, "kind of section", *Kind::ALL;
+    Profile, "profile", Profile::ALL;
+    Mode, "mode", Mode::ALL;
+    Phase, "phase", [Phase::Idle, Phase::Joining, Phase::Joined, Phase::Leaving, Phase::Left];
+    JoinRefusal, "reason to refuse a node", [JoinRefusal::Full, JoinRefusal::NameTaken];
+    Capacity, "capacity", [Capacity::Members, Capacity::TextBytes, Capacity::Origins];
+    Order, "order", [Order::Arrival, Order::Origin];
+    RumorStart, "start of rumors", [RumorStart::Now, RumorStart::Retained];
+    Severity, "severity", *Severity::ALL;
+    Cipher, "cipher", *Cipher::ALL;
+    SealDrop, "reason to drop a sealed datagram", *SealDrop::ALL;
+    ProposalOutcome, "outcome of a proposal",
+        [ProposalOutcome::CarriedOut, ProposalOutcome::Refused, ProposalOutcome::GivenUp];
+}
