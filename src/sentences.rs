@@ -5,6 +5,7 @@ use core::fmt;
 
 use crate::closed_enum::closed_enum;
 use crate::event::{Event, MemberRef};
+use crate::id::{Name, NodeId};
 use crate::membership::{Capacity, JoinRefusal};
 use crate::notice::Notice;
 use crate::voters::{SeenVoters, Standing};
@@ -195,20 +196,18 @@ impl fmt::Display for Notice {
             }
             Self::AddressChanged { from, to } => write!(f, "this node now advertises {to} instead of {from}"),
             Self::TagsChanged => f.write_str("this node now has other tags"),
-            Self::SettingTooSmall { setting, ours, needed, member, name } => {
-                write!(f, "{setting} is {ours}, and the data of ")?;
-                match name {
-                    Some(name) => name.fmt(f)?,
-                    None => member.fmt(f)?,
-                }
-                write!(f, " needs at least {needed}, so some of it is missing here; set the same value at every node")
-            }
+            Self::SettingTooSmall { setting, ours, needed, member, name } => write!(
+                f,
+                "{setting} is {ours}, and the data of {} needs at least {needed}, so some of it is missing here; set \
+                 the same value at every node",
+                name_or_id(name.as_ref(), member)
+            ),
             Self::Implausible { what, sender, name, at } => {
-                match name {
-                    Some(name) => name.fmt(f)?,
-                    None => sender.fmt(f)?,
-                }
-                write!(f, " at {at} has sent an impossible {what} number, which this node ignores; check that host")
+                let sender = name_or_id(name.as_ref(), sender);
+                write!(
+                    f,
+                    "{sender} at {at} has sent an impossible {what} number, which this node ignores; check that host"
+                )
             }
             Self::NarrowPath { name, addr, arrives, configured, needed: None } => write!(
                 f,
@@ -249,10 +248,18 @@ impl fmt::Display for Notice {
     }
 }
 
+/// Returns the name of a member, or its id if this node does not know the name.
+fn name_or_id<'a>(name: Option<&'a Name>, id: &'a NodeId) -> &'a dyn fmt::Display {
+    match name {
+        Some(name) => name,
+        None => id,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::{BootId, Incarnation, Name};
+    use crate::id::{BootId, Incarnation};
     use crate::membership::Capacity;
 
     #[test]
@@ -267,5 +274,18 @@ mod tests {
         assert_eq!(full.to_string(), format!("{} was refused, because {room}", name.id()));
         let moved = Notice::AddressChanged { from: addr, to: "10.0.0.8:4100".parse().expect("an address") };
         assert_eq!(moved.to_string(), "this node now advertises 10.0.0.8:4100 instead of 10.0.0.7:4100");
+    }
+
+    #[test]
+    fn unknown_members_are_named_by_their_id() {
+        let (id, at) = (NodeId::from_u64(0x1f), "10.0.0.7:4100".parse().expect("an address"));
+        for (name, shown) in [(Name::new("web-1"), "web-1"), (None, "000000000000001f")] {
+            let small = Notice::SettingTooSmall { setting: "limits.state_keys", ours: 8, needed: 9, member: id, name };
+            let rest = "needs at least 9, so some of it is missing here; set the same value at every node";
+            assert_eq!(small.to_string(), format!("limits.state_keys is 8, and the data of {shown} {rest}"));
+            let implausible = Notice::Implausible { what: "rumor", sender: id, name, at };
+            let rest = "has sent an impossible rumor number, which this node ignores; check that host";
+            assert_eq!(implausible.to_string(), format!("{shown} at {at} {rest}"));
+        }
     }
 }
