@@ -124,6 +124,48 @@ fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_k
     }
 }
 
+/// Creates a node whose seed and secret are random numbers from the operating system.
+fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<Node, StartError> {
+    let [seed, secret @ ..] = [random()?, random()?, random()?];
+    let mut node = Node::new(params, identity, seed, now)?;
+    node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
+    Ok(node)
+}
+
+/// Returns the fastest system calls for the socket that both the options and the system permit.
+fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> Calls {
+    match options.mmsg {
+        false => Calls::Portable,
+        true if !buffers.inbound.many_permitted(&port.socket) => Calls::One,
+        true if system::knows_segments(&port.socket) => Calls::Segments,
+        true => Calls::Many,
+    }
+}
+
+/// The event loop's ends of the queues between a node and its handles.
+struct Queues {
+    commands: Receiver<Command>,
+    events: Sender<Event>,
+    notices: Sender<Notice>,
+    publications: Publications,
+    deliveries: Deliveries,
+    state: state::LoopSide,
+}
+
+/// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
+fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
+    let (command_sender, commands) = crossbeam_channel::bounded(options.commands);
+    let (events, event_receiver) = crossbeam_channel::bounded(options.events);
+    let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
+    let payload_max = limits.rumor_payload as usize;
+    let (publisher, publications) = publications::publications(options.publications, payload_max);
+    let (deliveries, reader) = rumors::deliveries(options.rumors, payload_max);
+    let (state_client, state) = state::channel(options.changes);
+    let receivers = (event_receiver, notice_receiver);
+    let handle = Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client);
+    (Queues { commands, events, notices, publications, deliveries, state }, handle)
+}
+
 impl Endpoint {
     /// Allocates all memory that the node and its queues need.
     pub(super) fn new(
@@ -140,44 +182,21 @@ impl Endpoint {
         let limits = params.limits().clone();
         let (node_bytes, notices_max) = (Node::memory_bytes(&params), Notice::queued(&params));
         let started = seat.clock.now();
-        let [seed, secret @ ..] = [random()?, random()?, random()?];
-        let mut node = Node::new(params, &Identity { addr, ..*identity }, seed, started)?;
-        node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
+        let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
 
         let readable = Interest::READABLE;
         seat.registry.register(&mut port.socket, seat.token, readable).map_err(os("watching the socket"))?;
         let buffers_bytes = seat.buffers.fit(options.batch, max_datagram);
-        let calls = match options.mmsg {
-            false => Calls::Portable,
-            true if !seat.buffers.inbound.many_permitted(&port.socket) => Calls::One,
-            true if system::knows_segments(&port.socket) => Calls::Segments,
-            true => Calls::Many,
-        };
-        let (command_sender, commands) = crossbeam_channel::bounded(options.commands);
-        let (events, event_receiver) = crossbeam_channel::bounded(options.events);
-        let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
-        let payload_max = limits.rumor_payload as usize;
-        let (publisher, publications) = publications::publications(options.publications, payload_max);
-        let (deliveries, reader) = rumors::deliveries(options.rumors, payload_max);
-        let (state_client, state) = state::channel(options.changes);
+        let calls = best_calls(options, seat.buffers, &port);
         let board = StatsBoard::new(&node);
-        let memory_bytes = node_bytes
-            + board.memory_bytes()
-            + buffers_bytes
-            + memory_bytes(options, &limits, max_datagram)
-            + notices_max * (size_of::<Notice>() + size_of::<usize>());
+        let other_bytes = memory_bytes(options, &limits, max_datagram, notices_max);
+        let memory_bytes = node_bytes + board.memory_bytes() + buffers_bytes + other_bytes;
         let fixed = fixed(identity, &port, memory_bytes, node.sealing().is_some());
         let members = (Snapshot::new(&limits), LastHeard::new(&limits));
         let shared = Arc::new(Shared::new(fixed, addr, (seat.clock, started), seat.cord, members, board));
         let mut members = snapshot::Writer::new(&limits);
         copy_members(&mut node, &mut members, &shared.snapshot);
-        let handle = Handle::new(
-            Arc::clone(&shared),
-            command_sender,
-            (event_receiver, notice_receiver),
-            (publisher, reader),
-            state_client,
-        );
+        let (queues, handle) = queues(&shared, options, &limits, notices_max);
         let endpoint = Self {
             node,
             port,
@@ -185,13 +204,13 @@ impl Endpoint {
             io: IoCounters::default(),
             histograms: LoopHistograms::default(),
             members,
-            commands,
-            events,
-            notices,
+            commands: queues.commands,
+            events: queues.events,
+            notices: queues.notices,
             events_lost: 0,
-            publications,
-            deliveries,
-            state,
+            publications: queues.publications,
+            deliveries: queues.deliveries,
+            state: queues.state,
             rereading: Replay::new(&limits),
             waiting: Waiting::default(),
             backlog: Backlog::new(options.batch, max_datagram),
@@ -247,9 +266,9 @@ impl Endpoint {
     }
 }
 
-/// Returns how many bytes an event loop allocates for a node, without the node itself, its [`StatsBoard`], the queue of
-/// notices and the buffers that all nodes of the loop share.
-fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize) -> usize {
+/// Returns how many bytes an event loop allocates for a node, without the node itself, its [`StatsBoard`] and the
+/// buffers that all nodes of the loop share.
+fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices_max: usize) -> usize {
     let payload_max = limits.rumor_payload as usize;
     Snapshot::memory_bytes(limits)
         + LastHeard::memory_bytes(limits)
@@ -259,6 +278,7 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize) -> usiz
         // Each slot of a queue takes one word more than its value.
         + options.commands * (size_of::<Command>() + size_of::<usize>())
         + options.events * (size_of::<Event>() + size_of::<usize>())
+        + notices_max * (size_of::<Notice>() + size_of::<usize>())
         + Publications::memory_bytes(options.publications, payload_max)
         + Deliveries::memory_bytes(options.rumors, payload_max)
         + state::LoopSide::memory_bytes(options.changes)
