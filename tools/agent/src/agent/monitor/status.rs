@@ -54,12 +54,6 @@ pub fn status(shared: &Shared) -> Status {
         }
     }
     let status = Status {
-        schema: 1,
-        time: timestamp(),
-        severity: Severity::Ok,
-        summary: String::new(),
-        problems: Vec::new(),
-        agent: about(shared, &snapshot),
         counts,
         members,
         zones: snapshot.zones.iter().map(|zone| with_rates(zone, &window)).collect(),
@@ -70,6 +64,7 @@ pub fn status(shared: &Shared) -> Status {
         conflicts: snapshot.conflicts.clone(),
         recent: shared.recent.lines(),
         seed_names: shared.seeds.names(),
+        ..empty(about(shared, &snapshot))
     };
     let problems = problems::find(&status, &snapshot, &shared.monitor, &shared.recent);
     judged(status, problems)
@@ -77,13 +72,20 @@ pub fn status(shared: &Shared) -> Status {
 
 /// Returns the status of an agent whose node has not started, because no seed has an address.
 pub fn status_without_node(waiting: &Waiting) -> Status {
-    let status = Status {
+    let status = Status { recent: waiting.recent(), seed_names: waiting.seed_names(), ..empty(waiting.about()) };
+    let problems = problems::without_node(&status.seed_names);
+    judged(status, problems)
+}
+
+/// Returns a status that has only the present time and the description of the agent.
+fn empty(agent: About) -> Status {
+    Status {
         schema: 1,
         time: timestamp(),
         severity: Severity::Ok,
         summary: String::new(),
         problems: Vec::new(),
-        agent: waiting.about(),
+        agent,
         counts: Counts::default(),
         members: Vec::new(),
         zones: Vec::new(),
@@ -92,11 +94,9 @@ pub fn status_without_node(waiting: &Waiting) -> Status {
         drops: Vec::new(),
         limits: Vec::new(),
         conflicts: Vec::new(),
-        recent: waiting.recent(),
-        seed_names: waiting.seed_names(),
-    };
-    let problems = problems::without_node(&status.seed_names);
-    judged(status, problems)
+        recent: Vec::new(),
+        seed_names: Vec::new(),
+    }
 }
 
 /// Adds the problems to the status, with the severity and the summary that follow from them.
