@@ -29,8 +29,12 @@ pub struct MemberRef {
 /// Unread events wait in a queue of [`Limits::events`](crate::Limits::events) entries. When the queue is full, later
 /// events are lost and counted, until the program has read the queue to its end. Then one [`Event::Resync`] says how
 /// many were lost.
+///
+/// With the feature `serde`, events can be serialized and deserialized. A deserialized [`RumorRef`] or [`StateRef`] has
+/// all its public fields, but no longer refers to the memory of a node. It does not equal the original, and
+/// [`Node::rumor`](crate::Node::rumor) and [`Node::state_at`](crate::Node::state_at) return `None` for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Event {
     /// This node has become a member: it has copied the member list of a cluster, or has founded one.
     Joined {
@@ -199,6 +203,39 @@ impl Event {
             | Self::Conflict(_)
             | Self::Diverged { .. }
             | Self::Resync { .. } => None,
+        }
+    }
+}
+
+#[cfg(feature = "serde")]
+mod forms {
+    use serde::{Deserialize, Deserializer};
+
+    use crate::class::Class;
+    use crate::id::{RumorId, Topic};
+    use crate::rumor::RumorRef;
+    use crate::time::Span;
+
+    /// The fields of a [`RumorRef`] that are serialized.
+    #[derive(Deserialize)]
+    #[serde(rename = "RumorRef")]
+    struct Fields {
+        id: RumorId,
+        topic: Topic,
+        class: Class,
+        age: Span,
+        hops: u8,
+        len: u16,
+    }
+
+    /// The result does not say where a node stores the rumor. So it does not equal the original, and
+    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it. [`Node::retained`](crate::Node::retained)
+    /// finds the rumor by its id.
+    impl<'de> Deserialize<'de> for RumorRef {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let Fields { id, topic, class, age, hops, len } = Fields::deserialize(deserializer)?;
+            // No store has this index.
+            Ok(Self { id, topic, class, age, hops, len, index: u32::MAX })
         }
     }
 }

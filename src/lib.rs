@@ -64,7 +64,7 @@
 //! - `net` (default): sockets, threads and the event loop, best on Linux.
 //! - `seal`: encrypts and authenticates datagrams, see [`seal`]. Needs a C compiler.
 //! - `aes`: the same as `seal`, and keys for AES-256-GCM.
-//! - `serde`: settings, ids, names, members, rumors and values can be serialized and deserialized. Events, notices and
+//! - `serde`: settings, ids, names, members, events, rumors and values can be serialized and deserialized. Notices and
 //!   statistics can be serialized, and secret keys never. In formats such as JSON, ids and names have the same text as
 //!   `Display` prints. [`Config`], [`Limits`], [`ZoneLinks`] and `net::Options` can be part of your program's
 //!   configuration file: missing fields get their defaults, unknown fields are refused, and durations are texts such as

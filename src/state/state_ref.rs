@@ -5,8 +5,11 @@ use crate::id::NodeId;
 
 /// A key whose value has changed. [`Node::state_at`](crate::Node::state_at) returns the value as long as it is the
 /// latest one.
+///
+/// The feature `serde` leaves out where the node stores the value. So a deserialized copy does not equal the original,
+/// and `state_at` returns `None` for it. Read the value by its owner and key instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StateRef {
     /// The owner of the key.
     pub owner: NodeId,
@@ -21,6 +24,12 @@ pub struct StateRef {
     /// Whether all members may write the key, and not only one owner. `owner` is then the member that made this write.
     pub shared: bool,
     /// The slot that the entry of this write has, or had, in the store.
-    #[cfg_attr(feature = "serde", serde(skip))]
+    #[cfg_attr(feature = "serde", serde(skip, default = "no_slot"))]
     pub(crate) slot: u32,
+}
+
+/// Returns a slot that no store has.
+#[cfg(feature = "serde")]
+const fn no_slot() -> u32 {
+    u32::MAX
 }

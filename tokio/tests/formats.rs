@@ -4,13 +4,14 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use bruit::net::{Builder, Loops, Options, Shutdown};
+use bruit::net::{Builder, Change, Loops, Options, Shutdown};
 use bruit::seal::{self, Cipher, KeyId, SealDrops};
 use bruit::wire::Progress;
 use bruit::{
-    Aggregate, Class, ClusterKey, Config, Counters, Estimate, Incarnation, KEY_MAX, Key, Limits, MergeRule,
-    NodeHistograms, NodeId, Profile, Proposal, ProposalOutcome, ProposalRules, Rule, RumorStart, Sends, Severity,
-    Voters, ZoneLink, ZoneLinks,
+    Aggregate, BootId, Capacity, Class, ClusterKey, Config, Counters, Estimate, Event, Identity, Incarnation, Instant,
+    JoinRefusal, KEY_MAX, Key, Limits, MemberRef, MergeRule, Name, Node, NodeHistograms, NodeId, Params, Profile,
+    Proposal, ProposalOutcome, ProposalRules, Publication, Rule, RumorStart, Sends, Severity, Topic, Voters, Write,
+    ZoneLink, ZoneLinks,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -65,6 +66,96 @@ fn values_have_the_text_of_display() {
     }
     assert_eq!(returns(&Shutdown::Left { told: 2 }), json!({ "Left": { "told": 2 } }));
     returns(&Proposal::Replace { member: NodeId::from_u64(1), gone: NodeId::from_u64(2) });
+}
+
+#[test]
+fn events_are_read_back() {
+    let name: Name = "web-1".parse().expect("a name");
+    let (id, addr, incarnation) = (name.id(), ([10, 0, 0, 7], 4_100).into(), Incarnation::new(3, 1));
+    let member = MemberRef { id, name, addr, boot: BootId::from_u64(1), incarnation };
+    let events = [
+        Event::Joined { members: 3 },
+        Event::JoinRefused { reason: JoinRefusal::NameTaken, by: addr },
+        Event::Up(member),
+        Event::Suspected(member),
+        Event::Refuted(member),
+        Event::Failed(member),
+        Event::Left(member),
+        Event::Forgotten(member),
+        Event::SelfRefuted { incarnation },
+        Event::SelfRemoved { incarnation },
+        Event::NameConflict { name, ours: addr, theirs: "[fd00::8]:4100".parse().expect("an address"), kept: true },
+        Event::TableFilling { capacity: Capacity::TextBytes, used: 9, max: 10 },
+        Event::TableFull { refused: id, capacity: Capacity::Origins, max: 10 },
+        Event::LeaveDone { told: 2 },
+        Event::RumorsLost { origin: id, boot: 1, from: 2, to: 3 },
+        Event::Diverged { peer: id, owner: Some(id), comparisons: 5 },
+        Event::Resync { lost: 4 },
+    ];
+    for event in events {
+        returns(&event);
+    }
+    returns(&Change::Resync { lost: 4 });
+}
+
+/// Returns the copies that JSON and the compact format make of a value, and checks that they have the same JSON.
+fn copies<T: Serialize + DeserializeOwned>(value: &T) -> [T; 2] {
+    let (json, bytes) = (written(value), postcard::to_allocvec(value).expect("it can be written"));
+    let copies = [serde_json::from_value(json.clone()).ok(), postcard::from_bytes(&bytes).ok()];
+    let copies = copies.map(|copy| copy.expect("it can be read"));
+    assert!(copies.iter().all(|copy| written(copy) == json), "{json}");
+    copies
+}
+
+#[test]
+fn deserialized_events_refer_to_no_node() {
+    let (name, addr, now) = ("a".parse().expect("a name"), ([10, 0, 0, 7], 4_100).into(), Instant::ZERO);
+    let identity = Identity { name, cluster: "test", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
+    let mut node = Node::new(Params::try_from(Config::default()).expect("valid"), &identity, 7, now).expect("a node");
+    node.join(now, &[]).expect("it founds a cluster");
+
+    let id = node.publish(now, Publication { topic: Topic::new("t"), class: Class::Urgent, payload: b"x" });
+    let (rumor, _) = node.retained(now, id.expect("a member may publish")).expect("it is retained");
+    assert!(node.rumor(&rumor).is_some());
+    for copy in copies(&Event::Rumor(rumor)) {
+        assert!(matches!(copy, Event::Rumor(copy) if node.rumor(&copy).is_none() && copy.id == rumor.id));
+    }
+
+    node.watch_key(now, b"k").expect("room");
+    let write = Write { key: b"k", value: Some(b"v"), class: Class::Urgent, durable: false, ttl: None };
+    node.write(now, write).expect("a member may write");
+    let change = std::iter::from_fn(|| node.poll_event()).find(|event| matches!(event, Event::Changed(_)));
+    let Some(Event::Changed(changed)) = change else { panic!("the key is watched") };
+    assert!(node.state_at(now, &changed).is_some());
+    for copy in copies(&Event::Changed(changed)) {
+        assert!(matches!(copy, Event::Changed(copy) if node.state_at(now, &copy).is_none() && copy.key == changed.key));
+    }
+    copies(&Event::Conflict(changed));
+    copies(&Change::Changed(changed));
+}
+
+#[test]
+fn events_with_invalid_fields_are_refused() {
+    let (id, addr) = ("000000000000001f", "10.0.0.7:4100");
+    let conflict = |name: &str| json!({ "NameConflict": { "name": name, "ours": addr, "theirs": addr, "kept": true } });
+    let changed = |key: &str| {
+        let fields = json!({ "owner": id, "life": 1, "version": 1, "key": key, "removed": false, "shared": false });
+        json!({ "Changed": fields })
+    };
+    let rumor = |class: &str| {
+        let rumor_id = format!("{id}.00000001.1");
+        json!({ "Rumor": { "id": rumor_id, "topic": id, "class": class, "age": "1ms", "hops": 1, "len": 1 } })
+    };
+    let cases = [
+        (conflict("web-1"), conflict("")),
+        (conflict("web-1"), conflict("a\nb")),
+        (changed(&"k".repeat(KEY_MAX)), changed(&"k".repeat(KEY_MAX + 1))),
+        (rumor("bulk"), rumor("fast")),
+    ];
+    for (valid, invalid) in cases {
+        assert!(serde_json::from_value::<Event>(valid.clone()).is_ok(), "{valid}");
+        assert!(serde_json::from_value::<Event>(invalid.clone()).is_err(), "{invalid}");
+    }
 }
 
 #[test]

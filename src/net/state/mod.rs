@@ -128,7 +128,7 @@ pub struct Surveyed {
 
 /// A change of the watched keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Change {
     /// A key has a new value, or none any more.
     Changed(StateRef),
