@@ -4,9 +4,9 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown};
 use bruit::{Class, Event, Order, Profile, Topic};
 use bruit_tokio::Node;
 use futures_core::Stream;
+use tokio::task::coop::unconstrained;
 
 /// The time limit for each condition.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -25,14 +26,14 @@ type Way = fn(Handle) -> std::io::Result<Node>;
 macro_rules! in_both_ways {
     ($($test:ident,)*) => {$(
         mod $test {
-            #[tokio::test]
-            async fn by_default() {
-                super::$test(super::Node::new).await;
+            #[test]
+            fn by_default() {
+                super::run(super::$test(super::Node::new));
             }
 
-            #[tokio::test]
-            async fn with_thread() {
-                super::$test(super::Node::with_thread).await;
+            #[test]
+            fn with_thread() {
+                super::run(super::$test(super::Node::with_thread));
             }
         }
     )*};
@@ -40,8 +41,10 @@ macro_rules! in_both_ways {
 
 in_both_ways! {
     a_cancelled_next_loses_nothing,
+    a_next_that_is_cancelled_after_the_arrival_loses_nothing,
     a_cancelled_publication_arrives_once,
     cancelled_commands_are_carried_out_as_a_whole,
+    a_call_that_is_cancelled_halfway_goes_on,
     a_cancelled_shutdown_goes_on,
     dropping_a_node_leaves_the_cluster,
     a_node_never_waits_for_the_runtime,
@@ -49,6 +52,13 @@ in_both_ways! {
     a_stream_has_everything_and_ends_with_the_node,
     several_waiting_tasks_all_wake_up,
     a_dropped_reader_takes_nothing_with_it,
+}
+
+/// Runs a test on a runtime that has a single thread for blocking work. So commands are carried out in the order of
+/// their first polls, and [`cancel_pending`] can hold them up.
+fn run(test: impl Future<Output = ()>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
+    runtime.expect("a runtime").block_on(test);
 }
 
 fn builder(name: &str, seeds: &[SocketAddr]) -> Builder {
@@ -83,8 +93,7 @@ async fn until(what: &str, mut come_true: impl FnMut() -> bool) {
     }
 }
 
-/// Polls a future once, and then drops it. Returns its output if it was ready. A command is rarely ready, but may be:
-/// on a busy machine, other threads can carry it out before this one looks for the result.
+/// Polls a future once, and then drops it. Returns its output if it was ready.
 async fn cancelled<F: Future>(future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     poll_fn(|cx| match future.as_mut().poll(cx) {
@@ -92,6 +101,15 @@ async fn cancelled<F: Future>(future: F) -> Option<F::Output> {
         Poll::Pending => Poll::Ready(None),
     })
     .await
+}
+
+/// Polls a command once, checks that it is pending, and drops it. The command cannot be ready, because the only thread
+/// for blocking work is kept busy until after the drop. Needs the runtime of [`run`].
+async fn cancel_pending(command: impl Future) {
+    let (release, held) = mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || held.recv());
+    assert!(cancelled(command).await.is_none(), "the command has not waited for the thread for blocking work");
+    drop(release);
 }
 
 async fn publish(node: &Node, byte: u8) {
@@ -135,34 +153,63 @@ async fn a_cancelled_next_loses_nothing(way: Way) {
     assert_eq!(heard, (0..100).collect::<Vec<_>>());
 }
 
+async fn a_next_that_is_cancelled_after_the_arrival_loses_nothing(way: Way) {
+    let [speaker, listener] = two(way).await;
+    for byte in 0..10 {
+        // Read until a future is pending. Without tokio's budget, only empty queues can cause that.
+        let pending = loop {
+            let mut next = Box::pin(unconstrained(listener.next()));
+            match cancelled(next.as_mut()).await {
+                None => break next,
+                Some(incoming) => assert!(matches!(incoming, Some(Incoming::Event(_) | Incoming::Notice(_)))),
+            }
+        };
+        publish(&speaker, byte).await;
+        let delivered = ("rumors_delivered", u64::from(byte) + 1);
+        until("it has arrived", || listener.handle().stats().counters.contains(&delivered)).await;
+        drop(pending);
+        assert_eq!(hear(&listener).await, byte);
+    }
+}
+
 async fn a_cancelled_publication_arrives_once(way: Way) {
     let [speaker, listener] = two(way).await;
     for byte in 0..10 {
-        cancelled(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
+        cancel_pending(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
         assert_eq!(hear(&listener).await, byte);
     }
+    publish(&speaker, 10).await;
+    assert_eq!(hear(&listener).await, 10, "the last cancelled rumor has arrived twice");
 }
 
 async fn cancelled_commands_are_carried_out_as_a_whole(way: Way) {
     let speaker = start(way, "speaker", &[]).await;
     let listener = start(way, "listener", &[speaker.handle().addr()]).await;
-    cancelled(listener.subscribe(None, Order::Origin)).await;
-    cancelled(speaker.call(|node| node.watch_key(b"k"))).await;
+    cancel_pending(listener.subscribe(None, Order::Origin)).await;
+    cancel_pending(speaker.call(|node| node.watch_key(b"k"))).await;
     let used = |node: &Node, limit: &str| {
         node.handle().info().limits.iter().find(|usage| usage.name == limit).expect("the name of a limit").used
     };
     until("the key is watched", || used(&speaker, "watches") == 1).await;
     until("both see each other", || speaker.members().len() == 2 && listener.members().len() == 2).await;
-    // A subscription to all topics takes no slot, so only a rumor shows it. It may begin after the first rumor.
-    let began = Instant::now();
-    loop {
-        publish(&speaker, 7).await;
-        if let Ok(byte) = tokio::time::timeout(Duration::from_millis(100), hear(&listener)).await {
-            assert_eq!(byte, 7);
-            break;
-        }
-        assert!(began.elapsed() < PATIENCE, "the node has not subscribed");
-    }
+    // A subscription to all topics takes no slot, so only a rumor shows it.
+    publish(&speaker, 7).await;
+    assert_eq!(hear(&listener).await, 7);
+}
+
+async fn a_call_that_is_cancelled_halfway_goes_on(way: Way) {
+    let [speaker, listener] = two(way).await;
+    let (release, held) = mpsc::channel();
+    let mut call = Box::pin(speaker.call(move |node| {
+        node.publish(Topic::new("t"), Class::Urgent, &[1]).expect("a member may publish");
+        held.recv().expect("it is released");
+        node.publish(Topic::new("t"), Class::Urgent, &[2]).expect("a member may publish");
+    }));
+    assert!(cancelled(call.as_mut()).await.is_none(), "the call is not released yet");
+    assert_eq!(hear(&listener).await, 1);
+    drop(call);
+    release.send(()).expect("the call still runs");
+    assert_eq!(hear(&listener).await, 2);
 }
 
 #[tokio::test]
@@ -176,27 +223,29 @@ async fn a_cancelled_wait_for_the_join_changes_nothing() {
     assert!(!joins(&node).await, "it has left");
 }
 
-#[tokio::test]
+#[test]
 #[cfg_attr(not(any(target_os = "linux", windows)), ignore = "the loopback interface has only one address")]
-async fn a_cancelled_start_leaves_no_node_behind() {
-    let seed = start(Node::new, "seed", &[]).await;
-    let bind = SocketAddr::from(([127, 0, 9, 1], 4_100));
-    let starts = builder("b", &[seed.handle().addr()]).bind(bind);
-    cancelled(bruit_tokio::start(starts.clone())).await;
-    // The port is taken until the first node has ended.
-    let began = Instant::now();
-    let node = loop {
-        match bruit_tokio::start(starts.clone()).await {
-            Ok(node) => break node,
-            Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
-        }
-    };
-    assert!(joins(&node).await);
+fn a_cancelled_start_leaves_no_node_behind() {
+    run(async {
+        let seed = start(Node::new, "seed", &[]).await;
+        let bind = SocketAddr::from(([127, 0, 9, 1], 4_100));
+        let starts = builder("b", &[seed.handle().addr()]).bind(bind);
+        cancel_pending(bruit_tokio::start(starts.clone())).await;
+        // The cancelled start runs first, and the port is taken until its node has ended.
+        let began = Instant::now();
+        let node = loop {
+            match bruit_tokio::start(starts.clone()).await {
+                Ok(node) => break node,
+                Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
+            }
+        };
+        assert!(joins(&node).await);
+    });
 }
 
 async fn a_cancelled_shutdown_goes_on(way: Way) {
     let [stays, leaves] = two(way).await;
-    cancelled(leaves.shutdown(PATIENCE)).await;
+    cancel_pending(leaves.shutdown(PATIENCE)).await;
     assert!(has_left(&stays).await);
     assert_eq!(leaves.shutdown(PATIENCE).await, Shutdown::Left { told: 1 });
     while leaves.next().await.is_some() {}
