@@ -1,8 +1,7 @@
 //! Asks the members for their settings, and tests whether a long value reaches them.
 //!
 //! The agent writes three values in turn into one attribute: the short question, the long value, and an empty value that
-//! expires. Surveys show which members hold them. If a member holds the first and the last, but not the long one, the
-//! last two are written again. If the result is the same, the member does not receive long datagrams.
+//! expires. Surveys show which members hold them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,12 +15,11 @@ use super::super::asker::Asker;
 use super::super::state::Holders;
 use super::super::{Shared, answers, load};
 use super::exchange::{QUESTION_KEY, Question, Reply};
+use super::long_value::{self, Attribute, EMPTY_TTL};
 use super::replying::replies;
 use crate::examination::{Comparison, LongValue};
 use crate::load::TTL;
 
-/// The time to live of the empty value that ends an examination.
-const EMPTY_TTL: Duration = Duration::from_secs(1);
 /// The pause between two looks for new replies.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -59,19 +57,18 @@ impl<'a> Asking<'a> {
         let question = Question::new(nonce, examiner.reply.settings, turn_ms, self.ids());
         let sample: BTreeSet<NodeId> = self.ids().filter(|id| question.turn(*id) == 0).collect();
         // Replies to earlier questions can make an agent skip its own reply. So collect them now, before they expire.
-        let mut replied = replies(&self.shared.handle);
+        let mut replied = Replies::before_question(replies(&self.shared.handle));
         let began = Instant::now();
         let version = self.write(output::json(&question).as_bytes(), TTL)?;
         let reached = self.holders(version, &self.ids().collect(), self.patience)?;
-        // An agent that has not received this question may have been stopped since its earlier reply.
-        let earlier: BTreeSet<NodeId> = replied.keys().copied().filter(|id| !reached.hold.contains(id)).collect();
 
         let turns = self.ids().map(|id| question.turn(id)).max().unwrap_or(0);
         // The reply of the last turn needs time to arrive as well.
         let turns_end = Instant::now() + if turns == 0 { Duration::ZERO } else { examiner.turn * (turns + 1) };
         loop {
-            replied.extend(replies(&self.shared.handle));
-            let is_settled = began.elapsed() >= self.patience || sample.iter().all(|id| replied.contains_key(id));
+            replied.by_owner.extend(replies(&self.shared.handle));
+            let is_settled =
+                began.elapsed() >= self.patience || sample.iter().all(|id| replied.by_owner.contains_key(id));
             if is_settled && Instant::now() >= turns_end {
                 break;
             }
@@ -80,7 +77,7 @@ impl<'a> Asking<'a> {
             }
             std::thread::sleep(LOOK_EVERY);
         }
-        replied.retain(|id, _| !earlier.contains(id));
+        let replied = replied.without_stale(&reached);
         Ok((self.comparison(&question, &sample, &replied, &reached), reached))
     }
 
@@ -118,42 +115,26 @@ impl<'a> Asking<'a> {
 
     /// Sends the long value. `reached` says which members have received the question.
     pub fn send_long_value(&mut self, reached: &Holders) -> Result<LongValue, Failure> {
-        let (mut arrived, mut lost) = self.try_long_value(&reached.hold)?;
-        if !lost.is_empty() {
-            // Ordinary loss can delay a single value for as long.
-            let (late, lost_again) = self.try_long_value(&lost)?;
-            arrived.extend(late);
-            lost = lost_again;
-        }
+        let (bytes, patience) = (self.shared.examiner.long_bytes, self.patience);
+        let long_value::Outcome { arrived, lost } = long_value::send(self, bytes, &reached.hold, patience)?;
         Ok(LongValue {
-            bytes: self.shared.examiner.long_bytes as u32,
+            bytes: bytes as u32,
             arrived: self.ids().filter(|id| arrived.contains(id)).count() as u32,
             lost: self.names(|id| lost.contains(id)),
             behind: self.names(|id| reached.lack.contains(id) && !arrived.contains(id)),
         })
     }
 
-    /// Writes the long value once, and waits for the members `awaited`. Returns the members that have received it, and
-    /// those that have only received the empty value after it.
-    fn try_long_value(&mut self, awaited: &BTreeSet<NodeId>) -> Result<(BTreeSet<NodeId>, BTreeSet<NodeId>), Failure> {
-        let long = self.write(&vec![b'.'; self.shared.examiner.long_bytes], TTL)?;
-        let mut arrived = self.holders(long, awaited, self.patience)?.hold;
-        let missing: BTreeSet<NodeId> = awaited.difference(&arrived).copied().collect();
-        if missing.is_empty() {
-            return Ok((arrived, missing));
-        }
-        // Ask again: a member may have answered at the beginning, and have been stopped since then.
-        let again = self.holders(long, &missing, self.patience / 4)?;
-        arrived.extend(again.hold);
-        let mut lacking = missing;
-        lacking.retain(|id| again.lack.contains(id));
-        let empty = self.write(&[], EMPTY_TTL)?;
-        let have_empty = self.holders(empty, &lacking, self.patience / 2)?.hold;
-        lacking.retain(|id| have_empty.contains(id));
-        Ok((arrived, lacking))
+    fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.others.iter().map(|member| member.id)
     }
 
-    /// Replaces the value of the attribute. Returns the generation and the version of the write.
+    fn names(&self, is_chosen: impl Fn(&NodeId) -> bool) -> Vec<String> {
+        self.others.iter().filter(|member| is_chosen(&member.id)).map(|member| member.name.to_string()).collect()
+    }
+}
+
+impl Attribute for Asking<'_> {
     fn write(&mut self, value: &[u8], ttl: Duration) -> Result<(u32, u64), Failure> {
         let handle = &self.shared.handle;
         load::write(handle, QUESTION_KEY, value, ttl).map_err(answers::refused)?;
@@ -166,12 +147,55 @@ impl<'a> Asking<'a> {
     fn holders(&self, write: (u32, u64), awaited: &BTreeSet<NodeId>, patience: Duration) -> Result<Holders, Failure> {
         self.shared.surveys.holders(&self.shared.handle, self.asker, write, awaited, patience)
     }
+}
 
-    fn ids(&self) -> impl Iterator<Item = NodeId> {
-        self.others.iter().map(|member| member.id)
+/// The replies that an examination has collected. A reply does not say which question it answers.
+struct Replies {
+    by_owner: BTreeMap<NodeId, Reply>,
+    /// The agents whose replies were there before the question was written.
+    earlier: BTreeSet<NodeId>,
+}
+
+impl Replies {
+    /// Begins with the replies to earlier questions.
+    fn before_question(by_owner: BTreeMap<NodeId, Reply>) -> Self {
+        Self { earlier: by_owner.keys().copied().collect(), by_owner }
     }
 
-    fn names(&self, is_chosen: impl Fn(&NodeId) -> bool) -> Vec<String> {
-        self.others.iter().filter(|member| is_chosen(&member.id)).map(|member| member.name.to_string()).collect()
+    /// Returns the replies that count. An agent that has not received this question may have been stopped since its
+    /// earlier reply, so that reply is left out.
+    fn without_stale(mut self, reached: &Holders) -> BTreeMap<NodeId, Reply> {
+        self.by_owner.retain(|id, _| reached.hold.contains(id) || !self.earlier.contains(id));
+        self.by_owner
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bruit::Profile;
+    use bruit_config::compared_defaults;
+
+    use super::*;
+
+    #[test]
+    fn stale_replies_are_ignored() {
+        let id = NodeId::from_u64(1);
+        let reply = || BTreeMap::from([(id, Reply::new(&compared_defaults(Profile::Lan), Profile::Lan, 500))]);
+        let holds = Holders { hold: [id].into(), ..Holders::default() };
+        let lacks = Holders { lack: [id].into(), ..Holders::default() };
+        let silent = Holders::default();
+        let cases = [
+            (true, &silent, 0, "the agent may have been stopped since its reply"),
+            (true, &lacks, 0, "the agent has not received the question"),
+            (true, &holds, 1, "the agent runs, and need not write the same reply again"),
+            (false, &holds, 1, "the reply is new"),
+            (false, &silent, 1, "the reply is new, although the survey has missed the agent"),
+        ];
+        for (is_earlier, reached, counted, reason) in cases {
+            let mut replies = Replies::before_question(if is_earlier { reply() } else { BTreeMap::new() });
+            // An earlier reply is found again at each look until it expires.
+            replies.by_owner.extend(reply());
+            assert_eq!(replies.without_stale(reached).len(), counted, "{reason}");
+        }
     }
 }

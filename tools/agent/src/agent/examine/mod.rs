@@ -1,10 +1,12 @@
 //! Examines the cluster for `bruit doctor`: compares the settings of the members, and tests the network to them.
 //!
 //! `exchange` defines the question and the replies, `asking` is the side of the agent that a client has asked, and
-//! `replying` the side of all others. `routes` asks the kernel. Without a request, none of them sends anything.
+//! `replying` the side of all others. `long_value` tests the network, and `routes` asks the kernel. Without a request,
+//! none of them sends anything.
 
 mod asking;
 mod exchange;
+mod long_value;
 mod replying;
 mod routes;
 
