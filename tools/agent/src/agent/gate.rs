@@ -38,6 +38,25 @@ enum Stage {
     Running(Arc<Shared>),
 }
 
+/// The decision about a request at the gate.
+enum Admission {
+    Pass(Arc<Shared>),
+    Refuse(Arc<Waiting>),
+    /// Decide again after this time, or when the node runs.
+    Wait(Duration),
+}
+
+impl Stage {
+    fn admission(&self, now: Instant) -> Admission {
+        match self {
+            Self::Running(shared) => Admission::Pass(Arc::clone(shared)),
+            Self::Resolving(waiting) if now >= waiting.since + FIRST_LOOKUP => Admission::Refuse(Arc::clone(waiting)),
+            Self::Resolving(waiting) => Admission::Wait(waiting.since + FIRST_LOOKUP - now),
+            Self::Starting => Admission::Wait(FIRST_LOOKUP),
+        }
+    }
+}
+
 /// The state of an agent whose node has not started, because no seed has an address.
 pub struct Waiting {
     about: About,
@@ -93,13 +112,10 @@ impl Gate {
     pub fn pass(&self) -> Result<Arc<Shared>, Arc<Waiting>> {
         let mut stage = self.stage();
         loop {
-            let patience = match &*stage {
-                Stage::Running(shared) => return Ok(Arc::clone(shared)),
-                Stage::Resolving(waiting) if waiting.since.elapsed() >= FIRST_LOOKUP => {
-                    return Err(Arc::clone(waiting));
-                }
-                Stage::Resolving(waiting) => FIRST_LOOKUP.saturating_sub(waiting.since.elapsed()),
-                Stage::Starting => FIRST_LOOKUP,
+            let patience = match stage.admission(Instant::now()) {
+                Admission::Pass(shared) => return Ok(shared),
+                Admission::Refuse(waiting) => return Err(waiting),
+                Admission::Wait(patience) => patience,
             };
             stage = self.changed.wait_timeout(stage, patience).unwrap_or_else(PoisonError::into_inner).0;
         }
@@ -138,5 +154,67 @@ impl Waiting {
     pub fn end(&self) {
         // Ignore an error: the main thread has ended already.
         let _ = self.main.send(Message::Signal(Signal::End));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use bruit_config::{Environment, Flags};
+
+    use super::super::resolver::FIRST_IS_ENOUGH;
+    use super::*;
+
+    /// Returns the gate of an agent with these seeds, and the time at which it began to wait.
+    fn gate(seeds: &[&str]) -> (Gate, Instant) {
+        let resolved = bruit_config::resolve(&Flags::default(), &Environment::default(), None).expect("the defaults");
+        let settings = Settings { join: seeds.iter().map(ToString::to_string).collect(), ..resolved.settings };
+        let resolver = Resolver::new(|_, _| Err("no such name".to_owned()));
+        let gate = Gate::new(&settings, resolver, Arc::default(), channel().0);
+        let since = match &*gate.stage() {
+            Stage::Resolving(waiting) => waiting.since,
+            Stage::Starting | Stage::Running(_) => Instant::now(),
+        };
+        (gate, since)
+    }
+
+    fn waits(gate: &Gate, now: Instant) -> bool {
+        matches!(gate.stage().admission(now), Admission::Wait(_))
+    }
+
+    #[test]
+    fn requests_wait_for_the_first_lookup() {
+        let (gate, since) = gate(&["peers"]);
+        let cases = [
+            (Duration::ZERO, true, "the lookup has just begun"),
+            (FIRST_IS_ENOUGH, true, "the resolver may have held back an address until now"),
+            (FIRST_LOOKUP - Duration::from_nanos(1), true, "the last moment"),
+            (FIRST_LOOKUP, false, "the first lookup is over"),
+            (FIRST_LOOKUP * 100, false, "later requests do not wait again"),
+        ];
+        for (after, expected, reason) in cases {
+            assert_eq!(waits(&gate, since + after), expected, "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_seeds() {
+        let (gate, since) = gate(&["peers", "others:7"]);
+        let Admission::Refuse(waiting) = gate.stage().admission(since + FIRST_LOOKUP) else { panic!("no refusal") };
+        let refusal = waiting.refusal();
+        assert_eq!(refusal.code, Code::Unreachable);
+        assert!(refusal.cause.ends_with("(peers:4100, others:7)"), "{}", refusal.cause);
+    }
+
+    #[test]
+    fn no_request_is_refused_once_a_seed_has_an_address() {
+        let (resolved, since) = gate(&["peers"]);
+        resolved.start();
+        assert!(waits(&resolved, since + FIRST_LOOKUP * 100));
+        for seeds in [&[][..], &["127.0.0.1:7"]] {
+            let (gate, since) = gate(seeds);
+            assert!(waits(&gate, since + FIRST_LOOKUP * 100), "{seeds:?} need no lookup");
+        }
     }
 }

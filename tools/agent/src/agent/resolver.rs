@@ -13,7 +13,7 @@ use super::answers::millis;
 use crate::status::SeedName;
 
 /// The longest time for which [`Resolver::resolve`] waits for answers if it knows at least one address.
-const FIRST_IS_ENOUGH: Duration = Duration::from_secs(1);
+pub const FIRST_IS_ENOUGH: Duration = Duration::from_secs(1);
 /// The most names that are looked up at the same time. Further lookups fail.
 const LOOKUPS_MAX: usize = 64;
 /// The most names whose last answers are remembered.
