@@ -124,7 +124,7 @@ typedef enum {
   BRUIT_BULK = 2,
 } bruit_urgency;
 
-// What a write does with a shared key.
+// The operation that a write applies to a shared key.
 typedef enum {
   // Sets the value to the data.
   BRUIT_OP_SET = 0,

@@ -12,7 +12,7 @@ use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
 use bruit_status::{BRUIT_CONFLICT, BRUIT_INVALID, BRUIT_NOT_FOUND};
 
-/// What a write does with a shared key.
+/// The operation that a write applies to a shared key.
 #[repr(C)]
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum bruit_op {
