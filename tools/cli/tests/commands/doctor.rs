@@ -2,8 +2,8 @@
 
 use std::net::UdpSocket;
 
-use bruit::Profile;
 use bruit::net::Builder;
+use bruit::{Class, Profile, Write};
 
 use crate::support::{Agent, Outcome, bruit, cluster, scratch, until};
 
@@ -67,6 +67,22 @@ fn doctor_names_settings_that_differ() {
     }
     assert!(out.code == 4 && !settings.contains("outbox"), "{settings}");
     until("question and reply expire", || keys() == "[]");
+}
+
+#[test]
+fn an_agent_outside_of_the_sample_replies_in_its_turn() {
+    let a = Agent::start(&scratch("doctor-turn"), "a", &[]);
+    let builder = Builder::new("asker").expect("a name").cluster("test").profile(Profile::Local);
+    let bind = "127.0.0.1:0".parse().expect("an address");
+    let asker = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
+    until("the asker has joined", || asker.phase() == bruit::Phase::Joined);
+    for nonce in 0..6 {
+        // The sample is so small that the agent is not in it, and the settings are not the agent's.
+        let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":1000000,"turn_ms":300}}"#);
+        let (key, value) = (b"bruit.doctor.question", Some(question.as_bytes()));
+        asker.write(&Write { key, value, class: Class::Urgent, durable: false, ttl: None }).expect("room");
+    }
+    until("the agent replies", || asker.values(b"bruit.doctor.reply").expect("it runs").len() == 1);
 }
 
 #[test]
