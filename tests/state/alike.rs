@@ -50,7 +50,8 @@ fn agree(world: &mut Cluster, hosts: &[HostId], keys: usize) {
 #[test]
 fn similar_owners_exchange_missing_entries() {
     // The first owner writes fewer entries than the second, more, or the same number.
-    for (seed, writes) in [(1, [1, 5]), (2, [5, 1]), (3, [3, 3])] {
+    // Which member compares its state with which one first depends on the seed.
+    for (seed, writes) in (1..=60).zip([[1, 5], [5, 1], [3, 3]].into_iter().cycle()) {
         let (mut world, [one, other, third, fourth]) = four(seed);
         world.network.partition(&[&[one, third], &[other, fourth]]);
         write_times(&mut world, one, writes[0]);
