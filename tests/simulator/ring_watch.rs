@@ -128,6 +128,36 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     assert!(latest <= INTERVAL, "{latest} among {nodes}");
 }
 
+/// The host of a killed process reports its closed port, so the time until the first ping is most of the whole time.
+#[test]
+fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
+    let mut times = Vec::new();
+    for seed in 0..10 {
+        let (mut world, hosts) = cluster(seed, 32);
+        for _ in 0..60 {
+            let nth = world.rng().below(32) as usize;
+            let host = &hosts[nth];
+            let phase = Span::nanos(world.rng().next_u64() % INTERVAL.as_nanos());
+            world.run_for(Span::secs(4) + phase);
+            let id = world.id(*host);
+            world.observer.knows.remove(&id);
+            world.crash(*host, Death::Refusing);
+            let knowing = |world: &World<Watch>| world.observer.knows.get(&id).map_or(0, BTreeSet::len);
+            let first = world.run_until(INTERVAL * 2, |world| knowing(world) > 0).expect("a neighbour notices it");
+            // The push reaches every member: none has to wait for a gossip round.
+            let rest = world.run_until(Span::millis(20), |world| knowing(world) == hosts.len() - 1);
+            times.push(first + rest.unwrap_or_else(|| panic!("seed {seed}: the push has missed a member")));
+            let seed = world.addr(hosts[(nth + 1) % hosts.len()]);
+            world.restart(*host, None, &[seed]).expect("it ran before");
+        }
+    }
+    times.sort_unstable();
+    let (median, latest) = (times[times.len() / 2], times[times.len() - 1]);
+    println!("{} crashes: all know after {median} in the median, and {latest} at most", times.len());
+    assert!(times[0] >= Span::millis(50), "a suspect has time to refute: {}", times[0]);
+    assert!(median <= Span::millis(350) && latest <= Span::millis(1_200), "median {median}, at most {latest}");
+}
+
 #[test]
 fn half_of_all_members_may_die_at_once() {
     let nodes: u32 = if cfg!(debug_assertions) { 120 } else { 1_000 };
