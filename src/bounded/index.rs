@@ -122,6 +122,14 @@ impl Index {
         }
     }
 
+    /// Whether `is` accepts a slot that may belong to an id. Unlike [`Index::find`], it does not compare the tags
+    /// first, which is faster if the first slot is nearly always the right one.
+    #[must_use]
+    #[inline(always)]
+    pub fn any(&self, id: NodeId, is: impl Fn(u32) -> bool) -> bool {
+        self.position_where(id, is).is_some()
+    }
+
     /// Loads the cell at which a search for an id begins into the CPU's cache, so that a later search need not wait for
     /// memory.
     pub fn load(&self, id: NodeId) {
@@ -171,6 +179,7 @@ impl Index {
     }
 
     /// Searches from the home cell of an id on. Returns the position of the first cell whose slot satisfies `is`.
+    #[inline(always)]
     fn position_where(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<usize> {
         let mut position = self.home(id);
         loop {

@@ -7,6 +7,7 @@
 //! So a node that follows its predecessor shortens one probe interval if the two pings are too close. It never makes an
 //! interval longer, because its successor would then have to ping it.
 
+use crate::bounded::NONE;
 use crate::id::NodeId;
 use crate::time::{Instant, Span};
 
@@ -18,10 +19,10 @@ pub(crate) const LEADER_ONE_IN: u64 = 4;
 pub(crate) const TOLERANCE_PART: u32 = 5;
 
 /// The last pings that a node has received from its predecessor.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbePhase {
-    /// The slot of the predecessor.
-    predecessor: Option<u32>,
+    /// The slot of the predecessor, or [`NONE`].
+    predecessor: u32,
     /// Whether this node moves its probes. If not, it is a leader.
     follows: bool,
     /// The arrival times of the last two pings, the later one last.
@@ -29,10 +30,13 @@ pub(crate) struct ProbePhase {
 }
 
 impl ProbePhase {
+    /// The state of a node that has no predecessor yet.
+    pub const ALONE: Self = Self { predecessor: NONE, follows: false, pings: [None; 2] };
+
     /// Sets the slot and the id of the predecessor. `own` is the id of this node.
     pub fn set_predecessor(&mut self, slot: u32, id: NodeId, own: NodeId) {
-        if self.predecessor != Some(slot) {
-            (self.predecessor, self.pings) = (Some(slot), [None; 2]);
+        if self.predecessor != slot {
+            (self.predecessor, self.pings) = (slot, [None; 2]);
         }
         // The node with the lowest id leads in any case, so that even a small ring has a leader.
         self.follows = id < own && own.as_u64() % LEADER_ONE_IN != 0;
@@ -51,7 +55,7 @@ impl ProbePhase {
     /// Notes that a ping has arrived from the member in this slot.
     #[inline]
     pub fn note_ping(&mut self, slot: u32, now: Instant) {
-        if self.predecessor == Some(slot) {
+        if self.predecessor == slot {
             self.pings = [self.pings[1], Some(now)];
         }
     }
@@ -85,7 +89,7 @@ mod tests {
     }
 
     fn after_pings(times: &[u64]) -> ProbePhase {
-        let mut phase = ProbePhase::default();
+        let mut phase = ProbePhase::ALONE;
         phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
         for time in times {
             phase.note_ping(7, at(*time));

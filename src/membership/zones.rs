@@ -179,6 +179,7 @@ impl Zones {
     }
 
     /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
+    #[inline(always)]
     pub fn get_mut(&mut self, slot: u32) -> Option<&mut Zone> {
         let at = usize::from(self.index(slot).checked_sub(1)?);
         self.known.get_mut(at)

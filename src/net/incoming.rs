@@ -140,7 +140,7 @@ impl Handle {
         let mut kinds = (0..KINDS).map(|nth| (first + nth) % KINDS);
         // While one kind of items floods in, the other queues are empty. To see that takes much less time than to try
         // to take something out of them.
-        let waiting = kinds.clone().find(|kind| self.has_any_in(*kind));
+        let waiting = kinds.clone().find(|kind| self.may_have_any_in(*kind));
         if let Some(Ok(incoming)) = waiting.map(|kind| self.take_from(kind, spare)) {
             return Ok(incoming);
         }
@@ -153,14 +153,15 @@ impl Handle {
         late.ok_or(if has_ended { TryRecvError::Disconnected } else { TryRecvError::Empty })
     }
 
-    /// Whether an item waits in the queue with this number.
-    fn has_any_in(&self, kind: u8) -> bool {
+    /// Whether it is worth trying to take an item from the queue with this number. For rumors it always is: to see that
+    /// their queue is empty, the reader would have to load a cache line that the event loop writes for each rumor.
+    fn may_have_any_in(&self, kind: u8) -> bool {
         let inner = &*self.0;
         match kind {
             0 => !inner.events.is_empty(),
             1 => !inner.notices.is_empty(),
             2 => inner.state.has_changes(),
-            _ => inner.rumors.has_deliveries(),
+            _ => true,
         }
     }
 

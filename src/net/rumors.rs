@@ -231,11 +231,6 @@ impl Reader {
         self.queue.try_recv().map(|queued| self.open(queued, spare))
     }
 
-    /// Whether a delivery waits to be read.
-    pub(super) fn has_deliveries(&self) -> bool {
-        !self.queue.is_empty()
-    }
-
     /// Returns the queue, so that a thread can wait for it. Only this reader may take items out of it.
     pub(super) const fn queue(&self) -> &Receiver<Queued> {
         &self.queue

@@ -183,13 +183,11 @@ impl Node {
             self.members.paths.note_received(slot, sender.boot.tag(), datagram.len());
         }
         self.members.join.cluster_has_state |= header.state != 0;
-        if let Some((slot, nonce)) = sender.slot.zip(sections.lone_ping()).filter(|_| !self.cx.division.only_rumors) {
-            // Most datagrams of a quiet cluster are like this one.
-            if let Err(reason) = self.on_lone_ping(&sender, nonce) {
-                self.cx.counters.count_drop(reason);
+        if let Some(slot) = sender.slot.filter(|_| !self.cx.division.only_rumors) {
+            if self.dispatch_common(&sender, sections) {
+                self.compare_with(slot, header, false);
+                return Ok(());
             }
-            self.compare_with(slot, header, false);
-            return Ok(());
         }
         let begins_with_ack = sections.begin_with(Kind::Ack);
         let refused_before = self.cx.counters.state_refused;
@@ -208,15 +206,28 @@ impl Node {
         Ok(())
     }
 
-    /// Does the work of [`Self::dispatch`] for a datagram of a member that contains only a ping.
-    #[inline]
-    fn on_lone_ping(&mut self, sender: &Sender, nonce: u32) -> Result<(), DropReason> {
-        self.cx.counters.received_one(Kind::Ping);
-        self.members.reachability.note_ping(self.cx.now);
-        let answered = self.members.on_ping(&mut self.cx, *sender, nonce);
+    /// Does the work of [`Self::dispatch`] for the two most common datagrams of members: those with only a ping, and
+    /// those with only rumors. Returns `false`, and does nothing, for any other datagram.
+    #[inline(always)]
+    fn dispatch_common(&mut self, sender: &Sender, sections: Sections<'_>) -> bool {
+        if let Some(nonce) = sections.lone_ping() {
+            self.cx.counters.received_one(Kind::Ping);
+            self.members.reachability.note_ping(self.cx.now);
+            if let Err(reason) = self.members.on_ping(&mut self.cx, *sender, nonce) {
+                self.cx.counters.count_drop(reason);
+            }
+        } else if let Some(rumors) = sections.lone_rumors() {
+            self.cx.counters.received_one(Kind::Rumors);
+            self.rumors.on_rumors(&mut self.cx, &self.members, *sender, rumors);
+            if self.cx.implausible.is_found() {
+                self.report_implausible(sender);
+            }
+        } else {
+            return false;
+        }
         self.states.continue_fetching(&mut self.cx, &self.members);
         self.tell_loops(sender);
-        answered
+        true
     }
 
     /// Returns the sender of a datagram and the sender's whole packet counter, of which the header may contain only a
@@ -276,7 +287,7 @@ impl Node {
 
     /// Ends a probe of a member from which a datagram has arrived, and compares the fingerprints in the header of the
     /// datagram with this node's.
-    #[inline]
+    #[inline(always)]
     fn compare_with(&mut self, slot: u32, header: &Header, begins_with_ack: bool) {
         self.members.note_proof_of_life(&mut self.cx, slot);
         self.members.compare_members(&mut self.cx, slot, header.membership);

@@ -6,7 +6,7 @@ use zerocopy::FromZeros;
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
 use crate::bounded::{Index, NONE, boxed_slice};
-use crate::id::NodeId;
+use crate::id::{NodeId, RumorId};
 use crate::time::Instant;
 use crate::wire::RawDigest;
 
@@ -186,6 +186,16 @@ impl Origins {
     /// Whether a slot holds this origin. The slot must not be a free one.
     fn holds(&self, slot: u32, id: NodeId, boot: u32) -> bool {
         self.list.get(slot as usize).is_some_and(|origin| origin.id == id && origin.boot == boot)
+    }
+
+    /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
+    #[must_use]
+    #[inline(always)]
+    pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
+        let has_it = |origin: &Origin| {
+            origin.id == rumor.origin && origin.boot == rumor.boot && rumor.sequence <= origin.window.complete()
+        };
+        self.index.any(key(rumor.origin, rumor.boot), |slot| self.list.get(slot as usize).is_some_and(has_it))
     }
 
     /// Does the same as [`Origins::find`], but does not remember the slot for the next search, and so needs no mutable

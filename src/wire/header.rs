@@ -355,6 +355,7 @@ pub(super) fn write(header: &Header, buf: &mut [u8]) -> usize {
 }
 
 /// Appends the checksum to the datagram `buf[..len]` and returns the total length. `seed` is [`Binding::seed`].
+#[inline(always)]
 pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
     let check = checksum(&buf[..len], seed);
     buf[len..len + CHECK].copy_from_slice(&check.to_le_bytes());

@@ -235,19 +235,25 @@ impl<'a> Sections<'a> {
     }
 
     /// Does the same as [`Sections::check`], and checks sections of kinds above 30 as well.
+    #[inline(always)]
     pub(crate) fn check_all(body: &'a [u8], check_extension: impl CheckExtension) -> Result<Self, DropReason> {
         let all = Self { rest: body };
-        if all.lone_ping().is_some() {
-            // Its only record has no value that could be invalid.
-            return Ok(all);
+        // The only record of a ping has no value that could be invalid.
+        if all.lone_ping().is_none() {
+            Self::check_each(body, check_extension)?;
         }
+        Ok(all)
+    }
+
+    #[inline(never)]
+    fn check_each(body: &[u8], check_extension: impl CheckExtension) -> Result<(), DropReason> {
         let mut rest = body;
         while !rest.is_empty() {
             let (kind, count, section, after) = split(rest).ok_or(DropReason::BadSection)?;
             Section::check(kind, count, section, check_extension)?;
             rest = after;
         }
-        Ok(all)
+        Ok(())
     }
 
     /// Returns whether the first section is of this kind.
@@ -264,6 +270,14 @@ impl<'a> Sections<'a> {
         let (header, nonce) = self.rest.split_first_chunk::<SECTION_HEADER>()?;
         let nonce = nonce.try_into().ok()?;
         (*header == HEADER).then_some(u32::from_le_bytes(nonce))
+    }
+
+    /// Returns the rumors if there is no other section.
+    #[must_use]
+    #[inline]
+    pub(crate) fn lone_rumors(&self) -> Option<Rumors<'a>> {
+        let (kind, count, body, after) = split(self.rest)?;
+        if kind == Kind::Rumors.code() && after.is_empty() { Rumors::read(count, body) } else { None }
     }
 
     /// Returns the sections whose kind is not from 1 to 30.

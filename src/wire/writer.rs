@@ -348,7 +348,7 @@ impl<'b> Writer<'b> {
 
     /// Writes the checksum and returns the length of the datagram.
     // Inlined, so that the compiler need not copy the writer.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn finish(mut self, binding: &Binding) -> usize {
         debug_assert!(self.len <= self.max);

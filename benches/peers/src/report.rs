@@ -63,14 +63,14 @@ pub fn text(tables: &[Table]) -> String {
     for table in tables {
         let _ = writeln!(
             out,
-            "N = {}\n{:<26}{:<13}{:>11}{:>11}{:>11}  ahead",
+            "N = {}\n{:<28}{:<13}{:>11}{:>11}{:>11}  ahead",
             table.members, "task", "unit", "bruit", table.peer, "times"
         );
         for row in &table.rows {
             let ratio = row.ratio().map_or_else(String::new, |ratio| format!("{ratio:.2}"));
             let _ = writeln!(
                 out,
-                "{:<26}{:<13}{:>11}{:>11}{:>11}  {}",
+                "{:<28}{:<13}{:>11}{:>11}{:>11}  {}",
                 row.task,
                 row.unit,
                 number(row.bruit),

@@ -136,6 +136,7 @@ impl Members {
     /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
     /// fingerprint has been stable for the settle time, in which an update reaches all members, and has differed from
     /// those of peers for as long.
+    #[inline(always)]
     pub(in crate::node) fn compare_members(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let now = cx.now;
         if cx.phase != Phase::Joined {

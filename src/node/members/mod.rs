@@ -236,7 +236,7 @@ impl Members {
             grace_until: now,
             reads_old_until: now,
             probe_grid: Span::ZERO,
-            probe_phase: ProbePhase::default(),
+            probe_phase: ProbePhase::ALONE,
             heard_anybody_at: now,
             reconnect_attempts: 0,
             admission: admission::Admission::default(),

@@ -334,6 +334,7 @@ impl Members {
 
     /// Ends the probe in flight to a member, because an authentic datagram from the member has arrived. If the member
     /// has never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
+    #[inline(always)]
     pub(in crate::node) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
         if cx.params.any_proof && self.table.get(slot).has_acked {

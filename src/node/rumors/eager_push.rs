@@ -78,6 +78,7 @@ impl Rumors {
     }
 
     /// Returns what decides which rumors of the batch a peer gets.
+    #[inline(always)]
     fn push_peer(&self, cx: &Context, members: &Members, slot: u32) -> PushPeer {
         let (member, is_far) = (members.table.get(slot), members.is_far(slot));
         let part = self.push_queue.event_loop().map(|event_loop| {

@@ -62,6 +62,7 @@ impl WalkPace {
 impl Rumors {
     /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
     /// moment, begins to request the peer's digests.
+    #[inline(always)]
     pub(in crate::node) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: u32, header: &Header) {
         let now = cx.now;
         if cx.phase != Phase::Joined || !cx.params.rumor_digests {

@@ -82,6 +82,7 @@ impl States {
     /// members), this node begins a comparison.
     ///
     /// An ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
+    #[inline(always)]
     pub(in crate::node) fn compare_state(
         &mut self,
         cx: &mut Context,
