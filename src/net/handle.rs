@@ -21,6 +21,7 @@ use super::leaving;
 use super::loop_group::LoopGroup;
 use super::publications::{NotQueued, Publisher, Reply};
 use super::replay;
+use super::round::PUBLICATIONS_PER_ROUND;
 use super::rumors::{Delivery, Reader};
 use super::shared::{Command, Request, SEEDS_PER_COMMAND, Shared, wait};
 use super::state::Client;
@@ -343,6 +344,7 @@ impl Handle {
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
         self.queue(&Publication { topic, class, payload }, Some(reply))?;
+        self.wake_for_publications();
         receive(&answer)?.map_err(CommandError::Refused)
     }
 
@@ -366,6 +368,7 @@ impl Handle {
         for publication in publications {
             let mut queued = self.queue(publication, Some(reply.clone()));
             while queued == Err(CommandError::QueueFull) {
+                self.wake_for_publications();
                 while results.get(oldest).is_some_and(Option::is_some) {
                     oldest += 1;
                 }
@@ -374,6 +377,11 @@ impl Handle {
                 queued = self.queue(publication, Some(reply.clone()));
             }
             results.push(queued.err().map(Err));
+            // Wake the event loop only when it has a whole round of work. If it began earlier, it would send the first
+            // rumors in half-empty datagrams.
+            if results.len() % PUBLICATIONS_PER_ROUND == 0 || results.len() == publications.len() {
+                self.wake_for_publications();
+            }
         }
         // Drop this sender, or `answers` would not disconnect when the event loop ends.
         drop(reply);
@@ -387,21 +395,25 @@ impl Handle {
     /// [`CommandError::QueueFull`] when publications come faster than the loop takes them. Also when the payload is too
     /// long, or the node has ended.
     pub fn try_publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<(), CommandError> {
-        self.queue(&Publication { topic, class, payload }, None)
+        self.queue(&Publication { topic, class, payload }, None)?;
+        self.wake_for_publications();
+        Ok(())
     }
 
     fn queue(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), CommandError> {
-        let first = self.0.publisher.put(publication, reply).map_err(|error| match error {
+        self.0.publisher.put(publication, reply).map_err(|error| match error {
             NotQueued::TooLong { max } => {
                 CommandError::Refused(Refusal::PayloadTooLong { got: publication.payload.len(), max })
             }
             NotQueued::Full => CommandError::QueueFull,
             NotQueued::Stopped => CommandError::Stopped,
-        })?;
-        if first {
+        })
+    }
+
+    fn wake_for_publications(&self) {
+        if self.0.publisher.must_wake() {
             self.0.shared.wake();
         }
-        Ok(())
     }
 
     /// Subscribes to the rumors of a topic, or of all topics with `None`. Replaces an earlier subscription to the same
@@ -434,6 +446,13 @@ impl Handle {
     #[must_use]
     pub fn try_rumor(&self) -> Option<Delivery> {
         self.let_reread(self.0.rumors.try_next())
+    }
+
+    /// Like [`Handle::try_rumor`], but allocates no memory: the payload takes the memory of `spare`, as with
+    /// [`Handle::try_next_reusing`]. This is the fastest way to read many rumors.
+    #[must_use]
+    pub fn try_rumor_reusing(&self, spare: &mut Vec<u8>) -> Option<Delivery> {
+        self.let_reread(self.0.rumors.try_read(spare).ok())
     }
 
     /// When too many deliveries wait for the reader, the event loop stops repeating old rumors. If the reader has now

@@ -67,8 +67,8 @@ pub(super) fn publications(places: usize, len_max: usize) -> (Publisher, Publica
 }
 
 impl Publisher {
-    /// Queues a publication. Returns whether the event loop has to be woken for it.
-    pub(super) fn put(&self, publication: &Publication<'_>, reply: Reply) -> Result<bool, NotQueued> {
+    /// Queues a publication. The event loop may not notice it before [`Publisher::must_wake`] is called.
+    pub(super) fn put(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), NotQueued> {
         let Publication { topic, class, payload } = *publication;
         if payload.len() > self.len_max {
             return Err(NotQueued::TooLong { max: self.len_max });
@@ -80,7 +80,13 @@ impl Publisher {
             self.passage.payloads.discard(error.into_inner().ticket);
             return Err(NotQueued::Stopped);
         }
-        Ok(!self.passage.called.swap(true, SeqCst))
+        Ok(())
+    }
+
+    /// Whether the caller has to wake the event loop for the publications that it has queued. It need not if another
+    /// publisher has done so already.
+    pub(super) fn must_wake(&self) -> bool {
+        !self.passage.called.swap(true, SeqCst)
     }
 }
 
@@ -123,11 +129,16 @@ mod tests {
         Publication { topic: Topic::from_u64(payload.len() as u64), class: Class::Bulk, payload }
     }
 
+    /// Queues a publication. Returns whether the event loop has to be woken.
+    fn publish(publisher: &Publisher, payload: &[u8]) -> Result<bool, NotQueued> {
+        publisher.put(&publication(payload), None).map(|()| publisher.must_wake())
+    }
+
     #[test]
     fn one_wakeup_announces_several_publications() {
         let (publisher, mut publications) = publications(2, 10);
-        assert_eq!(publisher.put(&publication(b"one"), None), Ok(true));
-        assert_eq!(publisher.put(&publication(b"second"), None), Ok(false), "it has been called");
+        assert_eq!(publish(&publisher, b"one"), Ok(true));
+        assert_eq!(publish(&publisher, b"second"), Ok(false), "it has been called");
         assert_eq!(publisher.put(&publication(b""), None), Err(NotQueued::Full));
         assert_eq!(publisher.put(&publication(&[0; 11]), None), Err(NotQueued::TooLong { max: 10 }));
         assert!(publications.begin());
@@ -136,7 +147,7 @@ mod tests {
             assert_eq!((taken.payload, taken.topic.as_u64()), (expected, expected.len() as u64));
         }
         assert!(publications.next().is_none() && publications.is_empty());
-        assert_eq!(publisher.put(&publication(b"x"), None), Ok(true));
+        assert_eq!(publish(&publisher, b"x"), Ok(true));
         drop(publications);
         for _ in 0..3 {
             assert_eq!(publisher.put(&publication(b"x"), None), Err(NotQueued::Stopped), "and no place is lost");
@@ -148,10 +159,10 @@ mod tests {
         let (publisher, mut publications) = publications(2, 10);
         // The event loop takes the publication after it was queued, but before its publisher asks whether to wake it.
         assert!(!publications.begin());
-        assert_eq!(publisher.put(&publication(b"early"), None), Ok(true));
+        assert_eq!(publish(&publisher, b"early"), Ok(true));
         assert!(publications.next().is_some());
         // The publisher has woken the event loop for a publication that was taken already. So this round finds nothing.
         assert!(!publications.begin());
-        assert_eq!(publisher.put(&publication(b"next"), None), Ok(true), "the event loop sleeps");
+        assert_eq!(publish(&publisher, b"next"), Ok(true), "the event loop sleeps");
     }
 }

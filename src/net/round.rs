@@ -32,7 +32,7 @@ const BATCHES_PER_ROUND: usize = 8;
 /// The highest number of entries of the socket's error queue that a node reads in one round of the event loop.
 const ERRORS_PER_ROUND: usize = 64;
 /// The highest number of rumors that a node takes from its handles for publication in one round of the event loop.
-const PUBLICATIONS_PER_ROUND: usize = 256;
+pub(super) const PUBLICATIONS_PER_ROUND: usize = 256;
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
 /// If a timer is late by more than this, the event loop was held up. Datagrams that have arrived meanwhile are then

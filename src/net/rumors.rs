@@ -227,6 +227,7 @@ impl Reader {
 
     /// Like [`Reader::try_next`], but the error tells whether the node has ended. The payload takes the memory
     /// of `spare`.
+    #[inline]
     pub(super) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
         self.queue.try_recv().map(|queued| self.open(queued, spare))
     }
@@ -244,6 +245,7 @@ impl Reader {
             && self.passage.held_up.swap(false, SeqCst)
     }
 
+    #[inline]
     fn open(&self, queued: Queued, spare: &mut Vec<u8>) -> Delivery {
         match queued {
             Queued::Rumor(rumor, ticket) => {

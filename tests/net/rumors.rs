@@ -143,6 +143,28 @@ fn a_full_queue_refuses_publications() {
 }
 
 #[test]
+fn batches_of_any_length_wake_the_event_loop() {
+    let [a, b] = cluster([Options { publications: 1_024, ..options() }, options()]);
+    let topic = Topic::new("t");
+    b.subscribe(Some(topic), Order::Origin).expect("room");
+    // The event loop takes 256 publications in a round.
+    for len in [1, 255, 256, 257] {
+        let all = vec![Publication { topic, class: Class::Urgent, payload: b"x" }; len];
+        let ids: Vec<_> = a.publish_all(&all).into_iter().map(|id| id.expect("published")).collect();
+        let (mut read, mut spare) = (Vec::new(), Vec::with_capacity(8));
+        let memory = spare.as_ptr();
+        until("all rumors are read", || {
+            while let Some(Delivery::Rumor(rumor)) = b.try_rumor_reusing(&mut spare) {
+                read.push(rumor.id);
+                spare = rumor.payload;
+            }
+            read.len() >= len
+        });
+        assert_eq!((read, spare.as_slice(), spare.as_ptr()), (ids, &b"x"[..], memory));
+    }
+}
+
+#[test]
 fn batches_may_exceed_the_queue() {
     let [a, b] = cluster([Options { publications: 3, ..options() }, options()]);
     let topic = Topic::new("t");

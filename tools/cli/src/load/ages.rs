@@ -10,10 +10,46 @@ const POINTS_PER_DOUBLING: i32 = 8;
 /// The ages of rumors in microseconds.
 #[derive(Debug)]
 pub enum Ages {
-    /// Every single age, sorted.
-    Measured(Vec<u32>),
+    /// The ages in ascending order, each with the rank of the last rumor that has it.
+    Measured(Vec<(u32, u64)>),
     /// A summary of all ages, from which quantiles are estimated.
     Sketched(Box<Sketch>),
+}
+
+/// Collects ages in microseconds. Rumors that are published and read together have the same age, and share an entry.
+#[derive(Debug, Default)]
+pub struct AgeCounts(Vec<(u32, u32)>);
+
+impl AgeCounts {
+    /// Adds the age of one rumor.
+    pub fn push(&mut self, us: u32) {
+        match self.0.last_mut() {
+            Some((last, count)) if *last == us && *count < u32::MAX => *count += 1,
+            Some(_) | None => self.0.push((us, 1)),
+        }
+    }
+
+    /// Adds all ages of another collection.
+    pub fn append(&mut self, mut other: Self) {
+        self.0.append(&mut other.0);
+    }
+
+    /// Returns the number of rumors.
+    pub fn rumors(&self) -> u64 {
+        self.0.iter().map(|(_, count)| u64::from(*count)).sum()
+    }
+}
+
+impl From<AgeCounts> for Ages {
+    fn from(AgeCounts(mut counts): AgeCounts) -> Self {
+        counts.sort_unstable();
+        let (mut ranks, mut rank) = (Vec::new(), 0);
+        for equal in counts.chunk_by(|a, b| a.0 == b.0) {
+            rank += equal.iter().map(|(_, count)| u64::from(*count)).sum::<u64>();
+            ranks.push((equal[0].0, rank));
+        }
+        Self::Measured(ranks)
+    }
 }
 
 impl Default for Ages {
@@ -23,16 +59,10 @@ impl Default for Ages {
 }
 
 impl Ages {
-    /// Takes the ages of rumors in microseconds, in any order.
-    pub fn new(mut us: Vec<u32>) -> Self {
-        us.sort_unstable();
-        Self::Measured(us)
-    }
-
     /// Returns the number of ages. There is one for each rumor that a reader has received.
     pub fn count(&self) -> u64 {
         match self {
-            Self::Measured(all) => all.len() as u64,
+            Self::Measured(ranks) => ranks.last().map_or(0, |(_, rank)| *rank),
             Self::Sketched(sketch) => sketch.count(),
         }
     }
@@ -42,7 +72,10 @@ impl Ages {
     fn of_rank(&self, rank: u64) -> u64 {
         let before = rank.max(1) - 1;
         match self {
-            Self::Measured(all) => all.get(before as usize).copied().map_or(0, u64::from),
+            Self::Measured(ranks) => {
+                let at = ranks.partition_point(|(_, last)| *last <= before);
+                ranks.get(at).map_or(0, |(us, _)| u64::from(*us))
+            }
             Self::Sketched(sketch) => {
                 let quantile = sketch.quantile((before as f64 + 0.5) / sketch.count() as f64);
                 quantile.map_or(0, |us| us.round() as u64)
@@ -78,13 +111,26 @@ impl Ages {
 mod tests {
     use super::*;
 
+    fn measured(ages: Vec<u32>) -> Ages {
+        let mut counts = AgeCounts::default();
+        ages.into_iter().for_each(|us| counts.push(us));
+        counts.into()
+    }
+
+    #[test]
+    fn equal_ages_keep_their_ranks() {
+        let ages = measured(vec![5, 5, 3, 5, 9, 9, 3]);
+        assert_eq!((1..=8).map(|rank| ages.of_rank(rank)).collect::<Vec<_>>(), [3, 3, 5, 5, 5, 9, 9, 0]);
+        assert_eq!(ages.count(), 7);
+    }
+
     #[test]
     fn quantiles_are_measured_values() {
-        let d = Ages::new((1..=1_000).rev().collect()).distribution();
+        let d = measured((1..=1_000).rev().collect()).distribution();
         assert_eq!((d.count, d.min, d.p50, d.p90, d.p99, d.p999, d.max), (1_000, 1, 500, 900, 990, 999, 1_000));
-        let d = Ages::new(vec![7]).distribution();
+        let d = measured(vec![7]).distribution();
         assert_eq!((d.count, d.min, d.p50, d.p999, d.max), (1, 7, 7, 7, 7));
-        assert_eq!(Ages::new(Vec::new()).distribution().max, 0);
+        assert_eq!(measured(Vec::new()).distribution().max, 0);
     }
 
     #[test]
@@ -92,7 +138,7 @@ mod tests {
         let mut sketch = Sketch::new();
         assert!((1..=1_000).all(|us| sketch.record(f64::from(us))));
         let sketched = Ages::Sketched(Box::new(sketch));
-        let measured = Ages::new((1..=1_000).collect());
+        let measured = measured((1..=1_000).collect());
         assert_eq!(sketched.count(), measured.count());
         for rank in 1..=1_000 {
             let (near, exact) = (sketched.of_rank(rank), measured.of_rank(rank));
@@ -104,9 +150,9 @@ mod tests {
 
     #[test]
     fn percentile_curve_never_falls() {
-        let curve = Ages::new((1..=1_024).collect()).curve();
+        let curve = measured((1..=1_024).collect()).curve();
         assert_eq!((curve[0], curve[8], curve[80]), ((1.0, 1.0), (2.0, 512.0), (1_024.0, 1_024.0)));
         assert!(curve.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1), "{curve:?}");
-        assert_eq!((Ages::new(vec![5]).curve(), Ages::default().curve()), (vec![(1.0, 5.0)], Vec::new()));
+        assert_eq!((measured(vec![5]).curve(), Ages::default().curve()), (vec![(1.0, 5.0)], Vec::new()));
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::net::{Delivery, Handle, Incoming};
+use bruit::net::{Delivery, Handle};
 
-use super::ages::Ages;
+use super::ages::{AgeCounts, Ages};
 use super::{Progress, STAMP};
 
 /// How long a reader waits for a rumor before it checks whether the load test is over.
@@ -21,10 +21,10 @@ pub const GREETING: u64 = u64::MAX;
 #[derive(Debug, Default)]
 pub struct Heard {
     /// The age of each rumor in microseconds, from its scheduled time until it was read.
-    pub ages_us: Vec<u32>,
+    pub ages_us: AgeCounts,
     /// The ages that the agents measured, from publication until arrival at the agent. Empty if the nodes are in this
     /// process.
-    pub agent_ages_us: Vec<u32>,
+    pub agent_ages_us: AgeCounts,
     /// The time at which the last rumor was read, since the start of the load test.
     pub last: Duration,
     /// How many rumors were lost because no node had them any more.
@@ -54,16 +54,16 @@ pub struct Arrivals {
 impl Arrivals {
     /// Combines what several readers have received.
     pub fn new(each: Vec<Heard>) -> Self {
-        let (mut all, mut ages, mut agent_ages) = (Self::default(), Vec::new(), Vec::new());
+        let (mut all, mut ages, mut agent_ages) = (Self::default(), AgeCounts::default(), AgeCounts::default());
         for one in each {
-            all.by_node.push(one.ages_us.len() as u64);
-            ages.extend(one.ages_us);
-            agent_ages.extend(one.agent_ages_us);
+            all.by_node.push(one.ages_us.rumors());
+            ages.append(one.ages_us);
+            agent_ages.append(one.agent_ages_us);
             all.last = all.last.max(one.last);
             all.lost += one.lost;
             all.unread += one.unread;
         }
-        Self { ages: Ages::new(ages), agent_ages: Ages::new(agent_ages), ..all }
+        Self { ages: ages.into(), agent_ages: agent_ages.into(), ..all }
     }
 }
 
@@ -109,11 +109,8 @@ pub fn read(node: &Handle, start: Instant, progress: &Progress) -> Heard {
         'waiting: for _ in 0..READS_MAX {
             let now = start.elapsed();
             for _ in 0..READS_AT_ONCE {
-                match node.try_next_reusing(&mut payload) {
-                    Some(Incoming::Delivery(next)) => settled += heard.delivery(next, now, &mut payload),
-                    Some(_) => {}
-                    None => break 'waiting,
-                }
+                let Some(next) = node.try_rumor_reusing(&mut payload) else { break 'waiting };
+                settled += heard.delivery(next, now, &mut payload);
             }
         }
         progress.settle(settled);
