@@ -1,5 +1,6 @@
 # One agent on each host, under the name of the host. Programs of root on the host ask it at
-# /run/bruit/bruit.sock.
+# /run/bruit/bruit.sock. The pods use the network and a folder of the host, so their namespace must allow the Pod Security
+# level `privileged`.
 #
 #   kubectl apply -f daemonset.yaml
 ---
