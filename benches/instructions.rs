@@ -29,29 +29,29 @@ use support::read::read;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 118_872;
+    pub const PING_AND_ACK: u64 = 116_272;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 96_436;
+    pub const KNOWN_CLAIMS: u64 = 96_416;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
     pub const NEW_CLAIMS: u64 = 631_475;
     /// 20 datagrams with 48 claims that accuse living members.
     pub const SUSPICIONS: u64 = 1_134_305;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 134_293;
+    pub const FULL_ACKS: u64 = 134_153;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 549_948;
+    pub const QUIET_MINUTE: u64 = 549_039;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 25_175;
+    pub const KNOWN_RUMORS: u64 = 21_483;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 107_518;
+    pub const NEW_RUMORS: u64 = 105_112;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
-    pub const COPIES: u64 = 141_291;
+    pub const COPIES: u64 = 136_365;
     /// 2 seconds in which digests of 100 origins are gossiped.
-    pub const DIGESTS: u64 = 264_370;
+    pub const DIGESTS: u64 = 263_796;
     /// A datagram with one ping, without a node.
-    pub const DECODE_PING: u64 = 291;
+    pub const DECODE_PING: u64 = 287;
     /// A datagram with 48 claims, without a node.
-    pub const DECODE_CLAIMS: u64 = 2_299;
+    pub const DECODE_CLAIMS: u64 = 2_290;
 }
 
 /// The compiler that made the counts. The limits do not apply to others, since each optimizes differently.
