@@ -122,7 +122,7 @@ impl Index {
         }
     }
 
-    /// Whether `is` accepts a slot that may belong to an id. Unlike [`Index::find`], it does not compare the tags
+    /// Whether any candidate slot for an id satisfies `is`. Unlike [`Index::find`], it does not compare the tags
     /// first, which is faster if the first slot is nearly always the right one.
     #[must_use]
     #[inline(always)]

@@ -42,7 +42,7 @@ pub(crate) use path::{PaddedPing, PathPeer, PathReport, PathStep, Paths};
 pub(crate) use probe::{Probe, ProbeStage, Probes};
 pub(crate) use probe_phase::ProbePhase;
 #[cfg(feature = "plan")]
-pub(crate) use probe_phase::{LEADER_ONE_IN, TOLERANCE_PART};
+pub(crate) use probe_phase::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
 pub(crate) use profile::encode_tags;
 pub use profile::{TagKey, Tags, TagsError};
 pub(crate) use relay::{RelayRequest, RelayStage, Relays};

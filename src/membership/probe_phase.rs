@@ -1,11 +1,14 @@
-//! Moves the probes of a node to the middle between those of its predecessor in the [ring](super::ring).
+//! Times the probes of a node half an interval after the pings of its predecessor in the [ring](super::ring).
 //!
 //! Two neighbours watch each member. The predecessor notices a crash when it sends its next ping. The successor notices
 //! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher adds
 //! nothing. If they are half an interval apart, a crash is noticed twice as soon, with the same number of datagrams.
 //!
-//! So a node that follows its predecessor shortens one probe interval if the two pings are too close. It never makes an
-//! interval longer, because its successor would then have to ping it.
+//! So most nodes shorten one probe interval if the two pings are too close. They never lengthen one for this purpose,
+//! because their successor would then have to ping them.
+//!
+//! If the predecessor's probe interval is up to a fifth longer or shorter than this node's, the two drift apart again
+//! and again. This node then sends up to half as many probes again, until both have the same setting.
 
 use crate::bounded::NONE;
 use crate::id::NodeId;
@@ -13,9 +16,9 @@ use crate::time::{Instant, Span};
 
 /// One in this many nodes keeps its own phase. Otherwise each move would make the next node move, around the whole ring
 /// and without an end.
-pub(crate) const LEADER_ONE_IN: u64 = 4;
-/// A node moves its probes only if they are further from the middle than the probe interval divided by this number. The
-/// pings of the predecessor count as regular if the time between them differs from an interval by no more than that.
+pub(crate) const FIXED_PHASE_ONE_IN: u64 = 4;
+/// The tolerance is the probe interval divided by this number. It bounds both the distance of a probe from the midpoint
+/// between two pings of the predecessor, and the jitter of pings that count as regular.
 pub(crate) const TOLERANCE_PART: u32 = 5;
 
 /// The last pings that a node has received from its predecessor.
@@ -23,23 +26,23 @@ pub(crate) const TOLERANCE_PART: u32 = 5;
 pub(crate) struct ProbePhase {
     /// The slot of the predecessor, or [`NONE`].
     predecessor: u32,
-    /// Whether this node moves its probes. If not, it is a leader.
-    follows: bool,
+    /// Whether this node moves its probes. If not, it keeps its phase.
+    adjusts: bool,
     /// The arrival times of the last two pings, the later one last.
     pings: [Option<Instant>; 2],
 }
 
 impl ProbePhase {
     /// The state of a node that has no predecessor yet.
-    pub const ALONE: Self = Self { predecessor: NONE, follows: false, pings: [None; 2] };
+    pub const ALONE: Self = Self { predecessor: NONE, adjusts: false, pings: [None; 2] };
 
     /// Sets the slot and the id of the predecessor. `own` is the id of this node.
     pub fn set_predecessor(&mut self, slot: u32, id: NodeId, own: NodeId) {
         if self.predecessor != slot {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
-        // The node with the lowest id leads in any case, so that even a small ring has a leader.
-        self.follows = id < own && own.as_u64() % LEADER_ONE_IN != 0;
+        // Only the lowest id has a predecessor with a higher one. It keeps its phase, so that one node does in any ring.
+        self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
     }
 
     /// Forgets the pings, because the next one has not come in time.
@@ -61,20 +64,21 @@ impl ProbePhase {
     }
 
     /// Returns the time of the next probe, which is planned for `planned`. The result is never later, and less than one
-    /// interval earlier.
+    /// interval earlier. Unless `grid` is zero, the probe moves by a multiple of it.
     ///
     /// The plan changes only if the last two pings were an interval apart. Pings for other reasons, such as indirect
     /// probes, and pings that were delayed would otherwise move the probes again and again.
-    pub fn next_probe(&self, planned: Instant, interval: Span) -> Instant {
+    pub fn next_probe(&self, planned: Instant, interval: Span, grid: Span) -> Instant {
         let [Some(earlier), Some(later)] = self.pings else { return planned };
         let (length, tolerance) = (interval.as_nanos(), (interval / TOLERANCE_PART).as_nanos());
         let is_regular = later.since(earlier).as_nanos().abs_diff(length) <= tolerance;
-        let after_middle = (planned.since(later).as_nanos() + length / 2) % length;
-        if self.follows && is_regular && after_middle.min(length - after_middle) > tolerance {
-            planned - Span::nanos(after_middle)
-        } else {
-            planned
+        let since_midpoint = (planned.since(later).as_nanos() + length / 2) % length;
+        if !self.adjusts || !is_regular || since_midpoint.min(length - since_midpoint) <= tolerance {
+            return planned;
         }
+        let step = grid.as_nanos().max(1);
+        let shift = (since_midpoint + step / 2) / step * step;
+        if shift < length { planned - Span::nanos(shift) } else { planned }
     }
 }
 
@@ -112,7 +116,16 @@ mod tests {
             (&[], 3_000, 3_000, "no ping"),
         ];
         for (pings, planned, expected, reason) in cases {
-            assert_eq!(after_pings(pings).next_probe(at(planned), INTERVAL), at(expected), "{reason}");
+            assert_eq!(after_pings(pings).next_probe(at(planned), INTERVAL, Span::ZERO), at(expected), "{reason}");
+        }
+    }
+
+    #[test]
+    fn probes_move_to_the_nearest_point_of_a_grid() {
+        // The pings leave at a point of the grid, and arrive a moment later.
+        let phase = after_pings(&[1_001, 2_001]);
+        for (grid, expected) in [(100, 2_500), (250, 2_500), (500, 2_500), (1_000, 3_000)] {
+            assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::millis(grid)), at(expected), "{grid} ms");
         }
     }
 
@@ -121,19 +134,23 @@ mod tests {
         let mut phase = after_pings(&[1_000, 2_000]);
         phase.note_ping(8, at(2_100));
         phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
-        assert_eq!(phase.next_probe(at(3_000), INTERVAL), at(2_500));
+        assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::ZERO), at(2_500));
         phase.set_predecessor(8, NodeId::from_u64(0), NodeId::from_u64(2));
-        assert_eq!(phase.next_probe(at(3_000), INTERVAL), at(3_000), "the pings were those of another member");
+        assert_eq!(
+            phase.next_probe(at(3_000), INTERVAL, Span::ZERO),
+            at(3_000),
+            "the pings were those of another member"
+        );
     }
 
     #[test]
-    fn the_lowest_id_and_every_fourth_lead() {
-        let follows = |own, predecessor| {
+    fn the_lowest_id_and_every_fourth_keep_their_phase() {
+        let adjusts = |own, predecessor| {
             let mut phase = after_pings(&[1_000, 2_000]);
             phase.set_predecessor(7, NodeId::from_u64(predecessor), NodeId::from_u64(own));
-            phase.next_probe(at(3_000), INTERVAL) != at(3_000)
+            phase.next_probe(at(3_000), INTERVAL, Span::ZERO) != at(3_000)
         };
-        assert_eq!([5, 6, 7, 8].map(|own| follows(own, 1)), [true, true, true, false]);
-        assert!(!follows(1, 7));
+        assert_eq!([5, 6, 7, 8].map(|own| adjusts(own, 1)), [true, true, true, false]);
+        assert!(!adjusts(1, 7));
     }
 }

@@ -411,7 +411,7 @@ impl Handle {
     }
 
     fn wake_for_publications(&self) {
-        if self.0.publisher.must_wake() {
+        if self.0.publisher.claim_wake_up() {
             self.0.shared.wake();
         }
     }

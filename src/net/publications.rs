@@ -67,7 +67,7 @@ pub(super) fn publications(places: usize, len_max: usize) -> (Publisher, Publica
 }
 
 impl Publisher {
-    /// Queues a publication. The event loop may not notice it before [`Publisher::must_wake`] is called.
+    /// Queues a publication. It does not wake the event loop: see [`Publisher::claim_wake_up`].
     pub(super) fn put(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), NotQueued> {
         let Publication { topic, class, payload } = *publication;
         if payload.len() > self.len_max {
@@ -83,9 +83,9 @@ impl Publisher {
         Ok(())
     }
 
-    /// Whether the caller has to wake the event loop for the publications that it has queued. It need not if another
-    /// publisher has done so already.
-    pub(super) fn must_wake(&self) -> bool {
+    /// Notes that the event loop is woken for the queued publications. If it returns `true`, the caller must wake the
+    /// loop. Otherwise another publisher has done so already.
+    pub(super) fn claim_wake_up(&self) -> bool {
         !self.passage.called.swap(true, SeqCst)
     }
 }
@@ -131,7 +131,7 @@ mod tests {
 
     /// Queues a publication. Returns whether the event loop has to be woken.
     fn publish(publisher: &Publisher, payload: &[u8]) -> Result<bool, NotQueued> {
-        publisher.put(&publication(payload), None).map(|()| publisher.must_wake())
+        publisher.put(&publication(payload), None).map(|()| publisher.claim_wake_up())
     }
 
     #[test]

@@ -192,7 +192,7 @@ impl Members {
         }
     }
 
-    /// Forwards new updates at once to `fanout` peers, but not back to the member that sent them. Updates that other
+    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
     /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
     #[inline]
     pub(super) fn push_new_updates(&mut self, cx: &mut Context) {
@@ -222,16 +222,17 @@ impl Members {
 
     /// Chooses the peers to which new updates are forwarded.
     ///
-    /// Deaths and departures take the graph of urgent rumors, which reaches every member. Random peers would miss 2 % of
-    /// the members, who would then use the dead member until the next gossip round. Other updates go to random peers:
-    /// while members join, their tables differ too much to agree on a graph.
+    /// Deaths and departures take the graph of urgent rumors, which connects all members. Four random peers would miss
+    /// 2 % of the members, who would then use the dead member until the next gossip round. Other updates go to random
+    /// peers: while members join, their tables differ too much to agree on a graph.
     fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
-        let lacks_them = |slot: u32| Some(slot) != updates.from;
-        if updates.has_departure {
-            return cx.eager_peers(self).into_iter().filter(|slot| lacks_them(*slot)).collect();
+        let is_not_sender = |slot: u32| Some(slot) != updates.from;
+        // With a fanout of 1, the graph falls apart into pairs.
+        if updates.has_down_member && cx.params.fanout > 1 {
+            return cx.eager_peers(self).into_iter().filter(|slot| is_not_sender(*slot)).collect();
         }
         let mut peers = ArrayVec::from([0; FANOUT_MAX]);
-        let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], lacks_them);
+        let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
         peers.truncate(found);
         peers
     }

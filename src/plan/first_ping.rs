@@ -10,7 +10,7 @@
 //! mean. (SWIM §3.1 has e/(e-1) intervals, for members whose probe intervals all begin at once.)
 
 use super::Watch;
-use crate::membership::{LEADER_ONE_IN, TOLERANCE_PART};
+use crate::membership::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
 use crate::node::{LATE_PART, RANDOM_ONE_IN};
 
 /// The largest number of other members for which `not_pinged_by` adds up the chances of all possible times between two
@@ -78,6 +78,7 @@ impl FirstPing {
 /// successor will miss, was due at an independent time if the host keeps its own phase. Otherwise it was due half an
 /// interval before or after the predecessor's, within a tolerance.
 fn not_pinged_by_neighbours(predecessor: f64, successor: f64) -> f64 {
+    // The predecessor's ping and the host's own are too late if they are due after these times.
     let (theirs, own) = (predecessor.clamp(0.0, 1.0), (successor - 1.0 / f64::from(LATE_PART)).clamp(0.0, 1.0));
     // Returns the chance that both pings are due too late, if the host's own comes `gap` intervals after the other.
     let both_late = |gap: f64| {
@@ -85,12 +86,12 @@ fn not_pinged_by_neighbours(predecessor: f64, successor: f64) -> f64 {
         length(own - gap, 1.0 - gap) + length(1.0 + own - gap, 2.0 - gap)
     };
     // A host that had to move its probes has a gap of one half. The gaps of the others are anywhere in the tolerance,
-    // for which four points stand here.
+    // so average over four sample points.
     let tolerance = 1.0 / f64::from(TOLERANCE_PART);
     let unmoved = [-0.75, -0.25, 0.25, 0.75].map(|part| both_late(0.5 + part * tolerance)).iter().sum::<f64>() / 4.0;
-    let follower = 2.0 * tolerance * unmoved + (1.0 - 2.0 * tolerance) * both_late(0.5);
-    let leaders = 1.0 / LEADER_ONE_IN as f64;
-    leaders * (1.0 - theirs) * (1.0 - own) + (1.0 - leaders) * follower
+    let adjusted = 2.0 * tolerance * unmoved + (1.0 - 2.0 * tolerance) * both_late(0.5);
+    let fixed = 1.0 / FIXED_PHASE_ONE_IN as f64;
+    fixed * (1.0 - theirs) * (1.0 - own) + (1.0 - fixed) * adjusted
 }
 
 /// Returns the chance that a prober with `others` members to probe does not ping a given one of them during its next

@@ -78,10 +78,10 @@ impl Members {
             return;
         }
         self.has_updates_for_zones |= self.forwards_to_other_zones(cx, slot);
-        let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_departure: false });
+        let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_down_member: false });
         self.unpushed = Some(UnpushedUpdates {
             from: if earlier.from == from { from } else { None },
-            has_departure: earlier.has_departure || !state.is_up(),
+            has_down_member: earlier.has_down_member || !state.is_up(),
         });
     }
 }

@@ -199,7 +199,7 @@ pub(in crate::node) struct UnpushedUpdates {
     /// came from several members.
     pub from: Option<u32>,
     /// Whether one of the updates says that a member is dead or has left.
-    pub has_departure: bool,
+    pub has_down_member: bool,
 }
 
 impl Members {

@@ -400,7 +400,7 @@ impl Node {
         // Count from the time at which the timer was due, so that the interval is kept on average. If the timer fired a
         // whole interval late, count from now.
         let next = if now.since(due) < interval { due + interval } else { self.probe_round(now + interval) };
-        let next = self.members.between_pings_of_predecessor(&self.cx, next);
+        let next = self.members.next_probe_time(&self.cx, next);
         self.cx.arm(Timer::Probe, next);
         self.states.scrub_state(&mut self.cx, &self.members);
         self.members.review_reachability(&mut self.cx);

@@ -122,8 +122,8 @@ impl Members {
         if let Some(slot) = self.predecessor(cx.me.id) {
             let member = self.table.get(slot);
             self.probe_phase.set_predecessor(slot, member.id, cx.me.id);
-            // Other datagrams count only while no pings come. In a busy cluster they arrive until the moment of the
-            // crash, so this node would always wait a whole interval.
+            // Count from the last ping, not from the last datagram: in a busy cluster, other datagrams arrive until the
+            // crash, and would postpone the deadline. Without a recent ping, use any datagram.
             let last = self.probe_phase.last_ping().unwrap_or(member.heard_at);
             let expected = last + interval + interval / LATE_PART;
             if expected > now {
@@ -137,11 +137,11 @@ impl Members {
     }
 
     /// Returns the time of the next probe interval, which is planned for `planned`. It is earlier if that puts it
-    /// between the pings of the predecessor. A node that is slow itself keeps its plan, because it should not send more.
-    pub(super) fn between_pings_of_predecessor(&self, cx: &Context, planned: Instant) -> Instant {
-        let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval);
+    /// between the pings of the predecessor. A node that is slow itself keeps its plan, so that it probes no more often.
+    pub(super) fn next_probe_time(&self, cx: &Context, planned: Instant) -> Instant {
+        let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval, self.probe_grid);
         let is_slow = self.health.factor() > 1 || cx.now < self.grace_until;
-        if is_slow || moved <= cx.now { planned } else { self.next_on_grid(moved).min(planned) }
+        if is_slow || moved <= cx.now { planned } else { moved }
     }
 
     /// Returns the earliest time, not before `at`, at which this node may begin probes.

@@ -181,14 +181,14 @@ impl States {
         }
         let life = members.table.get(LOCAL_SLOT).incarnation.life();
         let written = self.store.find_log(cx.me.id, life).map_or(0, |log| self.store.log(log).complete);
-        if (range.life, range.upto) > (life, written) && !self.is_listed_like_another(cx, members) {
+        if (range.life, range.upto) > (life, written) && !self.shares_id_prefix(cx, members) {
             cx.requests.raise_above = Some(range.life);
         }
     }
 
     /// Whether the id of another member or owner begins with the same bits as this node's. Listings have only these
     /// bits, so a member may take the other's writes for this node's, and ask for them.
-    fn is_listed_like_another(&self, cx: &Context, members: &Members) -> bool {
+    fn shares_id_prefix(&self, cx: &Context, members: &Members) -> bool {
         let (first, last) = LogDigest::alike(cx.me.id);
         members.table.range(first, last).any(|slot| slot != LOCAL_SLOT)
             || self.store.logs_listed_as(cx.me.id).any(|log| self.store.log(log).owner != cx.me.id)

@@ -1,7 +1,7 @@
 //! Tests whether a long value reaches the members.
 //!
-//! If a member holds the question before the long value and the empty value after it, but not the long one, the last
-//! two are written again. If the result is the same, the member does not receive long datagrams.
+//! If a member has received the question and the empty value, but not the long value between them, the long and the
+//! empty value are written again. If the result is the same, the member does not receive long datagrams.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,7 +44,7 @@ pub fn send(
     if first.lost.is_empty() {
         return Ok(first);
     }
-    // Ordinary loss can delay a single value for as long.
+    // Ordinary packet loss can also cause one miss, so try again.
     let mut second = send_once(attribute, &value, &first.lost, patience)?;
     second.arrived.extend(first.arrived);
     Ok(second)
