@@ -4,18 +4,6 @@
 //! A delivery is under way from the publication of a rumor until one reader has read it. The number of deliveries under
 //! way is limited, so that no reader's queue overflows. So the load test runs at the highest rate without losses. To
 //! see what happens at higher rates, give a rate with `--rate` instead.
-//!
-//! These figures were measured on two virtual x86-64 cores, with `bruit load --nodes 4 --flat-out --publishers P
-//! --duration 3s` and rumors of 64 bytes. They are medians of three runs.
-//!
-//! | class | publishers | deliveries per second and core | copies per delivery | rumors in a datagram |
-//! |---|---|---|---|---|
-//! | urgent | 1 | 1.17 million | 1.00 | 9.3 |
-//! | urgent | 4 | 1.75 million | 1.01 | 10.6 |
-//! | normal | 1 | 1.16 million | 1.00 | 8.9 |
-//! | normal | 4 | 1.88 million | 1.00 | 10.5 |
-//!
-//! No rumor was lost.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
