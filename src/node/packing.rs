@@ -48,6 +48,9 @@ const RESERVED_PART: usize = 4;
 /// time is the time in which an update reaches all members.
 const LATEST_DEATHS: u32 = 8;
 
+/// Deaths are pushed to random peers if more than one in this many members are suspected.
+const SUSPECTS_ONE_IN: u32 = 16;
+
 const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
 
 impl UpdateClass {
@@ -227,14 +230,22 @@ impl Members {
     /// peers: while members join, their tables differ too much to agree on a graph.
     fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
         let is_not_sender = |slot: u32| Some(slot) != updates.from;
-        // With a fanout of 1, the graph falls apart into pairs.
-        if updates.has_down_member && cx.params.fanout > 1 {
+        if updates.has_down_member && self.is_graph_intact(cx) {
             return cx.eager_peers(self).into_iter().filter(|slot| is_not_sender(*slot)).collect();
         }
         let mut peers = ArrayVec::from([0; FANOUT_MAX]);
         let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
         peers.truncate(found);
         peers
+    }
+
+    /// Whether the graph of urgent rumors probably reaches every member. With a fanout of 1, it falls apart into pairs.
+    /// If many members die at once, some survivors have no living sender. The same few peers would then use up the
+    /// transmissions of each claim, and these survivors would have to wait for anti-entropy.
+    fn is_graph_intact(&self, cx: &Context) -> bool {
+        let many_are_dying =
+            self.gossip.claims_together().is_some() || self.suspicions.len() > self.up_count() / SUSPECTS_ONE_IN;
+        cx.params.fanout > 1 && !many_are_dying
     }
 
     /// Takes one datagram from the budget for claims, which limits the datagrams that are only sent for updates.
