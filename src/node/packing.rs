@@ -3,8 +3,6 @@
 //! Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
 //! one of them does not need is available to the others.
 
-use arrayvec::ArrayVec;
-
 use crate::config::{FANOUT_MAX, Sends};
 use crate::membership::{DATAGRAMS_IN_A_BURST, ENDLESS, Form, LOCAL_SLOT, UpdatePriority};
 use crate::node::context::Context;
@@ -47,9 +45,6 @@ const RESERVED_PART: usize = 4;
 /// If many members die at once, the claims about deaths of the last so many settle times are sent once more. The settle
 /// time is the time in which an update reaches all members.
 const LATEST_DEATHS: u32 = 8;
-
-/// Deaths are pushed to random peers if more than one in this many members are suspected.
-const SUSPECTS_ONE_IN: u32 = 16;
 
 const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
 
@@ -195,8 +190,9 @@ impl Members {
         }
     }
 
-    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
-    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
+    /// Forwards new updates at once to `fanout` random peers, but not back to the member that sent them. Updates that
+    /// other zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip
+    /// round.
     #[inline]
     pub(super) fn push_new_updates(&mut self, cx: &mut Context) {
         if self.unpushed.is_some() {
@@ -207,13 +203,15 @@ impl Members {
     #[inline(never)]
     fn push_updates(&mut self, cx: &mut Context) {
         let now = cx.now;
-        let Some(updates) = self.unpushed.take() else { return };
+        let Some(UnpushedUpdates { from }) = self.unpushed.take() else { return };
         if !cx.is_member() {
             return;
         }
-        let peers = self.peers_for_push(cx, updates);
+        let mut peers = [0; FANOUT_MAX];
+        let wanted = cx.params.fanout;
+        let found = self.roster.sample(&mut cx.rng, &mut peers[..wanted], |slot| Some(slot) != from);
         let bridges = if core::mem::take(&mut self.has_updates_for_zones) { self.bridges(cx) } else { Bridges::new() };
-        for slot in peers.iter().chain(&bridges) {
+        for slot in peers[..found].iter().chain(&bridges) {
             if cx.budgets.eager.covers(now, 1) && self.spend_on_updates(cx) && cx.budgets.eager.spend(now, 1) {
                 cx.counters.eager_sends += 1;
                 cx.push(self.outgoing(*slot, Message::Gossip { continues: false }));
@@ -221,31 +219,6 @@ impl Members {
                 cx.counters.eager_held += 1;
             }
         }
-    }
-
-    /// Chooses the peers to which new updates are forwarded.
-    ///
-    /// Deaths and departures take the graph of urgent rumors, which connects all members. Four random peers would miss
-    /// 2 % of the members, who would then use the dead member until the next gossip round. Other updates go to random
-    /// peers: while members join, their tables differ too much to agree on a graph.
-    fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
-        let is_not_sender = |slot: u32| Some(slot) != updates.from;
-        if updates.has_down_member && self.is_graph_intact(cx) {
-            return cx.eager_peers(self).into_iter().filter(|slot| is_not_sender(*slot)).collect();
-        }
-        let mut peers = ArrayVec::from([0; FANOUT_MAX]);
-        let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
-        peers.truncate(found);
-        peers
-    }
-
-    /// Whether the graph of urgent rumors probably reaches every member. With a fanout of 1, it falls apart into pairs.
-    /// If many members die at once, some survivors have no living sender. The same few peers would then use up the
-    /// transmissions of each claim, and these survivors would have to wait for anti-entropy.
-    fn is_graph_intact(&self, cx: &Context) -> bool {
-        let many_are_dying =
-            self.gossip.claims_together().is_some() || self.suspicions.len() > self.up_count() / SUSPECTS_ONE_IN;
-        cx.params.fanout > 1 && !many_are_dying
     }
 
     /// Takes one datagram from the budget for claims, which limits the datagrams that are only sent for updates.

@@ -115,8 +115,7 @@ fn looser_demands_cost_less() {
     let bytes = |demand: &Demand| cost_of(&solved(&ground(1_000, 0.05), demand));
     let base = bytes(&detect(20.0));
     assert!(bytes(&detect(30.0)) < base);
-    // A lower coverage may cost the same, because forwarding reaches nearly all members anyway.
-    assert!(bytes(&Demand { coverage: 0.9, ..detect(20.0) }) <= base);
+    assert!(bytes(&Demand { coverage: 0.9, ..detect(20.0) }) < base);
     assert!(bytes(&Demand { confidence: 0.9, ..detect(20.0) }) < base);
 }
 
