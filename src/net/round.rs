@@ -23,7 +23,7 @@ use super::shared::{Command, Request};
 use super::state::Change;
 use super::system::Failure;
 use crate::event::Event;
-use crate::node::Input;
+use crate::node::{Input, Phase};
 use crate::time::{Instant, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 
@@ -242,6 +242,14 @@ impl Endpoint {
         let now = now.max(self.shared.now());
         let mut answers = ArrayVec::<_, PUBLICATIONS_PER_ROUND>::new();
         for _ in 0..PUBLICATIONS_PER_ROUND {
+            if self.node.phase() != Phase::Joined {
+                // The publisher may have heard from the first event loop that the node has joined, after this round
+                // began. So look at the phase again, after the publication has arrived.
+                if self.publications.is_empty() {
+                    break;
+                }
+                self.follow_first_loop(now);
+            }
             let Some((publication, reply)) = self.publications.next() else { break };
             let done = self.node.handle_input(now, Input::Publish(publication));
             self.io.rumors_taken += 1;
@@ -289,6 +297,12 @@ impl Endpoint {
         // Update the snapshot before queueing the event, so that the reader of the event finds the member in the
         // snapshot.
         self.publish_members();
+        if self.shared.vitals.phase() != self.node.phase() {
+            // The same holds for the phase: the reader of `Joined` may publish at once. Send the datagrams first,
+            // because a process may exit as soon as its node is leaving.
+            self.flush(now, buffers);
+            self.shared.vitals.store(now, &self.node, self.calls);
+        }
         self.queue_event(now, first);
         while let Some(event) = self.node.poll_event() {
             self.queue_event(now, event);

@@ -6,9 +6,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::net::{self, Delivery, Handle, Loop, Loops, Options, Shutdown, start_with};
+use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options, Shutdown, start_with};
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{Class, Config, Identity, Limits, Name, NodeId, Notice, Order, Params, Profile, Topic};
+use bruit::{Class, Config, Event, Identity, Limits, Name, NodeId, Notice, Order, Params, Phase, Profile, Topic};
 
 use super::waiting::{PATIENCE, until};
 
@@ -160,4 +160,22 @@ fn a_refused_pinning_is_reported() {
         assert_eq!([(); 2].map(|()| node.next_notice(Duration::ZERO)), [expected, None]);
     }
     assert!(refused.to_string().starts_with("event loop 1 runs on any core"), "{refused}");
+}
+
+#[test]
+fn the_reader_of_joined_may_publish_at_once() {
+    let seed = start("seed", loopback(), &[], params(false), 1);
+    assert!(seed.wait_joined(PATIENCE));
+    for n in 0..14 {
+        let node = start(&format!("node-{n}"), loopback(), &[seed.addr()], params(false), 1 + n % 2);
+        // Do not sleep, so that the event is read while the event loop is still in the round that has queued it.
+        let began = std::time::Instant::now();
+        while !matches!(node.try_next(), Some(Incoming::Event(Event::Joined { .. }))) {
+            assert!(began.elapsed() < PATIENCE, "node {n} does not join");
+        }
+        assert_eq!(node.phase(), Phase::Joined, "node {n}");
+        for topic in 0..4 {
+            node.publish(Topic::from_u64(topic), Class::Urgent, b"at once").expect("a member may publish");
+        }
+    }
 }
