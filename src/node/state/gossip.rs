@@ -143,7 +143,7 @@ impl States {
             let Some((log, times)) = self.gossip_queue.least_sent(class as usize) else { return true };
             self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
             let record = *self.store.log(log);
-            let Some((base, upto)) = self.versions_to_gossip(log, occasion) else {
+            let Some((base, upto)) = self.versions_to_gossip(cx, log, occasion) else {
                 self.gossip_queue.remove(log);
                 continue;
             };
@@ -202,12 +202,13 @@ impl States {
     /// Returns the range of versions that this node still has to send: those after the first number and up to the
     /// second. If versions of the log are missing here, gossip rounds send nothing of it. An eager push sends the
     /// entries after the last missing version, since a receiver can apply them without the earlier ones.
-    fn versions_to_gossip(&mut self, log: u32, occasion: Occasion) -> Option<(u64, u64)> {
-        let &Log { owner, life, complete, lost, .. } = self.store.log(log);
+    fn versions_to_gossip(&mut self, cx: &Context, log: u32, occasion: Occasion) -> Option<(u64, u64)> {
+        let &Log { owner, life, complete, owner_is_up, .. } = self.store.log(log);
         let (mut after, mut upto) = (0, complete);
-        // While this node fetches its own log again to restore a destroyed entry (`lost`), its new writes must spread
-        // nevertheless. So ignore the gaps in this case.
-        if let Some(index) = self.fetching.gaps.find(owner, life).filter(|_| !lost) {
+        // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
+        // writes must spread nevertheless. So ignore the gaps in this case.
+        let is_own = owner == cx.me.id && owner_is_up;
+        if let Some(index) = self.fetching.gaps.find(owner, life).filter(|_| !is_own) {
             let gaps = &self.fetching.gaps;
             (after, upto) = match occasion {
                 Occasion::Gossip => return None,

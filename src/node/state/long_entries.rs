@@ -128,6 +128,7 @@ impl States {
         let is_own = self.is_own_present_log(cx, members, owner, life);
         let restores = is_own && self.store.find_log(owner, life).is_some_and(|log| self.store.log(log).lost);
         if is_own && !restores {
+            self.note_compared((owner, life), versions);
             return;
         }
         self.on_page_from(cx, members, sender.slot);

@@ -254,6 +254,23 @@ impl States {
             cx.requests.raise_above = Some(head.life);
         } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
             self.restore_own_entries(cx, members, sender, log, page);
+        } else {
+            self.note_compared((head.owner, head.life), (head.base, head.upto));
+        }
+    }
+
+    /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
+    /// this node has requested the log because the peer's copy differs, it does not request this part again.
+    pub(super) fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
+        let gaps = &mut self.fetching.gaps;
+        let Some(index) = gaps.find(owner, life) else { return };
+        let requested_upto = gaps.get(index).known_upto;
+        let upto = upto.min(requested_upto);
+        if base < upto {
+            gaps.fill(index, (base, upto), 0);
+        }
+        if gaps.complete_upto(index) == requested_upto {
+            gaps.forget(index);
         }
     }
 
