@@ -150,8 +150,11 @@ fn values(world: &Cluster, hosts: &[HostId]) -> Vec<String> {
 
 #[test]
 fn contributions_outlive_their_writers() {
-    for (rule, what) in [(MergeRule::Counter, "Number"), (MergeRule::Set, "elements"), (MergeRule::Max, "Bytes")] {
-        let (mut world, hosts) = permanent_members(3);
+    let counters = [3, 17].map(|seed| (MergeRule::Counter, "Number", seed));
+    for (rule, what, seed) in
+        counters.into_iter().chain([(MergeRule::Set, "elements", 3), (MergeRule::Max, "Bytes", 3)])
+    {
+        let (mut world, hosts) = permanent_members(seed);
         let mut most_keys = 0;
         for n in 0..writers() {
             // Insert only eight different elements into the set, because all of its elements together must fit into one
@@ -192,6 +195,57 @@ fn contributions_outlive_their_writers() {
         world.run_for(Span::secs(5));
         assert_eq!(values(&world, &hosts), ["Absent"], "{what}");
     }
+}
+
+/// The paused member reads several writes of the member that takes over at once. The later ones do not name the
+/// contributions that the first ones have taken over.
+#[test]
+fn a_paused_member_counts_nothing_twice() {
+    const WRITERS: usize = 120;
+    for seed in 1..=6 {
+        let (mut world, hosts) = permanent_members(seed);
+        let paused = hosts[1 + seed as usize % 2];
+        let others: Vec<HostId> = hosts.iter().copied().filter(|host| *host != paused).collect();
+        let add = shared(SharedOp::Add(1), MergeRule::Counter);
+        (0..WRITERS).for_each(|n| write_and_crash(&mut world, &hosts, &format!("w{n}"), &add));
+        let expected = [format!("Number({WRITERS})")];
+        world.pause(paused);
+        world.run_for(Span::secs(2));
+        assert_eq!(values(&world, &others), expected, "seed {seed}");
+        world.resume(paused);
+        for _ in 0..500 {
+            world.run_for(Span::millis(10));
+            assert_eq!(values(&world, &hosts), expected, "seed {seed}: {}", describe_contributions(&world, paused));
+        }
+    }
+}
+
+/// A member that was away has a contribution that the others have dropped. So it requests its own log to compare it.
+#[test]
+fn writes_spread_while_their_owner_compares_its_log() {
+    let mut compared = 0;
+    for seed in 1..=8 {
+        let (mut world, hosts) = cluster(seed, 4, &Config::default(), 0);
+        let (owner, others) = (hosts[3], &hosts[..3]);
+        world.write_shared(owner, shared(SharedOp::Add(1), MergeRule::Counter)).expect("taken");
+        world.run_for(Span::secs(3));
+        world.network.partition(&[others, &[owner]]);
+        world.run_for(Span::secs(60));
+        world.network.heal();
+        let compares = |world: &Cluster| world.node(owner).expect("it runs").counters().state_diverged > 0;
+        if world.run_until(Span::secs(60), compares).is_none() {
+            continue;
+        }
+        compared += 1;
+        for value in ["1", "2", "3", "4"] {
+            write(&mut world, owner, durable("new", value)).expect("taken");
+            // This is the time of two gossip rounds.
+            world.run_for(Span::millis(210));
+            let holds = |host: &HostId| value_at(&world, *host, owner, "new").as_deref() == Some(value);
+            assert!(others.iter().all(holds), "seed {seed}, write {value}");
+        }
+    }
+    assert!(compared > 0, "the owner never compared its log");
 }
 
 #[test]

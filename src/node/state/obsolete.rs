@@ -15,8 +15,7 @@ use crate::node::state::States;
 use crate::node::state::takeover::OtherAccounts;
 use crate::state::{Contribution, EntryStage, Stamp};
 use crate::time::Instant;
-use crate::wire::Nature;
-use crate::wire::{State, WholePage};
+use crate::wire::{Draft, Nature, State, WholePage};
 
 /// The number of settle times within which a member that has come back should have compared its state with others. A
 /// settle time is the time in which a change reaches all members.
@@ -109,6 +108,33 @@ impl States {
         };
         let mut others = self.contributions_to(key).map(|(other, _)| other).filter(|other| *other != slot);
         others.find(|other| !self.is_own_present_contribution(cx, members, *other) && is_superseded(*other))
+    }
+
+    /// Drops the contributions that would count again when `new` replaces the entries in the slots `replaced`: those of
+    /// writers that have gone, which one of these entries has superseded, and which nothing names afterwards.
+    ///
+    /// A writer stops naming a contribution once it has dropped it, which it does when its own write has settled. But
+    /// the next write can arrive here before the last one has settled. For example, a node that was paused reads several
+    /// writes at once.
+    pub(super) fn drop_no_longer_named(&mut self, cx: &mut Context, new: &Draft<'_>, replaced: &[u32]) {
+        while let Some(slot) = self.no_longer_named(new, replaced) {
+            self.drop_obsolete(cx, slot);
+        }
+    }
+
+    /// Returns the slot of one contribution that [`Self::drop_no_longer_named`] has to drop.
+    fn no_longer_named(&self, new: &Draft<'_>, replaced: &[u32]) -> Option<u32> {
+        let store = &self.store;
+        let new_contribution = Contribution::read(new.value);
+        let loses_last_name = |slot: &u32| {
+            let stamp = self.stamp_of(*slot);
+            let names_it = |by: &u32| self.contribution_at(*by).is_some_and(|held| held.supersedes(&stamp));
+            replaced.iter().any(names_it)
+                && !new_contribution.is_some_and(|new| new.supersedes(&stamp))
+                && !store.contributions(new.key).any(|by| by != *slot && !replaced.contains(&by) && names_it(&by))
+        };
+        let has_gone = |slot: &u32| !store.log(store.get(*slot).log()).owner_is_up && !replaced.contains(slot);
+        store.contributions(new.key).filter(has_gone).find(loses_last_name)
     }
 
     /// Drops an obsolete contribution of a writer that has gone, and raises the floor of its log to the version of the

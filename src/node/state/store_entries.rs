@@ -73,6 +73,9 @@ impl States {
         let record = self.store.log(log);
         let new = Stamp { owner: record.owner, life: record.life, version: draft.version };
         debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
+        if draft.nature.shared && !replaced.is_empty() {
+            self.drop_no_longer_named(cx, draft, &replaced);
+        }
         let Some(last) = replaced.pop() else { return self.store.insert(log, draft, born) };
         for slot in replaced {
             let old = self.store.get(slot).write_id();
