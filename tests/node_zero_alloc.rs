@@ -154,7 +154,15 @@ fn act(all: &mut Hosts) {
                 all.kill(host);
             }
         }
-        12..15 => publish(all, host),
+        12 | 13 => publish(all, host),
+        14 => {
+            // Together, the publishers fill the store of a node faster than it can forward their rumors.
+            for host in 0..HOSTS {
+                if all.is_up(host) {
+                    publish(all, host);
+                }
+            }
+        }
         15..18 => subscribe(all, host),
         18 | 19 => write(all, host),
         20 | 21 => write_shared(all, host),

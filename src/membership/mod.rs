@@ -16,6 +16,7 @@ mod member;
 pub(crate) mod nonce;
 mod path;
 mod probe;
+mod probe_phase;
 mod profile;
 mod relay;
 pub(crate) mod ring;
@@ -39,6 +40,9 @@ pub(crate) use member::{Introduction, Rtt, protocols};
 pub(crate) use nonce::ProbeStep;
 pub(crate) use path::{PaddedPing, PathPeer, PathReport, PathStep, Paths};
 pub(crate) use probe::{Probe, ProbeStage, Probes};
+pub(crate) use probe_phase::ProbePhase;
+#[cfg(feature = "plan")]
+pub(crate) use probe_phase::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
 pub(crate) use profile::encode_tags;
 pub use profile::{TagKey, Tags, TagsError};
 pub(crate) use relay::{RelayRequest, RelayStage, Relays};

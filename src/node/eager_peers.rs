@@ -1,4 +1,5 @@
-//! Selects the members to which this node forwards urgent rumors and urgent changes of keys at once (eager push).
+//! Selects the members to which this node forwards urgent rumors, urgent changes of keys, and single deaths and
+//! departures at once (eager push).
 //!
 //! Every node computes its peers from the ids of the members that are up, so that the links of all nodes form one
 //! connected graph. If the cluster has zones, each large zone has a graph of its own.

@@ -3,6 +3,8 @@
 //! Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
 //! one of them does not need is available to the others.
 
+use arrayvec::ArrayVec;
+
 use crate::config::{FANOUT_MAX, Sends};
 use crate::membership::{DATAGRAMS_IN_A_BURST, ENDLESS, Form, LOCAL_SLOT, UpdatePriority};
 use crate::node::context::Context;
@@ -190,9 +192,8 @@ impl Members {
         }
     }
 
-    /// Forwards new updates at once to `fanout` random peers, but not back to the member that sent them. Updates that
-    /// other zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip
-    /// round.
+    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
+    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
     #[inline]
     pub(super) fn push_new_updates(&mut self, cx: &mut Context) {
         if self.unpushed.is_some() {
@@ -203,15 +204,13 @@ impl Members {
     #[inline(never)]
     fn push_updates(&mut self, cx: &mut Context) {
         let now = cx.now;
-        let Some(UnpushedUpdates { from }) = self.unpushed.take() else { return };
+        let Some(updates) = self.unpushed.take() else { return };
         if !cx.is_member() {
             return;
         }
-        let mut peers = [0; FANOUT_MAX];
-        let wanted = cx.params.fanout;
-        let found = self.roster.sample(&mut cx.rng, &mut peers[..wanted], |slot| Some(slot) != from);
+        let peers = self.peers_for_push(cx, updates);
         let bridges = if core::mem::take(&mut self.has_updates_for_zones) { self.bridges(cx) } else { Bridges::new() };
-        for slot in peers[..found].iter().chain(&bridges) {
+        for slot in peers.iter().chain(&bridges) {
             if cx.budgets.eager.covers(now, 1) && self.spend_on_updates(cx) && cx.budgets.eager.spend(now, 1) {
                 cx.counters.eager_sends += 1;
                 cx.push(self.outgoing(*slot, Message::Gossip { continues: false }));
@@ -219,6 +218,31 @@ impl Members {
                 cx.counters.eager_held += 1;
             }
         }
+    }
+
+    /// Chooses the peers to which new updates are forwarded.
+    ///
+    /// A single death or departure takes the graph of urgent rumors, which connects all members. Four random peers would
+    /// miss 2 % of the members, who would then use the dead member until the next gossip round. Other updates go to
+    /// random peers: while members join, their tables differ too much to agree on a graph.
+    fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
+        let is_not_sender = |slot: u32| Some(slot) != updates.from;
+        if updates.has_down_member && self.can_use_graph(cx) {
+            return cx.eager_peers(self).into_iter().filter(|slot| is_not_sender(*slot)).collect();
+        }
+        let mut peers = ArrayVec::from([0; FANOUT_MAX]);
+        let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
+        peers.truncate(found);
+        peers
+    }
+
+    /// Whether the graph of urgent rumors is suitable for the next push. With a fanout of 1, it falls apart into pairs.
+    ///
+    /// A push also carries all other claims that wait. If many members die, the same few peers would use up the
+    /// transmissions of each claim, and survivors without a living sender would have to wait for anti-entropy. So only
+    /// a claim that waits alone takes the graph.
+    fn can_use_graph(&self, cx: &Context) -> bool {
+        cx.params.fanout > 1 && self.gossip.waiting(Form::Claim) <= 1
     }
 
     /// Takes one datagram from the budget for claims, which limits the datagrams that are only sent for updates.

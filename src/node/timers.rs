@@ -88,7 +88,7 @@ pub(super) enum Timer {
     Forget,
     /// Contact the other zones whose turn it is.
     Zones,
-    /// Probe the predecessor in the ring of members, if nothing from it has arrived for a while.
+    /// Probe the predecessor in the ring of members, if no ping from it has arrived for a while.
     Predecessor,
 }
 

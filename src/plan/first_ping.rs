@@ -1,15 +1,16 @@
 //! Computes when a host that falls silent is first pinged, and how often living members are probed.
 //!
 //! The members form a ring in the order of their ids. The predecessor of each member pings it in every probe interval.
-//! The successor pings it if nothing has come from it for slightly more than an interval. All other members ping it at
-//! random times, rarely. So the first ping comes after a third of an interval on average, and after one interval at
-//! most.
+//! The successor pings it if no ping has come from it for slightly more than an interval. All other members ping it at
+//! random times, rarely. For most members, the two neighbours are due about half an interval apart. So the first ping
+//! comes after 0.3 intervals on average, and after one interval at most.
 //!
 //! With [`accusers`](crate::Config::accusers) at 0, members are probed in random order only, as in SWIM. With some
 //! dozens of members, the time until the first ping is then exponentially distributed, with the probe interval as its
 //! mean. (SWIM §3.1 has e/(e-1) intervals, for members whose probe intervals all begin at once.)
 
 use super::Watch;
+use crate::membership::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
 use crate::node::{LATE_PART, RANDOM_ONE_IN};
 
 /// The largest number of other members for which `not_pinged_by` adds up the chances of all possible times between two
@@ -59,17 +60,38 @@ impl FirstPing {
         if !self.has_ring {
             return unpinged_in_random_order(1.0);
         }
-        let successor_interval = 1.0 + 1.0 / f64::from(LATE_PART);
-        let unpinged_by_neighbour = |longest: f64| mean(&|intervals| (longest - intervals).clamp(0.0, 1.0));
+        let by_neighbours = mean(&|predecessor| mean(&|successor| not_pinged_by_neighbours(predecessor, successor)));
         let random = self.random_per_interval();
         let unpinged_at_random = if random > 0.0 { unpinged_in_random_order(random) } else { 1.0 };
-        unpinged_by_neighbour(1.0) * unpinged_by_neighbour(successor_interval) * unpinged_at_random
+        by_neighbours * unpinged_at_random
     }
 
     /// Returns how many random members each member probes per probe interval, besides its neighbours.
     fn random_per_interval(&self) -> f64 {
         if self.members > 2 { 1.0 / f64::from(RANDOM_ONE_IN) } else { 0.0 }
     }
+}
+
+/// Returns the chance that neither neighbour pings a silent host before its deadline. The deadlines are in intervals.
+///
+/// The next ping of the predecessor is due at a random time in the first interval. The host's own next ping, which the
+/// successor will miss, was due at an independent time if the host keeps its own phase. Otherwise it was due half an
+/// interval before or after the predecessor's, within a tolerance.
+fn not_pinged_by_neighbours(predecessor: f64, successor: f64) -> f64 {
+    // The predecessor's ping and the host's own are too late if they are due after these times.
+    let (theirs, own) = (predecessor.clamp(0.0, 1.0), (successor - 1.0 / f64::from(LATE_PART)).clamp(0.0, 1.0));
+    // Returns the chance that both pings are due too late, if the host's own comes `gap` intervals after the other.
+    let both_late = |gap: f64| {
+        let length = |from: f64, to: f64| (to.min(1.0) - from.max(theirs)).max(0.0);
+        length(own - gap, 1.0 - gap) + length(1.0 + own - gap, 2.0 - gap)
+    };
+    // A host that had to move its probes has a gap of one half. The gaps of the others are anywhere in the tolerance,
+    // so average over four sample points.
+    let tolerance = 1.0 / f64::from(TOLERANCE_PART);
+    let unmoved = [-0.75, -0.25, 0.25, 0.75].map(|part| both_late(0.5 + part * tolerance)).iter().sum::<f64>() / 4.0;
+    let adjusted = 2.0 * tolerance * unmoved + (1.0 - 2.0 * tolerance) * both_late(0.5);
+    let fixed = 1.0 / FIXED_PHASE_ONE_IN as f64;
+    fixed * (1.0 - theirs) * (1.0 - own) + (1.0 - fixed) * adjusted
 }
 
 /// Returns the chance that a prober with `others` members to probe does not ping a given one of them during its next

@@ -1,10 +1,11 @@
 //! Computes how long it takes until all members know that a member was declared dead. Each member forwards this verdict
 //! at the first receipt (eager push). Gossip rounds then reach the members that forwarding has missed.
 //!
-//! - *Forwarding* takes a few hops. Let f be the fanout and s the share of datagrams that arrive. Forwarding misses a
-//!   share u of the members, with `u = e^(-f·s·(1-u))`. By chance it can also stop among the first few members, so that
-//!   nearly all others are missed. This has the probability q, with `q = (1 - s + s·q)^f`. If on average at most one
-//!   call of each member arrives, forwarding always stops early.
+//! - *Forwarding* takes a few hops. Let f be the fanout and s the share of datagrams that arrive. The verdict follows a
+//!   graph in which each member has f senders and f receivers. It misses a member if none of the senders reaches it, so
+//!   it misses a share u of the members, with `u = (1 - s + s·u)^f`. With the same probability it stops among the first
+//!   few members, so that nearly all others are missed. If on average at most one call of each member arrives,
+//!   forwarding always stops early.
 //! - *A gossip round* reduces the uninformed share u to u·e^(-f·s·(1-u)), as in [`model`](super::model). A verdict
 //!   travels as a *claim*, like every update about a member. A node sends the first claims without delay. Later claims
 //!   must wait, because their rate is limited to [`claims_per_second`](crate::Config::claims_per_second).
@@ -43,9 +44,10 @@ pub fn seconds_to_share(watch: &Watch, share: f64) -> Result<Vec<(f64, f64)>, Pl
     let (fanout, arrives) = (f64::from(watch.config.fanout), 1.0 - watch.loss);
     let pushes = fanout * arrives;
     let nearly_all = 1.0 - 1.0 / members;
-    // Solve the equations for u and q, which are in the head of this file, by iteration.
-    let missed = (0..200).fold(0.0, |u: f64, _| exp(-pushes * (1.0 - u))).min(nearly_all);
-    let stops_early = (0..200).fold(0.0, |q: f64, _| (1.0 - arrives + arrives * q).powi(watch.config.fanout as i32));
+    // Solve the equation for u, which is in the head of this file, by iteration.
+    let step = |u: f64, _| (1.0 - arrives + arrives * u).powi(watch.config.fanout as i32);
+    let stops_early = if pushes > 1.0 { (0..200).fold(0.0, step) } else { 1.0 };
+    let missed = stops_early.min(nearly_all);
     // The share of uninformed members in two cases: if forwarding has reached most members, and if it has stopped
     // early.
     let (mut uninformed, mut uninformed_if_stopped) = (missed, nearly_all);
@@ -99,13 +101,19 @@ mod tests {
     }
 
     #[test]
-    fn forwarding_alone_reaches_nearly_all() {
+    fn forwarding_alone_reaches_all_without_loss() {
         let all = seconds_to_share(&watch(4, 0.0), 1.0).expect("makes sense");
+        assert!(all.len() == 1 && (all[0].1 - 1.0).abs() < 1e-6, "{all:?}");
+    }
+
+    #[test]
+    fn gossip_rounds_reach_the_members_that_forwarding_misses() {
+        let all = seconds_to_share(&watch(4, 0.2), 1.0).expect("makes sense");
         assert!((all.iter().map(|(_, chance)| chance).sum::<f64>() - 1.0).abs() < 1e-6, "{all:?}");
-        // Forwarding misses 2 %: 20 of 1,000 members. After one gossip round 0.4 of them are left on average, and after
-        // two rounds none.
-        assert!(all[0].1 < 1e-6 && (all[1].1 - exp(-0.39)).abs() < 0.02 && all[2].1 > 0.3, "{all:?}");
-        let most = seconds_to_share(&watch(4, 0.0), 0.97).expect("makes sense");
+        // Forwarding misses a little more than 0.2^4 of the members: 1.64 of 1,000. After one gossip round 0.07 of them
+        // are left on average.
+        assert!((all[0].1 - exp(-1.64)).abs() < 0.01 && (all[0].1 + all[1].1 - exp(-0.07)).abs() < 0.01, "{all:?}");
+        let most = seconds_to_share(&watch(4, 0.2), 0.97).expect("makes sense");
         assert!(most[0].1 > 0.97, "{most:?}");
     }
 

@@ -40,7 +40,7 @@ fn push_is_fast_despite_loss() {
 fn members_missed_by_push_wait_briefly() {
     let (mut world, hosts) = cluster(6, 300, &Config::default(), 200);
     let mut late = Vec::new();
-    for host in &hosts[..20] {
+    for host in &hosts[..40] {
         let begin = world.now();
         let id = publish(&mut world, *host, Class::Urgent);
         world.run_for(Span::secs(1));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bruit::sim::{Bounds, Death, HostId, Observer, Passing, Spec, World};
 use bruit::wire::Kind;
-use bruit::{Event, Instant, Limits, NodeId, Params, Span};
+use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
 
 /// The probe interval of the default configuration.
 const INTERVAL: Span = Span::secs(1);
@@ -46,12 +46,12 @@ impl Observer for Watch {
 
 /// Returns a running cluster, and its hosts in the order of the ring.
 fn cluster(seed: u64, nodes: u32) -> (World<Watch>, Vec<HostId>) {
-    cluster_with(seed, nodes, &Limits::for_members(nodes + 8))
+    cluster_with(seed, nodes, &Config::default(), &Limits::for_members(nodes + 8))
 }
 
 /// Returns a running cluster, and its hosts in the order of the ring.
-fn cluster_with(seed: u64, nodes: u32, limits: &Limits) -> (World<Watch>, Vec<HostId>) {
-    let params = std::sync::Arc::new(Params::new(&<_>::default(), limits).expect("consistent"));
+fn cluster_with(seed: u64, nodes: u32, config: &Config, limits: &Limits) -> (World<Watch>, Vec<HostId>) {
+    let params = std::sync::Arc::new(Params::new(config, limits).expect("consistent"));
     let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
     let bounds = Bounds { hosts: nodes, events: 0, in_flight: 1 << 20, ..Bounds::default() };
     let mut world = World::watched(seed, bounds, Watch::default());
@@ -128,11 +128,58 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     assert!(latest <= INTERVAL, "{latest} among {nodes}");
 }
 
+/// The host of a killed process reports its closed port, so the time until the first ping is most of the whole time.
+#[test]
+fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
+    let mut times = Vec::new();
+    for seed in 0..10 {
+        let (mut world, hosts) = cluster(seed, 32);
+        for _ in 0..60 {
+            let nth = world.rng().below(32) as usize;
+            let host = &hosts[nth];
+            let phase = Span::nanos(world.rng().next_u64() % INTERVAL.as_nanos());
+            world.run_for(Span::secs(4) + phase);
+            let id = world.id(*host);
+            world.observer.knows.remove(&id);
+            world.crash(*host, Death::Refusing);
+            let knowing = |world: &World<Watch>| world.observer.knows.get(&id).map_or(0, BTreeSet::len);
+            let first = world.run_until(INTERVAL * 2, |world| knowing(world) > 0).expect("a neighbour notices it");
+            // The push reaches every member: none has to wait for a gossip round.
+            let rest = world.run_until(Span::millis(20), |world| knowing(world) == hosts.len() - 1);
+            times.push(first + rest.unwrap_or_else(|| panic!("seed {seed}: the push has missed a member")));
+            let seed = world.addr(hosts[(nth + 1) % hosts.len()]);
+            world.restart(*host, None, &[seed]).expect("it ran before");
+        }
+    }
+    times.sort_unstable();
+    let (median, latest) = (times[times.len() / 2], times[times.len() - 1]);
+    println!("{} crashes: all know after {median} in the median, and {latest} at most", times.len());
+    assert!(times[0] >= Span::millis(50), "a suspect has time to refute: {}", times[0]);
+    assert!(median <= Span::millis(350) && latest <= Span::millis(1_200), "median {median}, at most {latest}");
+}
+
+#[test]
+fn a_death_is_pushed_on_with_a_fanout_of_one() {
+    let config = Config { fanout: 1, ..Config::default() };
+    let mut most = 0;
+    for seed in 0..5 {
+        let (mut world, hosts) = cluster_with(seed, 32, &config, &Limits::for_members(40));
+        let id = world.id(hosts[0]);
+        world.crash(hosts[0], Death::Refusing);
+        let knowing = |world: &World<Watch>| world.observer.knows.get(&id).map_or(0, BTreeSet::len);
+        world.run_until(INTERVAL * 2, |world| knowing(world) > 0).expect("a neighbour notices it");
+        world.run_for(Span::millis(20));
+        most = most.max(knowing(&world));
+    }
+    // In the graph of urgent rumors, the push would end at the first receiver.
+    assert!(most > 6, "{most}");
+}
+
 #[test]
 fn half_of_all_members_may_die_at_once() {
     let nodes: u32 = if cfg!(debug_assertions) { 120 } else { 1_000 };
-    for neighbours in [false, true] {
-        let (mut world, hosts) = cluster(2, nodes);
+    for (seed, neighbours) in [(2, false), (2, true), (3, false), (3, true)] {
+        let (mut world, hosts) = cluster(seed, nodes);
         let (mut dying, mut left): (Vec<HostId>, Vec<HostId>) = (hosts.clone(), Vec::new());
         if neighbours {
             left = dying.split_off(hosts.len() / 2);
@@ -152,7 +199,7 @@ fn half_of_all_members_may_die_at_once() {
         let took = world.run_until(Span::secs(60), all_know);
         // In small clusters, the datagrams about the dead are not full, and are sent less often.
         let within = Span::secs(if nodes < 1_000 { 12 } else { 8 });
-        assert!(took.is_some_and(|took| took <= within), "neighbours {neighbours}: {took:?}");
+        assert!(took.is_some_and(|took| took <= within), "seed {seed}, neighbours {neighbours}: {took:?}");
         assert!(world.observer.crashed_at.is_empty(), "each was pinged");
         assert_eq!(world.observer.knows.len(), dead, "nobody else was declared dead");
     }
@@ -162,7 +209,7 @@ fn half_of_all_members_may_die_at_once() {
 #[test]
 fn random_probes_leave_room_for_others() {
     let limits = Limits { probes: 8, ..Limits::for_members(64) };
-    let (mut world, hosts) = cluster_with(5, 60, &limits);
+    let (mut world, hosts) = cluster_with(5, 60, &Config::default(), &limits);
     let (dying, left) = hosts.split_at(30);
     dying.iter().for_each(|host| crash(&mut world, *host));
     world.run_for(Span::secs(4));

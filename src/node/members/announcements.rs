@@ -78,9 +78,10 @@ impl Members {
             return;
         }
         self.has_updates_for_zones |= self.forwards_to_other_zones(cx, slot);
-        self.unpushed = Some(match self.unpushed {
-            Some(UnpushedUpdates { from: earlier }) if earlier != from => UnpushedUpdates { from: None },
-            Some(_) | None => UnpushedUpdates { from },
+        let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_down_member: false });
+        self.unpushed = Some(UnpushedUpdates {
+            from: if earlier.from == from { from } else { None },
+            has_down_member: earlier.has_down_member || !state.is_up(),
         });
     }
 }

@@ -73,8 +73,8 @@ use crate::bounded::SlotSet;
 use crate::config::Params;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::membership::{
-    CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, Paths, Probes,
-    Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
+    CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, Paths, ProbePhase,
+    Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
 };
 use crate::node::changes::Changes;
 use crate::node::members::updates::ClusterTiming;
@@ -94,6 +94,7 @@ pub(in crate::node) struct Members {
     pub fingerprint: Fingerprint,
     /// Probe rounds begin at multiples of this duration. With zero, they may begin at any time.
     pub probe_grid: Span,
+    pub probe_phase: ProbePhase,
     pub health: Health,
     /// Set if there are new updates that were not pushed to other members yet.
     pub unpushed: Option<UnpushedUpdates>,
@@ -197,6 +198,8 @@ pub(in crate::node) struct UnpushedUpdates {
     /// The slot of the member that sent the updates, which does not need them. `None` if they are this node's own, or
     /// came from several members.
     pub from: Option<u32>,
+    /// Whether one of the updates says that a member is dead or has left.
+    pub has_down_member: bool,
 }
 
 impl Members {
@@ -233,6 +236,7 @@ impl Members {
             grace_until: now,
             reads_old_until: now,
             probe_grid: Span::ZERO,
+            probe_phase: ProbePhase::ALONE,
             heard_anybody_at: now,
             reconnect_attempts: 0,
             admission: admission::Admission::default(),

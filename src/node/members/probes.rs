@@ -207,6 +207,7 @@ impl Members {
         if let Some(slot) = sender.slot {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
+            self.probe_phase.note_ping(slot, cx.now);
         } else if !cx.admit_ping_of_stranger(sender.addr) {
             return Err(DropReason::OverBudget);
         }
@@ -399,6 +400,7 @@ impl Node {
         // Count from the time at which the timer was due, so that the interval is kept on average. If the timer fired a
         // whole interval late, count from now.
         let next = if now.since(due) < interval { due + interval } else { self.probe_round(now + interval) };
+        let next = self.members.next_probe_time(&self.cx, next);
         self.cx.arm(Timer::Probe, next);
         self.states.scrub_state(&mut self.cx, &self.members);
         self.members.review_reachability(&mut self.cx);

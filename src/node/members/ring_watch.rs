@@ -4,7 +4,8 @@
 //! SWIM probes members in random order. The first ping after a crash then comes one interval later on average, but
 //! without an upper bound: for one crash in a hundred it takes more than 4.6 intervals. Here each node pings its
 //! successor in every interval. So each node also expects a ping from its predecessor in every interval, and pings it
-//! if nothing comes. While all members are alive, this second ping is rarely needed.
+//! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
+//! [move their probes](crate::membership::ProbePhase), so that the two watchers of a member take turns.
 //!
 //! Besides, a node probes random members, for the following reasons. If several of them apply, their numbers are not
 //! added: the highest one counts.
@@ -114,19 +115,33 @@ impl Members {
         self.roster.near().iter().filter(is_suspect).count() as u32
     }
 
-    /// Probes the predecessor if nothing from it has arrived for a little more than a probe interval.
+    /// Probes the predecessor if no ping from it has arrived for a little more than a probe interval.
     pub(in crate::node) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now, cx.params.probe_interval);
         let mut next = now + interval;
         if let Some(slot) = self.predecessor(cx.me.id) {
-            let expected = self.table.get(slot).heard_at + interval + interval / LATE_PART;
+            let member = self.table.get(slot);
+            self.probe_phase.set_predecessor(slot, member.id, cx.me.id);
+            // Count from the last ping, not from the last datagram: in a busy cluster, other datagrams arrive until the
+            // crash, and would postpone the deadline. Without a recent ping, use any datagram.
+            let last = self.probe_phase.last_ping().unwrap_or(member.heard_at);
+            let expected = last + interval + interval / LATE_PART;
             if expected > now {
                 next = expected;
             } else {
+                self.probe_phase.forget_pings();
                 self.probe(cx, slot);
             }
         }
         cx.arm(Timer::Predecessor, self.next_on_grid(next));
+    }
+
+    /// Returns the time of the next probe interval, which is planned for `planned`. It is earlier if that puts it
+    /// between the pings of the predecessor. A node that is slow itself keeps its plan, so that it probes no more often.
+    pub(super) fn next_probe_time(&self, cx: &Context, planned: Instant) -> Instant {
+        let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval, self.probe_grid);
+        let is_slow = self.health.factor() > 1 || cx.now < self.grace_until;
+        if is_slow || moved <= cx.now { planned } else { moved }
     }
 
     /// Returns the earliest time, not before `at`, at which this node may begin probes.

@@ -115,8 +115,16 @@ fn looser_demands_cost_less() {
     let bytes = |demand: &Demand| cost_of(&solved(&ground(1_000, 0.05), demand));
     let base = bytes(&detect(20.0));
     assert!(bytes(&detect(30.0)) < base);
-    assert!(bytes(&Demand { coverage: 0.9, ..detect(20.0) }) < base);
     assert!(bytes(&Demand { confidence: 0.9, ..detect(20.0) }) < base);
+}
+
+/// The coverage matters only if forwarding misses members. With a fanout of 2 and this loss, it misses three of 1,000.
+#[test]
+fn a_lower_coverage_costs_less() {
+    let mut ground = ground(1_000, 0.05);
+    (ground.watch.config.fanout, ground.scenario.fanout, ground.fixed.fanout) = (2, 2, true);
+    let bytes = |coverage: f64| cost_of(&solved(&ground, &Demand { coverage, ..detect(20.0) }));
+    assert!(bytes(0.9) < bytes(1.0));
 }
 
 #[test]

@@ -128,7 +128,7 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
     }
     report.table(&table);
     report.add_view_errors(&m.view_errors);
-    report.line("goal: 32 nodes with evidence: median at most 500 ms; 100 without, lan: a third of memberlist's time");
+    report.line("goal: 32 nodes with evidence: median at most 350 ms; 100 without, lan: a third of memberlist's time");
     report.line(&format!("memberlist, probe interval 1 s, all know: {}", reference::by_nodes(&reference::CRASH_S)));
     report.line(&format!("read from each node's events, every {} ms at the latest", TICK.as_millis()));
     let (known, of) = (all.map_or(0, |all| all.count), m.runs.len());

@@ -234,8 +234,14 @@ fn table(m: &Measured) -> Table {
         let spread = format!("{} / {} / {}", of(t.min), of(t.median), of(t.max));
         row(&mut table, "  loop threads: least / median / most", spread, "", none());
     }
-    row(&mut table, "datagrams sent", format!("{:.2}", p.datagrams), "2", format!("{:.2}", reference::QUIET_DATAGRAMS));
-    row(&mut table, "bytes of payload sent", of(p.bytes), "<= 104", format!("{} + {} TCP", bytes.0, bytes.1));
+    row(
+        &mut table,
+        "datagrams sent",
+        format!("{:.2}", p.datagrams),
+        "2.25",
+        format!("{:.2}", reference::QUIET_DATAGRAMS),
+    );
+    row(&mut table, "bytes of payload sent", of(p.bytes), "<= 118", format!("{} + {} TCP", bytes.0, bytes.1));
     row(&mut table, "system calls of the loops", of(p.system_calls), "", none());
     row(&mut table, "context switches", of(p.switches), "", none());
     row(
