@@ -1,5 +1,7 @@
 //! Writes a message as a datagram: the header, the message, further content that fits, and the checksum.
 
+use core::net::SocketAddr;
+
 use crate::id::BootId;
 use crate::membership::Zones;
 use crate::membership::nonce::{self, Nonce};
@@ -49,7 +51,8 @@ impl Members {
     /// also so if this node has joined only recently, and the member has not acked a ping yet.
     fn may_be_unknown_to(&self, now: Instant, slot: u32) -> bool {
         let member = self.table.get(slot);
-        member.needs_introduction() || !member.has_acked && now < self.join.known_from
+        // The time is compared first, because the processor can predict this result, but not `has_acked`.
+        member.needs_introduction() || now < self.join.known_from && !member.has_acked
     }
 
     /// Returns the receiver's slot in the member table, and its boot id. The slot is `None` if the receiver is no
@@ -74,6 +77,16 @@ impl Node {
             return self.write_with(outgoing, Message::Ack { nonce }, buf);
         }
         self.write_with(outgoing, outgoing.message, buf)
+    }
+
+    /// Does the same as [`Self::write_datagram`] for new rumors. Most datagrams of a busy cluster are of this kind.
+    pub(super) fn write_rumor_datagram(
+        &mut self,
+        to: SocketAddr,
+        receiver: Receiver,
+        buf: &mut [u8],
+    ) -> Option<Transmit> {
+        self.write_with(&Outgoing { to, receiver, message: Message::Rumors }, Message::Rumors, buf)
     }
 
     /// Writes `message` as a datagram to the receiver of `outgoing`.

@@ -5,8 +5,7 @@ use crate::id::{NodeId, RumorId};
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::{Bridges, Members};
-use crate::node::messages::Message;
-use crate::node::outbox::{Outgoing, Receiver};
+use crate::node::outbox::Receiver;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::has_fixed_links;
 use crate::node::timers::Timer;
@@ -258,9 +257,8 @@ impl Node {
                 return None;
             }
             let receiver = Receiver::Member(peer, self.members.table.get(peer).boot);
-            let outgoing = Outgoing { to: self.members.table.addr(peer), receiver, message: Message::Rumors };
             let before = self.rumors.push_queue.next().map(|(peer, batch)| (peer, batch.len()));
-            if let Some(transmit) = self.write_datagram(&outgoing, buf) {
+            if let Some(transmit) = self.write_rumor_datagram(self.members.table.addr(peer), receiver, buf) {
                 let paid = self.cx.budgets.rumor_bytes.spend(now, transmit.len as u32);
                 debug_assert!(paid, "a whole datagram was covered");
                 if is_far {
