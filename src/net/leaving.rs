@@ -88,8 +88,8 @@ impl Endpoint {
 }
 
 impl Handle {
-    /// Returns the phase of the node (for example joining, joined or leaving), as of the event loop's last round. Does
-    /// not wait.
+    /// Returns the phase of the node (for example joining, joined or leaving). It is at least as recent as any event
+    /// that has been read. Does not wait.
     #[must_use]
     pub fn phase(&self) -> Phase {
         self.0.shared.vitals.phase()
@@ -100,7 +100,7 @@ impl Handle {
     #[must_use]
     pub fn wait_joined(&self, timeout: Duration) -> bool {
         let shared = &*self.0.shared;
-        wait(timeout, || match shared.vitals.phase() {
+        wait(timeout, || match shared.vitals.phase_after_round() {
             // A node that has ended keeps its last phase, which may be `Joined`. So check first whether it has ended.
             _ if shared.has_stopped() => Some(false),
             Phase::Joined => Some(true),
@@ -134,7 +134,7 @@ impl Handle {
 /// process may exit at once.
 pub(super) fn say_farewell(shared: &Arc<Shared>) {
     ending::leave(shared);
-    wait(FAREWELL_WITHIN, || match shared.vitals.phase() {
+    wait(FAREWELL_WITHIN, || match shared.vitals.phase_after_round() {
         Phase::Leaving | Phase::Left => Some(()),
         Phase::Idle | Phase::Joining | Phase::Joined => shared.has_stopped().then_some(()),
     });

@@ -294,15 +294,10 @@ impl Endpoint {
             self.queue_notice(now, notice);
         }
         let Some(first) = self.node.poll_event() else { return };
-        // Update the snapshot before queueing the event, so that the reader of the event finds the member in the
-        // snapshot.
+        // Update the snapshot and the phase before queueing the event. The reader of an event must find the member in
+        // the snapshot, and the reader of `Joined` may publish at once.
         self.publish_members();
-        if self.shared.vitals.phase() != self.node.phase() {
-            // The same holds for the phase: the reader of `Joined` may publish at once. Send the datagrams first,
-            // because a process may exit as soon as its node is leaving.
-            self.flush(now, buffers);
-            self.shared.vitals.store(now, &self.node, self.calls);
-        }
+        self.shared.vitals.store_phase(self.node.phase());
         self.queue_event(now, first);
         while let Some(event) = self.node.poll_event() {
             self.queue_event(now, event);

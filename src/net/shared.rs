@@ -226,7 +226,9 @@ pub(super) struct Vitals {
     fingerprint: AtomicU64,
     state_fingerprint: AtomicU64,
     health: AtomicU32,
+    /// Unlike the other values, the phase is also stored within a round, before an event is queued.
     phase: AtomicU8,
+    phase_after_round: AtomicU8,
     single: AtomicBool,
 }
 
@@ -240,15 +242,24 @@ const _: () = {
     }
 };
 
+fn load_phase(stored: &AtomicU8) -> Phase {
+    PHASES.get(usize::from(stored.load(Acquire))).copied().unwrap_or(Phase::Idle)
+}
+
 impl Vitals {
     pub(super) fn store(&self, now: Instant, node: &Node, calls: Calls) {
         self.fingerprint.store(node.membership_fingerprint(), Relaxed);
         self.state_fingerprint.store(node.state_root(), Relaxed);
         self.health.store(node.health(), Relaxed);
-        self.phase.store(node.phase() as u8, Release);
+        self.store_phase(node.phase());
+        self.phase_after_round.store(node.phase() as u8, Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.round_at.store(now.as_nanos(), Release);
+    }
+
+    pub(super) fn store_phase(&self, phase: Phase) {
+        self.phase.store(phase as u8, Release);
     }
 
     pub(super) fn round_at(&self) -> Instant {
@@ -272,7 +283,12 @@ impl Vitals {
     }
 
     pub(super) fn phase(&self) -> Phase {
-        PHASES.get(usize::from(self.phase.load(Acquire))).copied().unwrap_or(Phase::Idle)
+        load_phase(&self.phase)
+    }
+
+    /// Returns the phase at the end of the last round. The events of that round are queued, and its datagrams are sent.
+    pub(super) fn phase_after_round(&self) -> Phase {
+        load_phase(&self.phase_after_round)
     }
 
     pub(super) fn io(&self) -> IoMode {
