@@ -197,7 +197,7 @@ fn contributions_outlive_their_writers() {
     }
 }
 
-/// The paused member reads several writes of the member that takes over at once. The later ones do not name the
+/// When the paused member resumes, it reads several takeover writes in one batch. The later ones do not name the
 /// contributions that the first ones have taken over.
 #[test]
 fn a_paused_member_counts_nothing_twice() {
@@ -244,6 +244,11 @@ fn writes_spread_while_their_owner_compares_its_log() {
             let holds = |host: &HostId| value_at(&world, *host, owner, "new").as_deref() == Some(value);
             assert!(others.iter().all(holds), "seed {seed}, write {value}");
         }
+        // Each comparison needs one request for the owner's log. The owner also lacks the log of the member that has
+        // taken over its contribution.
+        let counters = world.node(owner).expect("it runs").counters();
+        let (requests, comparisons) = (counters.state_fetches, counters.state_diverged);
+        assert!(requests <= comparisons + 2, "seed {seed}: {requests} requests for {comparisons} comparisons");
     }
     assert!(compared > 0, "the owner never compared its log");
 }

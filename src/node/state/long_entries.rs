@@ -127,11 +127,11 @@ impl States {
         // here.
         let is_own = self.is_own_present_log(cx, members, owner, life);
         let restores = is_own && self.store.find_log(owner, life).is_some_and(|log| self.store.log(log).lost);
+        self.on_page_from(cx, members, sender.slot);
         if is_own && !restores {
             self.note_compared((owner, life), versions);
             return;
         }
-        self.on_page_from(cx, members, sender.slot);
         let Some(log) = self.log_of(cx, members, owner, life) else {
             cx.counters.state_refused += 1;
             self.stop_fetching(members, now, owner, life);

@@ -110,31 +110,37 @@ impl States {
         others.find(|other| !self.is_own_present_contribution(cx, members, *other) && is_superseded(*other))
     }
 
-    /// Drops the contributions that would count again when `new` replaces the entries in the slots `replaced`: those of
-    /// writers that have gone, which one of these entries has superseded, and which nothing names afterwards.
+    /// Drops the contributions that would count again when `new` replaces the entries in the slots `replaced`. These are
+    /// contributions of writers that have gone, which a replaced entry supersedes, and no remaining one does.
     ///
-    /// A writer stops naming a contribution once it has dropped it, which it does when its own write has settled. But
-    /// the next write can arrive here before the last one has settled. For example, a node that was paused reads several
-    /// writes at once.
+    /// Usually, the writer of `new` has dropped them when its previous write settled, and so has stopped naming them.
+    /// But `new` can arrive before the previous write has settled here. For example, a node that was paused reads
+    /// several writes at once.
     pub(super) fn drop_no_longer_named(&mut self, cx: &mut Context, new: &Draft<'_>, replaced: &[u32]) {
-        while let Some(slot) = self.no_longer_named(new, replaced) {
+        while let Some(mut slot) = self.named_only_by(replaced, new, replaced) {
+            // This contribution may be the last to name another one, which has to be dropped first. The loop ends: a
+            // contribution that it has passed is named by the one before, so it is not found again.
+            while let Some(named) = self.named_only_by(&[slot], new, replaced) {
+                slot = named;
+            }
             self.drop_obsolete(cx, slot);
         }
     }
 
-    /// Returns the slot of one contribution that [`Self::drop_no_longer_named`] has to drop.
-    fn no_longer_named(&self, new: &Draft<'_>, replaced: &[u32]) -> Option<u32> {
+    /// Returns the slot of a contribution whose writer has gone, and which an entry in the slots `going` supersedes, but
+    /// neither `new` nor any other entry. The result is none of the slots `replaced`.
+    fn named_only_by(&self, going: &[u32], new: &Draft<'_>, replaced: &[u32]) -> Option<u32> {
         let store = &self.store;
         let new_contribution = Contribution::read(new.value);
-        let loses_last_name = |slot: &u32| {
+        let loses_last_mention = |slot: &u32| {
             let stamp = self.stamp_of(*slot);
-            let names_it = |by: &u32| self.contribution_at(*by).is_some_and(|held| held.supersedes(&stamp));
-            replaced.iter().any(names_it)
+            let names_it = |by: &u32| by != slot && self.contribution_at(*by).is_some_and(|by| by.supersedes(&stamp));
+            going.iter().any(names_it)
                 && !new_contribution.is_some_and(|new| new.supersedes(&stamp))
-                && !store.contributions(new.key).any(|by| by != *slot && !replaced.contains(&by) && names_it(&by))
+                && !store.contributions(new.key).any(|by| !going.contains(&by) && names_it(&by))
         };
         let has_gone = |slot: &u32| !store.log(store.get(*slot).log()).owner_is_up && !replaced.contains(slot);
-        store.contributions(new.key).filter(has_gone).find(loses_last_name)
+        store.contributions(new.key).filter(has_gone).find(loses_last_mention)
     }
 
     /// Drops an obsolete contribution of a writer that has gone, and raises the floor of its log to the version of the

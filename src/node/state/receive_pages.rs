@@ -255,6 +255,7 @@ impl States {
         } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
             self.restore_own_entries(cx, members, sender, log, page);
         } else {
+            self.on_page_from(cx, members, sender.slot);
             self.note_compared((head.owner, head.life), (head.base, head.upto));
         }
     }
