@@ -4,11 +4,12 @@
 //! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher adds
 //! nothing. If they are half an interval apart, a crash is noticed twice as soon, with the same number of datagrams.
 //!
-//! So most nodes shorten one probe interval if the two pings are too close. They never lengthen one for this purpose,
-//! because their successor would then have to ping them.
+//! The *phase* of a node's probes is the moment within the interval at which it sends them. Most nodes shorten one
+//! probe interval if the two pings are too close. They never lengthen one for this purpose, because their successor
+//! would then have to ping them.
 //!
 //! If the predecessor's probe interval is up to a fifth longer or shorter than this node's, the two drift apart again
-//! and again. This node then sends up to half as many probes again, until both have the same setting.
+//! and again. This node then sends up to 50 % more probes, as long as the two settings differ.
 
 use crate::bounded::NONE;
 use crate::id::NodeId;
@@ -41,7 +42,7 @@ impl ProbePhase {
         if self.predecessor != slot {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
-        // Only the lowest id has a predecessor with a higher one. It keeps its phase, so that one node does in any ring.
+        // Only the lowest id has a predecessor with a higher one. It keeps its phase, so every ring has a node that does.
         self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
     }
 

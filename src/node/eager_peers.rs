@@ -12,8 +12,8 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::rumor::{DEGREE_MAX, Ranks};
 
-/// The members to which this node forwards urgent rumors and urgent changes of keys at once (eager push). After a
-/// change of the membership they are computed again when they are next needed.
+/// The members to which this node forwards urgent rumors, urgent changes of keys and single deaths at once (eager
+/// push). After a change of the membership they are computed again when they are next needed.
 #[derive(Debug)]
 pub(super) struct EagerPeers {
     /// Grows whenever a member comes up, goes down or restarts.

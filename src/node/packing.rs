@@ -223,7 +223,7 @@ impl Members {
     /// Chooses the peers to which new updates are forwarded.
     ///
     /// A single death or departure takes the graph of urgent rumors, which connects all members. Four random peers would
-    /// miss 2 % of the members, who would then use the dead member until the next gossip round. Other updates go to
+    /// miss 2 % of the members, who would then use the dead member until the next gossip round. Every other push goes to
     /// random peers: while members join, their tables differ too much to agree on a graph.
     fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
         let is_not_sender = |slot: u32| Some(slot) != updates.from;
@@ -239,8 +239,8 @@ impl Members {
     /// Whether the graph of urgent rumors is suitable for the next push. With a fanout of 1, it falls apart into pairs.
     ///
     /// A push also carries all other claims that wait. If many members die, the same few peers would use up the
-    /// transmissions of each claim, and survivors without a living sender would have to wait for anti-entropy. So only
-    /// a claim that waits alone takes the graph.
+    /// transmissions of each claim, and members whose senders in the graph have all died would have to wait for
+    /// anti-entropy. So a claim takes the graph only if no other claim is queued.
     fn can_use_graph(&self, cx: &Context) -> bool {
         cx.params.fanout > 1 && self.gossip.waiting(Form::Claim) <= 1
     }

@@ -85,8 +85,8 @@ fn not_pinged_by_neighbours(predecessor: f64, successor: f64) -> f64 {
         let length = |from: f64, to: f64| (to.min(1.0) - from.max(theirs)).max(0.0);
         length(own - gap, 1.0 - gap) + length(1.0 + own - gap, 2.0 - gap)
     };
-    // A host that had to move its probes has a gap of one half. The gaps of the others are anywhere in the tolerance,
-    // so average over four sample points.
+    // A host that had to move its probes has a gap of half an interval. The gaps of the others are anywhere in the
+    // tolerance, so average over four sample points.
     let tolerance = 1.0 / f64::from(TOLERANCE_PART);
     let unmoved = [-0.75, -0.25, 0.25, 0.75].map(|part| both_late(0.5 + part * tolerance)).iter().sum::<f64>() / 4.0;
     let adjusted = 2.0 * tolerance * unmoved + (1.0 - 2.0 * tolerance) * both_late(0.5);

@@ -4,7 +4,7 @@
 //! - *Forwarding* takes a few hops. Let f be the fanout and s the share of datagrams that arrive. The verdict follows a
 //!   graph in which each member has f senders and f receivers. It misses a member if none of the senders reaches it, so
 //!   it misses a share u of the members, with `u = (1 - s + s·u)^f`. With the same probability it stops among the first
-//!   few members, so that nearly all others are missed. If on average at most one call of each member arrives,
+//!   few members, so that nearly all others are missed. If f·s is at most 1,
 //!   forwarding always stops early.
 //! - *A gossip round* reduces the uninformed share u to u·e^(-f·s·(1-u)), as in [`model`](super::model). A verdict
 //!   travels as a *claim*, like every update about a member. A node sends the first claims without delay. Later claims

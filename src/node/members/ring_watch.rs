@@ -136,8 +136,8 @@ impl Members {
         cx.arm(Timer::Predecessor, self.next_on_grid(next));
     }
 
-    /// Returns the time of the next probe interval, which is planned for `planned`. It is earlier if that puts it
-    /// between the pings of the predecessor. A node that is slow itself keeps its plan, so that it probes no more often.
+    /// Returns when the next probe interval begins: at `planned`, or earlier, midway between two pings of the
+    /// predecessor. An overloaded node keeps `planned`, to avoid extra probes.
     pub(super) fn next_probe_time(&self, cx: &Context, planned: Instant) -> Instant {
         let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval, self.probe_grid);
         let is_slow = self.health.factor() > 1 || cx.now < self.grace_until;

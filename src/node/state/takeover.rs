@@ -38,6 +38,9 @@
 //! over from A as long as A can still come back, because A may have merged them into its own account just before it
 //! went.
 //!
+//! This holds as long as the others remember A, and the logs of the contributions that they have dropped. The section
+//! "Merging accounts" in `docs/protocol.md` says when they do not.
+//!
 //! A contribution names only writes that its writer had received. So two contributions never name each other, and are
 //! never both dropped. If several contributions replace each other in succession, the last one stays, and holds
 //! everything.
