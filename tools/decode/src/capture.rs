@@ -25,21 +25,37 @@ const PCAP_HEADER: usize = 24;
 const SECTION_HEADER_MAX: usize = 64 << 10;
 /// The last second of the year 9999, since the Unix epoch. Later times have no usual spelling.
 const LAST_SECOND: u64 = 253_402_300_799;
-/// The type of the packets in early pcapng files. The parser returns the types of unknown blocks without regard to the
-/// byte order of the file.
-const OBSOLETE_PACKET: [u32; 2] = [2, 2_u32.swap_bytes()];
+/// The type of the blocks with a packet in early pcapng files.
+const OBSOLETE_PACKET: u32 = 2;
+/// The length of a pcapng block without a body: its type, and its length at both ends.
+const BLOCK_MIN: u32 = 12;
 /// The size of the read buffer. It holds the longest packet that tcpdump and Wireshark capture, and a section header.
 const BUFFER: usize = 512 << 10;
 
 /// A packet capture that is being read.
 pub struct Capture {
     reader: Box<dyn PcapReaderIterator>,
-    interfaces: Vec<Interface>,
+    section: Section,
     port: Option<u16>,
     /// The datagrams of the last packet that have not been returned yet.
     ready: VecDeque<Found>,
     /// How many packets contained no datagram of bruit.
     pub skipped: usize,
+}
+
+/// The section of the capture that is being read. A pcap file has one section, and a pcapng file may have several.
+#[derive(Default)]
+struct Section {
+    /// The interfaces that the section has described so far.
+    interfaces: Vec<Interface>,
+    /// The byte order of a pcapng section. `None` in a pcap file, and before the first section header.
+    order: Option<ByteOrder>,
+}
+
+#[derive(Clone, Copy)]
+enum ByteOrder {
+    Little,
+    Big,
 }
 
 /// An interface on which packets were captured.
@@ -80,7 +96,7 @@ impl Capture {
             fill(&mut header, &mut input, len.ok_or_else(|| damaged(0))?)?;
         }
         let reader = pcap_parser::create_reader(BUFFER, Cursor::new(header).chain(input)).map_err(|_| damaged(0))?;
-        Ok(Self { reader, interfaces: Vec::new(), port, ready: VecDeque::new(), skipped: 0 })
+        Ok(Self { reader, section: Section::default(), port, ready: VecDeque::new(), skipped: 0 })
     }
 
     /// Returns the next datagram as soon as its packet has arrived, or `None` at the end of the capture.
@@ -94,9 +110,12 @@ impl Capture {
                 return Ok(Some(found));
             }
             let at = self.reader.consumed();
+            if self.section.has_impossible_length(self.reader.data()) {
+                return Err(damaged(at));
+            }
             let (len, found) = match self.reader.next() {
-                Ok((len, block)) => match packet(&block, &mut self.interfaces) {
-                    Some(packet) => (len, Some(packet.datagrams(&self.interfaces, self.port)?)),
+                Ok((len, block)) => match packet(&block, &mut self.section) {
+                    Some(packet) => (len, Some(packet.datagrams(&self.section.interfaces, self.port)?)),
                     None => (len, None),
                 },
                 Err(PcapError::Eof) => return Ok(None),
@@ -117,6 +136,24 @@ impl Capture {
     }
 }
 
+impl Section {
+    /// Reads a number of a pcapng block. Returns `None` in a pcap file.
+    fn number(&self, bytes: [u8; 4]) -> Option<u32> {
+        Some(match self.order? {
+            ByteOrder::Little => u32::from_le_bytes(bytes),
+            ByteOrder::Big => u32::from_be_bytes(bytes),
+        })
+    }
+
+    /// Whether `bytes` begin with a pcapng block that claims to be shorter than any block can be. The parser omits this
+    /// check for one type of block, and then panics in a build with overflow checks.
+    fn has_impossible_length(&self, bytes: &[u8]) -> bool {
+        // A section header has a byte order of its own, and the parser checks its length.
+        let len = bytes.get(4..).and_then(<[u8]>::first_chunk).filter(|_| !bytes.starts_with(&PCAPNG));
+        len.and_then(|len| self.number(*len)).is_some_and(|len| len < BLOCK_MIN)
+    }
+}
+
 /// Reads until `header` has `len` bytes.
 fn fill(header: &mut Vec<u8>, input: &mut impl Read, len: usize) -> Result<(), Failure> {
     let missing = len.saturating_sub(header.len()) as u64;
@@ -133,9 +170,10 @@ fn damaged(at: usize) -> Failure {
         .advise("`tcpdump -r IN -w OUT` saves the readable part")
 }
 
-/// Returns the packet in a block of the capture, or `None` if the block has no packet. If the block describes an
-/// interface, adds the interface to `interfaces`.
-fn packet<'a>(block: &'a PcapBlockOwned<'_>, interfaces: &mut Vec<Interface>) -> Option<Packet<'a>> {
+/// Returns the packet in a block of the capture, or `None` if the block has no packet. If the block begins a
+/// section or describes an interface, updates `section`.
+fn packet<'a>(block: &'a PcapBlockOwned<'_>, section: &mut Section) -> Option<Packet<'a>> {
+    let interfaces = &mut section.interfaces;
     match block {
         PcapBlockOwned::LegacyHeader(header) => {
             let per_second = if header.is_nanosecond_precision() { 1_000_000_000 } else { 1_000_000 };
@@ -150,8 +188,9 @@ fn packet<'a>(block: &'a PcapBlockOwned<'_>, interfaces: &mut Vec<Interface>) ->
             let ticks = u64::from(packet.ts_sec) * interface.clock.0 + u64::from(packet.ts_usec);
             Some(Packet { interface: Some(interface), ticks: Some(ticks), frame: packet.data })
         }
-        PcapBlockOwned::NG(Block::SectionHeader(_)) => {
+        PcapBlockOwned::NG(Block::SectionHeader(header)) => {
             interfaces.clear();
+            section.order = Some(if header.big_endian() { ByteOrder::Big } else { ByteOrder::Little });
             None
         }
         PcapBlockOwned::NG(Block::InterfaceDescription(description)) => {
@@ -168,9 +207,11 @@ fn packet<'a>(block: &'a PcapBlockOwned<'_>, interfaces: &mut Vec<Interface>) ->
         PcapBlockOwned::NG(Block::SimplePacket(packet)) => {
             Some(Packet { interface: interfaces.first().copied(), ticks: None, frame: packet.packet_data() })
         }
-        // An obsolete kind of block with a packet, which the parser does not read.
-        PcapBlockOwned::NG(Block::Unknown(block)) if OBSOLETE_PACKET.contains(&block.block_type) => {
-            Some(Packet { interface: None, ticks: None, frame: &[] })
+        PcapBlockOwned::NG(Block::Unknown(block)) => {
+            // The parser reads the type of an unknown block as little-endian in every section.
+            let block_type = section.number(block.block_type.to_le_bytes())?;
+            // It does not read the obsolete blocks with a packet, so such a packet is counted as skipped.
+            (block_type == OBSOLETE_PACKET).then_some(Packet { interface: None, ticks: None, frame: &[] })
         }
         PcapBlockOwned::NG(_) => None,
     }
@@ -326,6 +367,32 @@ mod tests {
             let file = [pcapng(number), [2, 12, 12].map(number).concat()].concat();
             let (found, skipped) = read(&file, None).expect("a capture");
             assert_eq!((found.len(), skipped), (1, 2));
+        }
+    }
+
+    #[test]
+    fn block_types_follow_the_byte_order_of_their_section() {
+        let (little, big) = (u32::to_le_bytes as Number, u32::to_be_bytes as Number);
+        // In the other byte order, this type would be that of an obsolete packet.
+        let section =
+            |number: Number| [pcapng(number), [OBSOLETE_PACKET.swap_bytes(), 12, 12].map(number).concat()].concat();
+        for (first, second) in [(little, big), (big, little)] {
+            let (found, skipped) = read(&[section(first), section(second)].concat(), None).expect("a capture");
+            assert_eq!((found.len(), skipped), (2, 2));
+        }
+    }
+
+    #[test]
+    fn blocks_shorter_than_their_frame_are_refused() {
+        // All types of blocks that the parser knows, except the section header, and one that it does not know.
+        let types = [1, 3, 4, 5, 6, 9, 10, 0xbad, 0x4000_0bad, 0x8000_0001, 77];
+        for number in [u32::to_le_bytes as Number, u32::to_be_bytes] {
+            let whole = pcapng(number);
+            for (block_type, len) in types.into_iter().flat_map(|t| (0..BLOCK_MIN).map(move |len| (t, len))) {
+                let file = [&whole[..], &number(block_type), &number(len), &[0; 32]].concat();
+                let said = read(&file, None).expect_err("damaged");
+                assert_eq!(said, format!("the capture is damaged at byte {}", whole.len()), "{block_type}, {len}");
+            }
         }
     }
 
