@@ -486,6 +486,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn numbers_are_read_exactly() {
+        for text in ["1.25e32", "1.2500000000000001e32", "0.30000000000000004", "2.2250738585072011e-308"] {
+            let exact: f64 = text.parse().expect("a number");
+            assert_eq!(parse::<f64>(text).expect("a number").to_bits(), exact.to_bits(), "{text}");
+        }
+    }
+
+    #[test]
     fn requests_are_json_with_known_fields() {
         let cases = [
             (Request::Members {}, r#"{"cmd":"members"}"#),
