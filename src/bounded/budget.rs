@@ -35,13 +35,17 @@ impl TokenBucket {
     /// Takes `tokens` and returns `true`, or takes nothing and returns `false`.
     #[must_use]
     pub fn spend(&mut self, now: Instant, tokens: u32) -> bool {
-        // A full bucket gains no more tokens, however long it has been full.
-        let full_at = self.full_at.max(now) + self.per_token * tokens;
-        let paid = full_at <= now + self.burst && self.per_token < Span::nanos(u64::MAX);
+        let paid = self.covers(now, tokens);
         if paid {
-            self.full_at = full_at;
+            self.full_at = now + self.refill_time(now, tokens);
         }
         paid
+    }
+
+    /// Returns the time that the bucket would need to become full again if `tokens` were taken now.
+    fn refill_time(&self, now: Instant, tokens: u32) -> Span {
+        // A full bucket gains no more tokens, however long it has been full.
+        self.full_at.since(now) + self.per_token * tokens
     }
 
     /// Like [`Self::spend`], but may also take up to `credit` tokens that have not arrived yet. Nobody else gets a token
@@ -57,8 +61,7 @@ impl TokenBucket {
     /// Returns whether the bucket holds `tokens` now. Takes nothing.
     #[must_use]
     pub fn covers(&self, now: Instant, tokens: u32) -> bool {
-        let mut trial = *self;
-        trial.spend(now, tokens)
+        self.refill_time(now, tokens) <= self.burst && self.per_token < Span::nanos(u64::MAX)
     }
 }
 

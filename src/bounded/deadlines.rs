@@ -45,15 +45,15 @@ impl Deadlines {
     /// Sets the deadline of `key` to `at`. This replaces any deadline that the key had.
     #[inline(never)]
     pub fn set(&mut self, key: u32, at: Instant) {
-        let position = match self.positions[key as usize].checked_sub(1) {
+        match self.positions[key as usize].checked_sub(1) {
             None => {
                 debug_assert!(self.heap.len() < self.heap.capacity(), "the heap never grows");
                 self.heap.push((at, key));
-                self.heap.len() - 1
+                let position = self.sift_up(self.heap.len() - 1, (at, key));
+                self.set_entry(position, (at, key));
             }
-            Some(position) => position as usize,
-        };
-        self.replace(position, (at, key));
+            Some(position) => self.replace(position as usize, (at, key)),
+        }
         debug_assert_eq!(self.get(key), Some(at));
         debug_assert!(self.first() <= Some((at, key)), "the earliest deadline is at the front");
     }
@@ -111,6 +111,7 @@ impl Deadlines {
 
     /// Moves the parents of `position` down for as long as they are later than `entry`. Returns the position that has
     /// become free.
+    #[inline(always)]
     fn sift_up(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
         while position > 0 {
             let parent = (position - 1) / 2;

@@ -51,7 +51,8 @@ impl EagerPeers {
 
     /// Whether a member was among the peers for eager push when these were last computed.
     pub(super) fn contains(&self, slot: u32) -> bool {
-        self.slots.contains(&slot)
+        // `contains` of slices is made for long ones, and takes three times the instructions for four peers.
+        self.slots.iter().copied().any(|peer| peer == slot)
     }
 }
 

@@ -108,6 +108,28 @@ pub struct RawRumor {
     class: u8,
 }
 
+impl RawRumor {
+    /// Returns [`Rumor::id`].
+    pub(crate) const fn id(&self) -> RumorId {
+        RumorId { origin: NodeId::from_u64(self.origin.get()), boot: self.boot.get(), sequence: self.sequence.get() }
+    }
+
+    /// Returns [`Rumor::age_us`].
+    pub(crate) const fn age_us(&self) -> u32 {
+        self.age.get()
+    }
+
+    /// Returns [`Rumor::asks`].
+    pub(crate) const fn asks(&self) -> bool {
+        self.class & ASKS != 0
+    }
+
+    /// Returns the length of the payload in bytes.
+    pub(crate) const fn payload_len(&self) -> usize {
+        self.len.get() as usize
+    }
+}
+
 const _: () = {
     assert!(size_of::<RawRumor>() == 34 && align_of::<RawRumor>() == 1);
     assert!(offset_of!(RawRumor, topic) == 8 && offset_of!(RawRumor, sequence) == 20);
@@ -144,11 +166,12 @@ impl<'a> Body<'a> for Rumors<'a> {
 }
 
 impl<'a> Rumors<'a> {
-    /// Skips rumors for as long as `skips` returns `true`. Returns their number.
+    /// Skips rumors for as long as `skips` returns `true` for their fixed parts. Returns their number. The section must
+    /// have been checked.
     #[inline]
-    pub(crate) fn advance_while(&mut self, skips: impl Fn(&Rumor<'a>) -> bool) -> u64 {
+    pub(crate) fn advance_while(&mut self, skips: impl Fn(&RawRumor) -> bool) -> u64 {
         let mut skipped = 0;
-        while let Some((_, rest)) = read(self.rest).filter(|(rumor, _)| skips(rumor)) {
+        while let Some((_, _, rest)) = split(self.rest).filter(|(raw, ..)| skips(raw)) {
             (self.rest, skipped) = (rest, skipped + 1);
         }
         skipped
@@ -166,23 +189,25 @@ impl<'a> Iterator for Rumors<'a> {
     }
 }
 
+/// Splits `bytes` into the fixed part of a rumor, its payload, and the bytes after it.
+#[inline]
+fn split(bytes: &[u8]) -> Option<(&RawRumor, &[u8], &[u8])> {
+    let (raw, rest) = RawRumor::ref_from_prefix(bytes).ok()?;
+    let (payload, rest) = rest.split_at_checked(raw.payload_len())?;
+    Some((raw, payload, rest))
+}
+
 /// Reads the rumor at the beginning of `bytes`. Returns it and the bytes after it, or `None` if it is not valid.
 #[inline]
 fn read(bytes: &[u8]) -> Option<(Rumor<'_>, &[u8])> {
-    let (raw, rest) = RawRumor::ref_from_prefix(bytes).ok()?;
-    let (payload, rest) = rest.split_at_checked(usize::from(raw.len.get()))?;
-    let id = RumorId {
-        origin: NodeId::from_u64(raw.origin.get()),
-        boot: raw.boot.get(),
-        sequence: Some(raw.sequence.get()).filter(|n| *n > 0)?,
-    };
+    let (raw, payload, rest) = split(bytes)?;
     let rumor = Rumor {
-        id,
+        id: Some(raw.id()).filter(|id| id.sequence > 0)?,
         topic: Topic::from_u64(raw.topic.get()),
         class: Class::from_code(raw.class & !ASKS)?,
-        age_us: raw.age.get(),
+        age_us: raw.age_us(),
         hops: raw.hops,
-        asks: raw.class & ASKS != 0,
+        asks: raw.asks(),
         payload,
     };
     Some((rumor, rest))

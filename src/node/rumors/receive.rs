@@ -129,10 +129,10 @@ impl Rumors {
         let len_max = payload_max(&cx.params.limits);
         let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
         let skipped = rumors.advance_while(|rumor| {
-            !rumor.asks
-                && rumor.payload.len() <= len_max
-                && u64::from(rumor.age_us) < too_old_us
-                && self.origins.is_complete_up_to(rumor.id)
+            !rumor.asks()
+                && rumor.payload_len() <= len_max
+                && u64::from(rumor.age_us()) < too_old_us
+                && self.origins.is_complete_up_to(rumor.id())
         });
         cx.counters.rumors_known += skipped;
         rumors
