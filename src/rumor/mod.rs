@@ -11,6 +11,7 @@
 //!   arrived or were given up
 //! - `store`: the rumors that are retained, so that other members can request them
 //! - `push_queue`: the new rumors that must be forwarded at once
+//! - `batch_head`: the first of these rumors in their wire form, which several peers get
 //! - `ranks`: the graph along which new rumors are forwarded
 //! - `stream_links`: the tree along which the rumors of a steady publisher are forwarded instead
 //! - `rule`: how often a rumor is sent in gossip rounds
@@ -23,6 +24,7 @@
 //! - Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007): payloads travel along a tree, digests along all links.
 //! - Imase, Itoh (IEEE Trans. Computers C-32, 1983): the graph along which rumors are pushed.
 
+mod batch_head;
 mod forgotten_origins;
 mod origins;
 mod part;

@@ -5,9 +5,11 @@
 
 use arrayvec::ArrayVec;
 
+use super::batch_head::BatchHead;
 use super::ranks::DEGREE_MAX;
 use super::stream_links::LINKS_MAX;
 use crate::bounded::boxed_slice;
+use crate::time::Instant;
 
 /// The maximum number of peers that get one batch.
 const PEERS_MAX: usize = DEGREE_MAX + LINKS_MAX + BRIDGES_MAX;
@@ -28,6 +30,8 @@ pub struct PushQueue {
     current_peer: usize,
     /// The number of rumors of the batch that were sent to the current peer or skipped for it.
     handled: usize,
+    /// The first rumors of the current batch, as an earlier peer got them.
+    head: BatchHead,
     /// The peers that get the current batch.
     peers: ArrayVec<Peer, PEERS_MAX>,
 }
@@ -57,6 +61,7 @@ impl PushQueue {
             rumors: boxed_slice(2 * rumors, 0),
             current_peer: 0,
             handled: 0,
+            head: BatchHead::new(),
             peers: ArrayVec::new_const(),
         }
     }
@@ -64,7 +69,7 @@ impl PushQueue {
     /// Returns the number of bytes that [`PushQueue::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(rumors: usize) -> usize {
-        2 * rumors * size_of::<u32>()
+        2 * rumors * size_of::<u32>() + BatchHead::MEMORY_BYTES
     }
 
     /// Adds a rumor, given by its index in the store. Returns `false` if there is no room.
@@ -111,6 +116,7 @@ impl PushQueue {
     pub fn begin_batch(&mut self, peers: &[u32], bridges: &[u32]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
+        self.head.clear();
         self.peers.clear();
         self.peers.extend(peers.iter().chain(bridges).copied().map(Peer::new));
         (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
@@ -147,6 +153,22 @@ impl PushQueue {
     pub fn next(&self) -> Option<(u32, &[u32])> {
         let peer = self.peers.get(self.current_peer).filter(|_| self.has_batch())?;
         Some((peer.slot, &self.all()[self.handled..self.batch_len]))
+    }
+
+    /// Returns a number of the rumors that [`PushQueue::next`] begins with, and their wire form, if an earlier peer got
+    /// them at this moment.
+    #[must_use]
+    pub fn written_rumors(&self, now: Instant) -> Option<(u8, &[u8])> {
+        self.head.get(now).filter(|_| self.handled == 0)
+    }
+
+    /// Offers the wire form of the first `count` rumors of [`PushQueue::next`]. It is kept if that may save later peers
+    /// work.
+    pub fn keep_written_rumors(&mut self, now: Instant, count: u8, records: &[u8]) {
+        let has_later_peers = self.current_peer + 1 < self.peers.len();
+        if count > 1 && self.handled == 0 && has_later_peers && self.head.get(now).is_none() {
+            self.head.keep(now, count, records);
+        }
     }
 
     /// Returns the event loop of the current peer that gets the batch now. Returns `None` if the peer has only one, or
@@ -201,6 +223,7 @@ impl PushQueue {
     /// Removes the oldest rumor from the queue, and from the current batch.
     pub fn remove_oldest(&mut self) {
         if self.begin < self.end {
+            self.head.clear();
             self.begin += 1;
             self.batch_len = self.batch_len.saturating_sub(1);
             self.handled = self.handled.saturating_sub(1);
@@ -281,5 +304,32 @@ mod tests {
         assert!(queue.push(2) && queue.push(3));
         queue.remove_oldest();
         assert_eq!((queue.oldest(), queue.waiting()), (Some(3), &[3][..]));
+    }
+
+    #[test]
+    fn written_rumors_serve_only_the_same_rumors() {
+        let now = Instant::ZERO;
+        // Returns a queue whose first peer has got the first two of three rumors in one datagram.
+        let written = || {
+            let mut queue = PushQueue::new(8);
+            assert!([1, 2, 3].into_iter().all(|rumor| queue.push(rumor)));
+            queue.begin_batch(&[7, 8], &[]);
+            queue.keep_written_rumors(now, 2, b"12");
+            queue.advance(2);
+            queue
+        };
+        let mut queue = written();
+        assert_eq!(queue.written_rumors(now), None, "the first peer still needs the third rumor");
+        queue.advance(1);
+        assert_eq!(queue.written_rumors(now), Some((2, &b"12"[..])));
+        queue.skip_peer();
+        assert!(queue.push(4));
+        queue.begin_batch(&[7, 8], &[]);
+        assert_eq!(queue.written_rumors(now), None, "this is another batch");
+
+        let mut queue = written();
+        queue.advance(1);
+        queue.remove_oldest();
+        assert_eq!(queue.written_rumors(now), None, "the first rumor was evicted");
     }
 }

@@ -69,6 +69,20 @@ impl Records<'_> {
         (self.rest, self.left) = (rest, self.left - 1);
         true
     }
+
+    /// Adds `count` records that are in their wire form already. Returns `false`, and changes nothing, if they do not all
+    /// fit.
+    #[must_use]
+    #[inline]
+    pub(crate) fn push_written(&mut self, count: u8, records: &[u8]) -> bool {
+        if count > self.left || records.len() > self.rest.len() {
+            return false;
+        }
+        let (room, rest) = core::mem::take(&mut self.rest).split_at_mut(records.len());
+        room.copy_from_slice(records);
+        (self.rest, self.left) = (rest, self.left - count);
+        true
+    }
 }
 
 impl<'b> Writer<'b> {
@@ -210,6 +224,11 @@ impl<'b> Writer<'b> {
             }
         }
         added
+    }
+
+    /// Returns the number of records in the last section, and their bytes.
+    pub(crate) fn last_records(&self) -> Option<(u8, &[u8])> {
+        self.open.as_ref().map(|open| (open.count, &self.buf[open.at + SECTION_HEADER..self.len]))
     }
 
     /// Adds one record that consists of a fixed part and several parts of variable length. Returns `false`, and changes

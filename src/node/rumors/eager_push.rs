@@ -165,8 +165,10 @@ impl Rumors {
         let now = cx.now;
         let Some((_, batch)) = self.push_queue.next() else { return };
         let receiver = self.push_peer(cx, members, receiver);
-        let (mut rest, mut pushed) = (batch, 0);
-        loop {
+        debug_assert!(writer.is_empty(), "the rumors are the first section");
+        let copied = self.copy_written_rumors(cx, &receiver, batch, writer);
+        let (mut rest, mut pushed) = (&batch[usize::from(copied)..], u64::from(copied));
+        while !rest.is_empty() {
             pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
                 while let [index, later @ ..] = rest {
                     if self.needs(cx, *index, &receiver) {
@@ -193,7 +195,26 @@ impl Rumors {
         let handled = batch.len() - rest.len();
         cx.counters.sent_many(Kind::Rumors, pushed);
         cx.counters.rumors_pushed += pushed;
+        // Later peers can use these bytes if no rumor was left out. The copies for another zone have other flags.
+        if let Some((count, records)) = writer.last_records() {
+            if usize::from(count) == handled && !receiver.is_far {
+                self.push_queue.keep_written_rumors(now, count, records);
+            }
+        }
         self.push_queue.advance(handled);
+    }
+
+    /// Copies the first rumors of `batch` as they were written for an earlier peer, if the receiver needs all of them.
+    /// Returns their number.
+    #[inline(always)]
+    fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
+        let Some((count, written)) = self.push_queue.written_rumors(cx.now) else { return 0 };
+        if receiver.is_far || !batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver)) {
+            return 0;
+        }
+        writer.push_records(Kind::Rumors, |records| {
+            let _fits = records.push_written(count, written);
+        })
     }
 
     /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
