@@ -51,7 +51,7 @@ impl EagerPeers {
 
     /// Whether a member was among the peers for eager push when these were last computed.
     pub(super) fn contains(&self, slot: u32) -> bool {
-        // `contains` of slices is made for long ones, and takes three times the instructions for four peers.
+        // `slice::contains` is optimized for long slices, and takes more instructions for a few peers.
         self.slots.iter().copied().any(|peer| peer == slot)
     }
 }

@@ -24,7 +24,7 @@ impl BatchHead {
     /// The number of bytes that [`BatchHead::new`] allocates.
     pub const MEMORY_BYTES: usize = size_of::<ArrayVec<u8, BYTES_MAX>>();
 
-    /// Creates an empty one.
+    /// Creates a `BatchHead` without rumors.
     #[must_use]
     pub fn new() -> Self {
         Self { count: 0, written_at: Instant::EARLIEST, records: Box::default() }

@@ -155,15 +155,14 @@ impl PushQueue {
         Some((peer.slot, &self.all()[self.handled..self.batch_len]))
     }
 
-    /// Returns a number of the rumors that [`PushQueue::next`] begins with, and their wire form, if an earlier peer got
-    /// them at this moment.
+    /// Returns the count and the bytes of the first rumors of the batch, if they were written at `now` for an earlier
+    /// peer, and the current peer has not got any rumor yet.
     #[must_use]
     pub fn written_rumors(&self, now: Instant) -> Option<(u8, &[u8])> {
         self.head.get(now).filter(|_| self.handled == 0)
     }
 
-    /// Offers the wire form of the first `count` rumors of [`PushQueue::next`]. It is kept if that may save later peers
-    /// work.
+    /// Keeps the bytes of the first `count` rumors of [`PushQueue::next`], if a later peer may reuse them.
     pub fn keep_written_rumors(&mut self, now: Instant, count: u8, records: &[u8]) {
         let has_later_peers = self.current_peer + 1 < self.peers.len();
         if count > 1 && self.handled == 0 && has_later_peers && self.head.get(now).is_none() {

@@ -195,7 +195,7 @@ impl Rumors {
         let handled = batch.len() - rest.len();
         cx.counters.sent_many(Kind::Rumors, pushed);
         cx.counters.rumors_pushed += pushed;
-        // Later peers can use these bytes if no rumor was left out. The copies for another zone have other flags.
+        // Later peers can use these bytes if no rumor was left out. Copies for another zone never set `asks`.
         if let Some((count, records)) = writer.last_records() {
             if usize::from(count) == handled && !receiver.is_far {
                 self.push_queue.keep_written_rumors(now, count, records);

@@ -210,7 +210,7 @@ fn packet<'a>(block: &'a PcapBlockOwned<'_>, section: &mut Section) -> Option<Pa
         PcapBlockOwned::NG(Block::Unknown(block)) => {
             // The parser reads the type of an unknown block as little-endian in every section.
             let block_type = section.number(block.block_type.to_le_bytes())?;
-            // It does not read the obsolete blocks with a packet, so such a packet is counted as skipped.
+            // The parser does not decode obsolete packet blocks, so their packets are counted as skipped.
             (block_type == OBSOLETE_PACKET).then_some(Packet { interface: None, ticks: None, frame: &[] })
         }
         PcapBlockOwned::NG(_) => None,
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_shorter_than_their_frame_are_refused() {
+    fn too_short_blocks_are_refused() {
         // All types of blocks that the parser knows, except the section header, and one that it does not know.
         let types = [1, 3, 4, 5, 6, 9, 10, 0xbad, 0x4000_0bad, 0x8000_0001, 77];
         for number in [u32::to_le_bytes as Number, u32::to_be_bytes] {
