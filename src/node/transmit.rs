@@ -70,12 +70,23 @@ impl Members {
 impl Node {
     /// Writes a message as a datagram. Returns `None` if the message has become useless or empty, or if a rate limit
     /// forbids it. Content that a rate limit holds back is sent later or requested again.
+    #[inline(always)]
     pub(super) fn write_datagram(&mut self, outgoing: &Outgoing, buf: &mut [u8]) -> Option<Transmit> {
         if let Message::Ack { nonce } = outgoing.message {
-            // Most datagrams of a quiet cluster are acks, or pings that lead to one. So acks get a copy of the function
-            // in which the compiler has left out everything that concerns only other messages.
-            return self.write_with(outgoing, Message::Ack { nonce }, buf);
+            return self.write_ack(outgoing, nonce, buf);
         }
+        self.write_any(outgoing, buf)
+    }
+
+    /// Most datagrams of a quiet cluster are acks, or pings that lead to one. So acks get a copy of [`Self::write_with`]
+    /// in which the compiler has left out everything that concerns only other messages.
+    #[inline(never)]
+    fn write_ack(&mut self, outgoing: &Outgoing, nonce: u32, buf: &mut [u8]) -> Option<Transmit> {
+        self.write_with(outgoing, Message::Ack { nonce }, buf)
+    }
+
+    #[inline(never)]
+    fn write_any(&mut self, outgoing: &Outgoing, buf: &mut [u8]) -> Option<Transmit> {
         self.write_with(outgoing, outgoing.message, buf)
     }
 

@@ -196,10 +196,11 @@ impl<'a> Datagram<'a> {
     pub(crate) fn parse_for(bytes: &'a [u8], loops: u8) -> Result<Self, DropReason> {
         let (raw, rest) = RawHeader::ref_from_prefix(bytes).map_err(|_| DropReason::Short)?;
         // Unsealed datagrams of this version all begin with the same four bytes, so one comparison is enough for them.
-        let (sealed_by, check) = match [raw.magic, raw.version, raw.suite, raw.key_id] {
-            [MAGIC, VERSION, SUITE_PLAIN, 0] => (None, CHECK),
-            [MAGIC, VERSION, SUITE_SEALED, key] => (Some(KeyId::new(key).ok_or(DropReason::UnknownSuite)?), TAG_LEN),
-            [magic, version, ..] => return Err(reason_to_refuse(magic, version)),
+        let is_plain = bytes.starts_with(&[MAGIC, VERSION, SUITE_PLAIN, 0]);
+        let (sealed_by, check) = match [raw.magic, raw.version, raw.suite] {
+            _ if is_plain => (None, CHECK),
+            [MAGIC, VERSION, SUITE_SEALED] => (Some(KeyId::new(raw.key_id).ok_or(DropReason::UnknownSuite)?), TAG_LEN),
+            [magic, version, _] => return Err(reason_to_refuse(magic, version)),
         };
         if raw.flags & !(FLAG_INTRO | FLAG_BOUND) != 0 || raw.event_loop >= loops {
             return Err(DropReason::ReservedBits);
