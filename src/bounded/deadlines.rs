@@ -35,6 +35,7 @@ impl Deadlines {
 
     /// Returns the deadline of `key`, if it has one.
     #[must_use]
+    #[inline(always)]
     pub fn get(&self, key: u32) -> Option<Instant> {
         let at = self.positions[key as usize].checked_sub(1)?;
         let (due, owner) = self.heap[at as usize];

@@ -122,12 +122,19 @@ impl Index {
         }
     }
 
-    /// Whether any candidate slot for an id satisfies `is`. Unlike [`Index::find`], it does not compare the tags
-    /// first, which is faster if the first slot is nearly always the right one.
+    /// Does the same as [`Index::find`], but calls `is` without comparing the tags first. This is faster if the first
+    /// slot is nearly always the right one.
     #[must_use]
     #[inline(always)]
-    pub fn any(&self, id: NodeId, is: impl Fn(u32) -> bool) -> bool {
-        self.position_where(id, is).is_some()
+    pub fn find_untagged(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<u32> {
+        let mut position = self.home(id);
+        loop {
+            let slot = (self.cells.get(position)? & self.slot_mask).checked_sub(1)?;
+            if is(slot) {
+                return Some(slot);
+            }
+            position = self.next_position(position);
+        }
     }
 
     /// Loads the cell at which a search for an id begins into the CPU's cache, so that a later search need not wait for

@@ -62,6 +62,13 @@ impl Lists {
     #[inline(always)]
     pub fn push_back(&mut self, list: u8, slot: u32) {
         self.remove(slot);
+        self.append(list, slot);
+    }
+
+    /// Appends `slot`, which must be in no list, to `list`.
+    #[inline(always)]
+    pub fn append(&mut self, list: u8, slot: u32) {
+        debug_assert_eq!(self.list_of(slot), None);
         let own = self.own_link(list);
         let prev = self.links[own][PREV];
         self.links[own][PREV] = slot;

@@ -85,6 +85,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Returns the class of an item that waits, and how often the item was sent. Returns `None` if it does not wait.
     #[must_use]
+    #[inline(always)]
     pub fn status(&self, slot: u32) -> Option<(usize, u32)> {
         let list = self.lists.list_of(slot)?;
         Some((usize::from(list / LEVELS), u32::from(list % LEVELS)))
@@ -100,6 +101,20 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
         self.waiting[class] += 1;
         self.levels[class] |= 1 << sends;
         debug_assert_eq!(self.status(slot), Some((class, sends)));
+    }
+
+    /// Queues an item as not sent yet. If it waits already and was not sent yet, it keeps its position.
+    #[inline(always)]
+    pub fn put_unsent(&mut self, slot: u32, class: usize) {
+        match self.lists.list_of(slot) {
+            None => {
+                self.lists.append(list(class, 0), slot);
+                self.waiting[class] += 1;
+                self.levels[class] |= 1;
+            }
+            Some(present) if present == list(class, 0) => {}
+            Some(_) => self.put(slot, class, 0),
+        }
     }
 
     /// Removes an item, so that it is not sent any more.

@@ -218,7 +218,7 @@ impl Node {
             }
         } else if let Some(rumors) = sections.lone_rumors() {
             self.cx.counters.received_one(Kind::Rumors);
-            self.rumors.on_rumors(&mut self.cx, &self.members, *sender, rumors);
+            self.rumors.on_rumors(&mut self.cx, &self.members, sender, rumors);
             if self.cx.implausible.is_found() {
                 self.report_implausible(sender);
             }
@@ -416,7 +416,7 @@ impl Node {
     fn on_rumor_section(&mut self, sender: &Sender, section: &Section<'_>) -> Result<(), DropReason> {
         let (rumors, cx, members) = (&mut self.rumors, &mut self.cx, &self.members);
         match *section {
-            Section::Rumors(new) => rumors.on_rumors(cx, members, *sender, new),
+            Section::Rumors(new) => rumors.on_rumors(cx, members, sender, new),
             Section::RumorDigests(digests) => rumors.on_rumor_digests(cx, members, *sender, digests),
             Section::RumorFeedback(known) => rumors.on_rumor_feedback(cx, *sender, known),
             Section::RumorWants(wants) => rumors.on_rumor_wants(cx, members, *sender, wants),

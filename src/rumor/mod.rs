@@ -46,7 +46,7 @@ pub(crate) use push_queue::PushQueue;
 pub(crate) use ranks::{DEGREE_MAX, Ranks};
 pub use rule::Rule;
 pub use rumor_ref::RumorRef;
-pub(crate) use store::{NewRumor, RumorStore};
+pub(crate) use store::{NewRumor, Room, RumorStore};
 pub(crate) use stream_links::StreamLinks;
 pub use topic::Order;
 pub(crate) use topic::Subscriptions;

@@ -5,7 +5,7 @@ use zerocopy::FromZeros;
 
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
-use crate::bounded::{Index, NONE, boxed_slice};
+use crate::bounded::{Index, boxed_slice};
 use crate::id::{NodeId, RumorId};
 use crate::time::Instant;
 use crate::wire::RawDigest;
@@ -125,6 +125,15 @@ pub struct Origin {
     pub loss_reports: LossReports,
 }
 
+impl Origin {
+    /// Whether no rumor is missing, and none was missing when the gap and the requests were last updated.
+    #[must_use]
+    #[inline(always)]
+    pub const fn lacks_none(&self) -> bool {
+        !self.window.has_gap() && self.gap.is_none() && self.requests.count == 0
+    }
+}
+
 /// The table of origins. The slot of an origin does not change while the origin is in the table.
 #[derive(Debug)]
 pub struct Origins {
@@ -139,9 +148,6 @@ pub struct Origins {
     /// Finds the slot of an origin by its node id and boot id.
     index: Index,
     len: u32,
-    /// The slot that the last search found. The next search tries it first, because rumors of one origin often arrive
-    /// together. It is never a free slot.
-    last_found: u32,
 }
 
 impl Origins {
@@ -157,7 +163,6 @@ impl Origins {
             bits: boxed_slice(origins * words, 0),
             index: Index::new(origins),
             len: 0,
-            last_found: NONE,
         }
     }
 
@@ -173,37 +178,19 @@ impl Origins {
         self.len
     }
 
-    /// Returns the slot of the origin with this node id and this lower half of the boot id. Remembers this slot, so
-    /// that the next search for the same origin is faster.
+    /// Returns the slot of the origin with this node id and this lower half of the boot id.
+    #[must_use]
     #[inline(always)]
-    pub fn find(&mut self, id: NodeId, boot: u32) -> Option<u32> {
-        if !self.holds(self.last_found, id, boot) {
-            self.last_found = self.look_up(id, boot)?;
-        }
-        Some(self.last_found)
-    }
-
-    /// Whether a slot holds this origin. The slot must not be a free one.
-    fn holds(&self, slot: u32, id: NodeId, boot: u32) -> bool {
-        self.list.get(slot as usize).is_some_and(|origin| origin.id == id && origin.boot == boot)
+    pub fn find(&self, id: NodeId, boot: u32) -> Option<u32> {
+        let is_it = |origin: &Origin| origin.id == id && origin.boot == boot;
+        self.index.find_untagged(key(id, boot), |slot| self.list.get(slot as usize).is_some_and(is_it))
     }
 
     /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
     #[must_use]
     #[inline(always)]
     pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
-        let has_it = |origin: &Origin| {
-            origin.id == rumor.origin && origin.boot == rumor.boot && rumor.sequence <= origin.window.complete()
-        };
-        self.index.any(key(rumor.origin, rumor.boot), |slot| self.list.get(slot as usize).is_some_and(has_it))
-    }
-
-    /// Does the same as [`Origins::find`], but does not remember the slot for the next search, and so needs no mutable
-    /// access.
-    #[must_use]
-    #[inline(always)]
-    pub fn look_up(&self, id: NodeId, boot: u32) -> Option<u32> {
-        self.index.find(key(id, boot), |slot| self.holds(slot, id, boot))
+        self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
     }
 
     /// Returns the origin at a slot, if there is one.
@@ -259,7 +246,7 @@ impl Origins {
     /// `last_arrival`. Returns its slot, or `None` if there is no free one.
     #[must_use]
     pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<u32> {
-        debug_assert!(self.look_up(id, boot).is_none(), "each instance has one entry");
+        debug_assert!(self.find(id, boot).is_none(), "each instance has one entry");
         let free = if (self.len as usize) < self.list.len() {
             self.list.iter().position(|origin| !origin.is_used)?
         } else {
@@ -306,7 +293,6 @@ impl Origins {
         let key_of = |slot: u32| key(list[slot as usize].id, list[slot as usize].boot);
         self.index.remove_slot(removed, slot, key_of);
         self.list[slot as usize].is_used = false;
-        self.last_found = NONE;
         self.len -= 1;
     }
 

@@ -74,20 +74,26 @@ impl PushQueue {
 
     /// Adds a rumor, given by its index in the store. Returns `false` if there is no room.
     #[must_use]
+    #[inline(always)]
     pub fn push(&mut self, rumor: u32) -> bool {
         if self.end - self.begin == self.rumors.len() / 2 {
             return false;
         }
         if self.end == self.rumors.len() {
-            // The queue has reached the end of the array, so move it to the start of the array. At least half of the
-            // array is free afterwards, so this copy is seldom necessary.
-            self.rumors.copy_within(self.begin..self.end, 0);
-            (self.begin, self.end) = (0, self.end - self.begin);
+            self.move_to_start();
         }
         self.rumors[self.end] = rumor;
         self.end += 1;
         debug_assert!(self.batch_len < self.end - self.begin, "a new rumor waits for the next batch");
         true
+    }
+
+    /// Moves the queue to the start of the array. At least half of the array is free afterwards, so this is seldom
+    /// necessary.
+    #[cold]
+    fn move_to_start(&mut self) {
+        self.rumors.copy_within(self.begin..self.end, 0);
+        (self.begin, self.end) = (0, self.end - self.begin);
     }
 
     /// Whether there is no rumor to forward.

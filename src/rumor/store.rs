@@ -90,6 +90,10 @@ pub struct NewRumor<'a> {
     pub payload: &'a [u8],
 }
 
+/// The offset in the ring of bytes at which the next payload fits.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Room(usize);
+
 /// The minimum number of hash cells for each rumor that the store can hold.
 const CELLS_PER_RUMOR: usize = 2;
 
@@ -248,7 +252,14 @@ impl RumorStore {
     /// Whether a payload of `len` bytes fits without removing any rumor.
     #[must_use]
     pub fn has_room(&self, len: usize) -> bool {
-        self.len < self.capacity && self.room_at(len.max(1)).is_some()
+        self.room_for(len).is_some()
+    }
+
+    /// Returns the room for a payload of `len` bytes, or `None` if a rumor must be removed first.
+    #[must_use]
+    #[inline(always)]
+    pub fn room_for(&self, len: usize) -> Option<Room> {
+        if self.len < self.capacity { self.room_at(len.max(1)).map(Room) } else { None }
     }
 
     /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
@@ -280,9 +291,15 @@ impl RumorStore {
     #[must_use]
     #[inline(always)]
     pub fn push(&mut self, draft: &NewRumor<'_>) -> Option<u32> {
+        Some(self.push_into(self.room_for(draft.payload.len())?, draft))
+    }
+
+    /// Does the same as [`RumorStore::push`] with the room that [`RumorStore::room_for`] has just returned.
+    #[inline(always)]
+    pub fn push_into(&mut self, Room(offset): Room, draft: &NewRumor<'_>) -> u32 {
+        debug_assert!(self.room_for(draft.payload.len()) == Some(Room(offset)), "the store has not changed");
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
         let room = draft.payload.len().max(1);
-        let offset = self.room_at(room).filter(|_| self.len < self.capacity)?;
         let cell = self.cell_of(draft.origin, draft.sequence);
         let next_older = self.cells[cell];
         // A closure, so that the entry is written directly into the ring, and not copied.
@@ -315,7 +332,7 @@ impl RumorStore {
             self.len == 1 || self.head != self.entries[self.oldest].offset as usize,
             "a full ring would look like an empty one"
         );
-        Some(index as u32)
+        index as u32
     }
 }
 

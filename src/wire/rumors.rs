@@ -153,6 +153,7 @@ impl<'a> Body<'a> for Rumors<'a> {
     }
 
     /// Returns whether the body consists of exactly `count` valid rumors.
+    #[inline]
     fn check(&self) -> bool {
         let mut rest = self.rest;
         for _ in 0..self.count {
@@ -166,15 +167,20 @@ impl<'a> Body<'a> for Rumors<'a> {
 }
 
 impl<'a> Rumors<'a> {
-    /// Skips rumors for as long as `skips` returns `true` for their fixed parts. Returns their number. The section must
-    /// have been checked.
-    #[inline]
-    pub(crate) fn advance_while(&mut self, skips: impl Fn(&RawRumor) -> bool) -> u64 {
-        let mut skipped = 0;
-        while let Some((_, _, rest)) = split(self.rest).filter(|(raw, ..)| skips(raw)) {
-            (self.rest, skipped) = (rest, skipped + 1);
+    /// Whether no rumor is left.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    /// Skips rumors for as long as `skips` returns `true` for their fixed parts. Returns their number and the other
+    /// rumors. The section must have been checked.
+    #[inline(always)]
+    pub(crate) fn skip_leading(self, skips: impl Fn(&RawRumor) -> bool) -> (u64, Self) {
+        let (mut skipped, mut rest) = (0, self.rest);
+        while let Some((_, _, after)) = split(rest).filter(|(raw, ..)| skips(raw)) {
+            (skipped, rest) = (skipped + 1, after);
         }
-        skipped
+        (skipped, Self { rest, ..self })
     }
 }
 

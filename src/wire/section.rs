@@ -238,8 +238,8 @@ impl<'a> Sections<'a> {
     #[inline(always)]
     pub(crate) fn check_all(body: &'a [u8], check_extension: impl CheckExtension) -> Result<Self, DropReason> {
         let all = Self { rest: body };
-        // The only record of a ping has no value that could be invalid.
-        if all.lone_ping().is_none() {
+        // The two most common datagrams need no dispatch. The only record of a ping has no value that could be invalid.
+        if all.lone_ping().is_none() && !all.lone_rumors().is_some_and(|rumors| rumors.check()) {
             Self::check_each(body, check_extension)?;
         }
         Ok(all)

@@ -83,11 +83,10 @@ impl Rumors {
         let (own, bits) = self.origins.with_bits(origin);
         own.window.mark(bits, sequence, |_, _| ());
         debug_assert_eq!(own.window.complete(), sequence, "this node's own sequence numbers have no gap");
-        own.retained += 1;
         debug_assert!(self.published.is_none_or(|last| last.sequence < sequence), "no sequence number is used twice");
         self.published = Some(id);
         cx.counters.rumors_published += 1;
-        self.note_rumor(cx, members, origin, now, None);
+        self.note_rumor(cx, members, &draft);
         let is_pushed = self.spread_rumor(cx, members, index, &draft);
         if publication.class != Class::Urgent && members.zones.uses_bridges() {
             // This rumor is sent to other zones at once. If there is no room in the queue, these zones request it
@@ -242,7 +241,7 @@ impl Node {
     /// events can read the rumors again with this method.
     #[must_use]
     pub fn retained(&self, now: Instant, id: RumorId) -> Option<(RumorRef, &[u8])> {
-        let origin = self.rumors.origins.look_up(id.origin, id.boot)?;
+        let origin = self.rumors.origins.find(id.origin, id.boot)?;
         let index = self.rumors.store.find(origin, id.sequence)?;
         Some((self.rumors.rumor_ref(now, index), self.rumors.store.payload(index)))
     }

@@ -14,8 +14,8 @@ use crate::node::rumors::deliver::report_lost;
 use crate::node::rumors::publish::{has_fixed_links, payload_max};
 use crate::node::setting_reports::Setting;
 use crate::node::timers::Timer;
-use crate::rumor::{Marked, NewRumor, Origin};
-use crate::time::{Instant, Span};
+use crate::rumor::{Marked, NewRumor, Origin, Room};
+use crate::time::Span;
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
 /// The maximum time between two successive rumors of a stream, in gossip intervals. A stream is an origin that
@@ -75,12 +75,12 @@ impl EqualAges {
 
 impl Rumors {
     /// Processes the rumors in a received datagram.
-    #[inline(never)]
+    #[inline]
     pub(in crate::node) fn on_rumors(
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
+        sender: &Sender,
         rumors: RumorSection<'_>,
     ) {
         if !cx.is_member() {
@@ -95,9 +95,24 @@ impl Rumors {
         }
         let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
         let rumors = self.skip_leading_duplicates(cx, rumors, travel_time);
+        if !rumors.is_empty() {
+            self.on_each_rumor(cx, members, sender, rumors, travel_time);
+        }
+    }
+
+    /// Processes the rumors one by one, and queues the feedback for their sender.
+    #[inline(never)]
+    fn on_each_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        rumors: RumorSection<'_>,
+        travel_time: Span,
+    ) {
         let (mut feedback, mut ages) = (Feedback::new_const(), EqualAges::default());
         for rumor in rumors {
-            if let Some(age) = self.on_rumor(cx, members, &sender, rumor, travel_time, &mut feedback) {
+            if let Some(age) = self.on_rumor(cx, members, sender, rumor, travel_time, &mut feedback) {
                 ages.add(cx, rumor.class, age);
             }
         }
@@ -120,7 +135,7 @@ impl Rumors {
     fn skip_leading_duplicates<'a>(
         &self,
         cx: &mut Context,
-        mut rumors: RumorSection<'a>,
+        rumors: RumorSection<'a>,
         travel_time: Span,
     ) -> RumorSection<'a> {
         if self.starting || !cx.division.part.is_whole() || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
@@ -128,7 +143,7 @@ impl Rumors {
         }
         let len_max = payload_max(&cx.params.limits);
         let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
-        let skipped = rumors.advance_while(|rumor| {
+        let (skipped, rumors) = rumors.skip_leading(|rumor| {
             !rumor.asks()
                 && rumor.payload_len() <= len_max
                 && u64::from(rumor.age_us()) < too_old_us
@@ -164,8 +179,6 @@ impl Rumors {
         let marked = if fits && sequence <= window.complete() {
             Marked::Known
         } else if fits && window.is_next(sequence) && !self.is_own(cx, rumor.id.origin, rumor.id.boot) {
-            // No rumor of this origin is missing, so the eviction gives up none.
-            self.evict_for(cx, members, len);
             self.origins.get_mut(origin).window.mark_next();
             Marked::New
         } else {
@@ -218,11 +231,14 @@ impl Rumors {
         Some(self.mark_received(cx, origin, id.sequence))
     }
 
-    /// Evicts the oldest rumors until there is room for a payload of `len` bytes.
+    /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
     #[inline(always)]
-    fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) {
-        while !self.store.has_room(len) {
-            self.evict_rumor(cx, members);
+    fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
+        loop {
+            match self.store.room_for(len) {
+                Some(room) => return room,
+                None => self.evict_rumor(cx, members),
+            }
         }
     }
 
@@ -331,6 +347,8 @@ impl Rumors {
         rumor: &Rumor<'_>,
         age: Span,
     ) {
+        // This evicts only for a rumor that came in order. Its origin lacks no rumor, so none of that origin is given up.
+        let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now;
         let draft = NewRumor {
             sequence: rumor.id.sequence,
@@ -343,39 +361,34 @@ impl Rumors {
             hops: rumor.hops.saturating_add(1),
             payload: rumor.payload,
         };
-        let Some(index) = self.store.push(&draft) else {
-            debug_assert!(false, "room was made before the rumor was marked as received");
-            return;
-        };
-        self.origins.get_mut(origin).retained += 1;
-        self.note_rumor(cx, members, origin, draft.published_at, sender.slot.map(|slot| (slot, draft.hops)));
+        let index = self.store.push_into(room, &draft);
+        self.note_rumor(cx, members, &draft);
         self.deliver_rumor(cx, members, index, &draft, age);
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
     }
 
-    /// Updates the state of an origin after a new rumor of it has been retained. `from` is the slot of the sender, if
-    /// it is a member, and the number of hops that the rumor took to this node.
+    /// Updates the state of an origin after a new rumor of it has been retained.
     #[inline(always)]
-    pub(super) fn note_rumor(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        origin: u32,
-        published_at: Instant,
-        from: Option<(u32, u8)>,
-    ) {
-        let now = cx.now;
+    pub(super) fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
+        let (now, origin) = (cx.now, rumor.origin);
         let pause_max = cx.params.gossip_interval * STREAM_PAUSE_INTERVALS;
         let record = self.origins.get_mut(origin);
+        record.retained += 1;
+        let from = rumor.sender.map(|slot| (slot, rumor.hops));
         record.links.note_rumor(now, now.since(record.last_arrival), pause_max, from);
-        (record.last_arrival, record.last_published) = (now, record.last_published.max(published_at));
+        (record.last_arrival, record.last_published) = (now, record.last_published.max(rumor.published_at));
+        let lacks_none = record.lacks_none();
         if record.in_fingerprint != 0 {
             self.set_in_fingerprint(now, origin, 0);
         }
-        if cx.params.rumor_digests && self.digest_queue.status(origin) != Some((0, 0)) {
-            self.digest_queue.put(origin, 0, 0);
+        if cx.params.rumor_digests {
+            self.digest_queue.put_unsent(origin, 0);
         }
-        self.note_origin_change(cx, members, origin);
+        if lacks_none {
+            self.check_origin_by(cx, origin, now + members.settle_time());
+        } else {
+            self.note_origin_change(cx, members, origin);
+        }
     }
 
     /// Whether this node had a rumor already at the time at which the sender sent this copy of it. Always true for

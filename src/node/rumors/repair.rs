@@ -263,27 +263,13 @@ impl Rumors {
 
     /// Updates everything that depends on the rumors of an origin that have arrived: its share in the fingerprint, its
     /// first gap, and the time of its next check. Must be called after every change to these rumors.
-    #[inline(always)]
-    pub(super) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
-        // Nothing changes for an origin that publishes steadily, as long as its rumors arrive in order.
-        let record = self.origins.get(origin);
-        let is_steady = record.in_fingerprint == 0 && record.gap.is_none() && !record.window.has_gap();
-        debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
-        if !is_steady
-            || record.requests.count > 0
-            || self.next_checks.get(origin).is_none_or(|at| cx.now + members.settle_time() < at)
-        {
-            self.update_origin(cx, members, origin);
-        }
-    }
-
-    /// Does the work of [`Self::note_origin_change`].
     #[inline(never)]
-    fn update_origin(&mut self, cx: &mut Context, members: &Members, origin: u32) {
+    pub(super) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
         let now = cx.now;
         let settle = members.settle_time();
         let interval = cx.params.gossip_interval;
         let record = self.origins.get(origin);
+        debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
         if record.in_fingerprint != 0 && (record.window.has_gap() || record.in_fingerprint != settled_sum(record)) {
             self.set_in_fingerprint(now, origin, 0);
         }
@@ -310,8 +296,13 @@ impl Rumors {
                 (None, RumorRequests::default(), LossReports::default());
             now + settle
         };
-        // If an earlier check is scheduled, it stays, and schedules the next one. So the heap of deadlines does not
-        // change with each rumor of an origin that publishes steadily.
+        self.check_origin_by(cx, origin, due);
+    }
+
+    /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one. So
+    /// the heap of deadlines does not change with each rumor of an origin that publishes steadily.
+    #[inline(always)]
+    pub(super) fn check_origin_by(&mut self, cx: &mut Context, origin: u32, due: Instant) {
         if self.next_checks.get(origin).is_none_or(|at| due < at) {
             self.next_checks.set(origin, due);
             cx.arm_earlier(Timer::Rumors, due);
