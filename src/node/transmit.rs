@@ -78,8 +78,8 @@ impl Node {
         self.write_any(outgoing, buf)
     }
 
-    /// Most datagrams of a quiet cluster are acks, or pings that lead to one. So acks get a copy of [`Self::write_with`]
-    /// in which the compiler has left out everything that concerns only other messages.
+    /// Most datagrams of a quiet cluster are acks, or pings that lead to one. So acks get a copy of
+    /// [`Self::write_with`] in which the compiler has left out everything that concerns only other messages.
     #[inline(never)]
     fn write_ack(&mut self, outgoing: &Outgoing, nonce: u32, buf: &mut [u8]) -> Option<Transmit> {
         self.write_with(outgoing, Message::Ack { nonce }, buf)

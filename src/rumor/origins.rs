@@ -126,7 +126,7 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Whether no rumor is missing, and none was missing when the gap and the requests were last updated.
+    /// Whether no rumor is missing, and no gap or request is still recorded.
     #[must_use]
     #[inline(always)]
     pub const fn lacks_none(&self) -> bool {

@@ -238,7 +238,7 @@ impl<'a> Sections<'a> {
     #[inline(always)]
     pub(crate) fn check_all(body: &'a [u8], check_extension: impl CheckExtension) -> Result<Self, DropReason> {
         let all = Self { rest: body };
-        // The two most common datagrams need no dispatch. The only record of a ping has no value that could be invalid.
+        // A lone ping has no value that could be invalid, and a lone section of rumors is checked directly.
         if all.lone_ping().is_none() && !all.lone_rumors().is_some_and(|rumors| rumors.check()) {
             Self::check_each(body, check_extension)?;
         }

@@ -347,7 +347,8 @@ impl Rumors {
         rumor: &Rumor<'_>,
         age: Span,
     ) {
-        // This evicts only for a rumor that came in order. Its origin lacks no rumor, so none of that origin is given up.
+        // For a rumor out of order, `admit_unusual_rumor` has made room already. A rumor in order may be marked before
+        // the eviction, because its origin has no gap that an eviction could give up.
         let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now;
         let draft = NewRumor {
