@@ -35,7 +35,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bruit::sim::check::{Checks, disquiet};
-use bruit::sim::swarm::{JUNK_FROM, junk, value_of};
+use bruit::sim::swarm::{JUNK_FROM, junk, value_within};
 use bruit::sim::{Bounds, Cable, Death, Fate, HostId, Latency, Link, Spec};
 use bruit::wire::Kind;
 use bruit::{Class, Config, DropReason, Limits, Mode, NodeId, Order, Params, Profile, Publication, Span, Topic};
@@ -321,8 +321,9 @@ impl Interpreter {
         };
         let letter = key.trim_end_matches(|c: char| c.is_ascii_digit());
         let nth = number(&key[letter.len()..])?;
+        let limits = self.world().node(host).map(|node| node.params().limits().clone()).unwrap_or_default();
         for n in 0..count {
-            let (key, value) = (format!("{letter}{}", nth + n), value_of((first + n) as u16));
+            let (key, value) = (format!("{letter}{}", nth + n), value_within((first + n) as u16, &limits));
             let value = there.then_some(value.as_bytes());
             let _taken = self.world().write(host, Write { key: key.as_bytes(), value, class, durable, ttl });
         }
@@ -520,6 +521,8 @@ fn set_limit(limits: &mut Limits, text: &str) -> Result<(), String> {
         "rumor_bytes" => limits.rumor_bytes = n,
         "state_owners" => limits.state_owners = n,
         "state_keys" => limits.state_keys = n,
+        "state_value" => limits.state_value = n,
+        "state_bytes" => limits.state_bytes = n,
         _ => return Err(format!("{name} cannot be limited by a script yet")),
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use crate::class::Class;
 use crate::error::DropReason;
+use crate::limits::Limits;
 use crate::merge_rule::MergeRule;
 use crate::sim::Death;
 use crate::time::Span;
@@ -103,7 +104,14 @@ pub enum Act {
 /// number.
 #[must_use]
 pub fn value_of(number: u16) -> String {
-    format!("{number}{}", ".".repeat(usize::from(number % 7 * (number % 101))))
+    value_within(number, &Limits::default())
+}
+
+/// Does the same as [`value_of`], but with up to 600 dots for each 1,024 bytes that `limits` permit in a value.
+#[must_use]
+pub fn value_within(number: u16, limits: &Limits) -> String {
+    let kilobytes = (limits.state_value as usize / 1_024).max(1);
+    format!("{number}{}", ".".repeat(usize::from(number % 7 * (number % 101)) * kilobytes))
 }
 
 impl Act {

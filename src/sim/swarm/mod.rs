@@ -22,7 +22,7 @@ mod shrink;
 
 use std::ops::Range;
 
-pub use act::{Act, Deed, SharedDeed, value_of};
+pub use act::{Act, Deed, SharedDeed, value_of, value_within};
 pub use forge::{NOBODY as JUNK_FROM, junk};
 pub use plan::{Plan, Size, Timed};
 pub use play::{Played, play};

@@ -85,9 +85,13 @@ pub struct Plan {
 
 /// One in this many plans [tests only rumors](Plan::of_publishers).
 const PUBLISHER_PLANS_ONE_IN: u64 = 4;
+/// The plans of odd seeds above this one have values that are too long for a datagram. `docs/rules.md` lists lower
+/// seeds with the bugs that they find, so their plans must not change.
+const LONG_VALUES_ABOVE: u64 = 1_000;
 
 impl Plan {
-    /// Draws the plan of a seed. Every fourth plan [tests only rumors](Self::of_publishers).
+    /// Draws the plan of a seed. Every fourth plan [tests only rumors](Self::of_publishers). In the plans of odd
+    /// seeds above 1,000, many values are too long for a datagram.
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
         if seed % PUBLISHER_PLANS_ONE_IN == 0 {
@@ -167,7 +171,10 @@ impl PlanDraft {
         let config = self.draw_config(profile);
         let ceiling = Span::from(config.ack_ceiling);
         let within = self.draw_link(ceiling);
-        let limits = self.draw_limits(nodes + size.acts);
+        let mut limits = self.draw_limits(nodes + size.acts);
+        if seed > LONG_VALUES_ABOVE && seed % 2 == 1 {
+            (limits.state_value, limits.state_bytes) = (8 * limits.state_value, 8 * limits.state_bytes);
+        }
         let (zones, cold) = (self.one_of(&[1, 1, 2, 3]), self.below(4) == 0);
         let count = 3 + self.below(size.acts - 2);
         self.many_writes = self.below(3) == 0;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::act::{Act, Deed, SharedDeed, value_of};
+use super::act::{Act, Deed, SharedDeed, value_within};
 use super::forge::{NOBODY, junk};
 use super::plan::{LEASE_MAX_S, Plan, SEEDS};
 use super::script::{Script, link_options, time};
@@ -404,7 +404,10 @@ impl<'a> Player<'a> {
         };
         let mut accepted = 0;
         for n in 0..count {
-            let (key, value) = (format!("k{}", first + n), value.map(|value| value_of(value.wrapping_add(n.into()))));
+            let (key, value) = (
+                format!("k{}", first + n),
+                value.map(|value| value_within(value.wrapping_add(n.into()), &self.plan.limits)),
+            );
             let value = value.as_ref().map(String::as_bytes);
             accepted +=
                 u32::from(self.world.write(host, Write { key: key.as_bytes(), value, class, durable, ttl }).is_ok());

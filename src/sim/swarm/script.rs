@@ -30,12 +30,15 @@ impl Script {
             script.push_command(&format!("set{settings}"));
         }
         let Limits { members, probes, relays, book, origins, rumors, rumor_window, rumor_bytes, .. } = plan.limits;
-        let Limits { state_owners, state_keys, .. } = plan.limits;
+        let Limits { state_owners, state_keys, state_value, state_bytes, .. } = plan.limits;
         script.push_command(&format!("limits members={members} probes={probes} relays={relays} book={book}"));
         script.push_command(&format!(
             "limits origins={origins} rumors={rumors} rumor_window={rumor_window} rumor_bytes={rumor_bytes} \
              state_owners={state_owners} state_keys={state_keys}"
         ));
+        if state_value != Limits::default().state_value {
+            script.push_command(&format!("limits state_value={state_value} state_bytes={state_bytes}"));
+        }
         script
     }
 

@@ -166,7 +166,11 @@ impl SharedKeys {
     /// Returns an error message for the first shared key that has a wrong value at a node.
     pub fn wrong(&self, received: &ReceivedWrites, node: &Node) -> Option<String> {
         self.0.iter().find_map(|(key, all)| {
-            let held: Vec<&Contribution> = all.iter().filter(|c| received.contains(c.log(), c.stamp.version)).collect();
+            // After a takeover, members forget the log of the writer. The write then counts as arrived if a
+            // contribution has a copy of it.
+            let is_copied = |c: &Contribution| node.shared_writes(key).any(|write| write.covers(&c.stamp));
+            let has_arrived = |c: &&Contribution| received.contains(c.log(), c.stamp.version) || is_copied(c);
+            let held: Vec<&Contribution> = all.iter().filter(has_arrived).collect();
             let has_lost_successor = |c: &Contribution| {
                 all.iter().any(|other| other.follows(c) && !held.iter().any(|h| h.stamp == other.stamp))
             };
