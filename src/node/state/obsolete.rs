@@ -209,7 +209,8 @@ impl States {
         let (key, value) = self.store.key_value(slot);
         let has_accounts =
             Contribution::read(value).is_some_and(|held| !held.head.absent && !held.head.rule.replaces());
-        if has_accounts && !self.accounts(cx, members, key, &self.own_sources(cx, members, key)).is_empty() {
+        if has_accounts && !self.own_accounts(cx, members, key, &self.own_sources(cx, members, key), others).is_empty()
+        {
             return self.write_own_accounts_again(cx, members, slot, others);
         }
         self.remove_own_contribution(cx, members, slot)

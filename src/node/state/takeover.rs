@@ -265,10 +265,7 @@ impl States {
         let takes_over = !sources.taken_over().is_empty();
         // First make room for this node's own contributions, and then add those of others. In the other order, those of
         // others might not fit, although there is enough room.
-        let mut accounts = self.accounts(cx, members, key, sources.own());
-        if others == OtherAccounts::Omit {
-            accounts.copies.retain(|copy| copy.stamp.owner == cx.me.id);
-        }
+        let mut accounts = self.own_accounts(cx, members, key, sources.own(), others);
         if takes_over && !accounts.merged.is_empty() {
             return None;
         }
@@ -409,6 +406,23 @@ impl States {
     pub(super) fn accounts(&self, cx: &Context, members: &Members, key: &[u8], sources: &[u32]) -> Accounts {
         let mut accounts = Accounts::default();
         self.add_accounts(cx, members, key, sources, &mut accounts);
+        accounts
+    }
+
+    /// Does the same as [`Self::accounts`] for this node's own contributions. `others` says whether to keep the
+    /// accounts of other members.
+    pub(super) fn own_accounts(
+        &self,
+        cx: &Context,
+        members: &Members,
+        key: &[u8],
+        sources: &[u32],
+        others: OtherAccounts,
+    ) -> Accounts {
+        let mut accounts = self.accounts(cx, members, key, sources);
+        if others == OtherAccounts::Omit {
+            accounts.copies.retain(|copy| copy.stamp.owner == cx.me.id);
+        }
         accounts
     }
 
