@@ -2,7 +2,7 @@
 //! not have to wait.
 
 use bruit::sim::{Bounds, HostId, Latency, Link, Spec};
-use bruit::{Class, Config, Limits, Params, Span, Write};
+use bruit::{Class, Config, Instant, Limits, Params, Span, Write};
 
 use super::support::{Cluster, Watch, converged, own, value_at, write};
 
@@ -133,4 +133,35 @@ fn isolated_members_catch_up_quickly() {
     let took = world.run_until(Span::secs(60), |w| all_hold(w, &hosts, 2_000));
     assert!(took.is_some_and(|took| took < Span::secs(2)), "{took:?}");
     assert!(world.run_until(Span::secs(10), |w| converged(w, &hosts)).is_some());
+}
+
+/// Returns the mean age in milliseconds of the values at one member, while 16 others write 32,000 values a second.
+fn age_in_a_flood(class: Class) -> u64 {
+    let (mut world, hosts) = cluster(1, 17, 1, 0);
+    let (mut sum, mut count) = (0, 0);
+    for ms in 0..4_000_u64 {
+        for key in [ms % 100, 100 + ms % 100].map(|nth| format!("k{nth}")) {
+            for host in &hosts[1..] {
+                write(&mut world, *host, Write { class, value: Some(&ms.to_le_bytes()), ..own(&key, "") })
+                    .expect("room");
+            }
+        }
+        world.run_for(Span::millis(1));
+        if ms > 1_000 && ms % 37 == 0 {
+            let (node, now) = (world.node(hosts[0]).expect("it runs"), Instant::ZERO + world.clock(hosts[0]));
+            let mut slot = 0;
+            while let Some((at, view)) = node.next_state_from(now, slot) {
+                sum += ms - u64::from_le_bytes(view.value.try_into().expect("a time"));
+                (slot, count) = (at + 1, count + 1);
+            }
+        }
+    }
+    sum / count
+}
+
+/// Members forward urgent writes even if they lack earlier ones, so they often cannot supply what is requested next.
+#[test]
+fn urgent_values_are_no_older_than_others_in_a_flood() {
+    let [urgent, normal] = [Class::Urgent, Class::Normal].map(age_in_a_flood);
+    assert!(urgent <= normal && normal < 250, "{urgent} ms and {normal} ms");
 }

@@ -317,6 +317,8 @@ fn entries_behind_unfillable_gaps_are_dropped() {
         // The partition lasts about as long as gossip rounds send a write. So the others may never receive this write.
         world.run_for(Span::millis(wait_ms));
         world.network.heal();
+        // No request for the first write reaches the writer.
+        others.iter().for_each(|other| world.network.cut(*other, writer));
         write(&mut world, writer, durable("second", "2")).expect("taken");
         world.run_until(Span::secs(5), |world| holds(world, "second")).expect("it is told");
         world.crash(writer, Death::Refusing);

@@ -1,6 +1,6 @@
 //! Tests values that are too long for one datagram. They travel in pieces.
 
-use bruit::sim::{Death, Latency, Link, Spec, World};
+use bruit::sim::{Death, HostId, Latency, Link, Spec, World};
 use bruit::{Class, Config, Limits, Profile, SharedOp, SharedValue, SharedWrite, Span, Write};
 
 use crate::state::support::{Cluster, Watch, converged, params, write};
@@ -8,10 +8,14 @@ use crate::state::support::{Cluster, Watch, converged, params, write};
 const NODES: u32 = 8;
 
 /// Returns a running cluster in which values may have 64,000 bytes.
-fn cluster(seed: u64, loss_permille: u32) -> (Cluster, Vec<bruit::sim::HostId>) {
-    let limits = Limits { state_value: 64_000, state_bytes: 4 << 20, ..Limits::for_members(NODES + 2) };
+fn cluster(seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+    cluster_of(NODES, seed, loss_permille)
+}
+
+fn cluster_of(nodes: u32, seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+    let limits = Limits { state_value: 64_000, state_bytes: 4 << 20, ..Limits::for_members(nodes + 2) };
     let params = params(&Config::new(Profile::Lan), &limits);
-    let specs: Vec<Spec> = (0..NODES).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
     let mut world = World::watched(seed, bruit::sim::Bounds::default(), Watch::default());
     world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
     let hosts = world.form(&specs).expect("good specs");
@@ -83,4 +87,33 @@ fn restarted_members_get_their_long_durable_values_back() {
         node.own_state(now, b"ranges").map(|view| view.value) == Some(&value[..]) && converged(world, &hosts)
     });
     assert!(took.is_some(), "the value is missing at its owner");
+}
+
+fn set(world: &mut Cluster, host: HostId, key: &[u8], value: &[u8]) {
+    let write = SharedWrite { key, op: SharedOp::Set(value), rule: None, class: Class::Normal, wall_ms: 0 };
+    world.write_shared(host, write).expect("room");
+}
+
+/// While a writer is cut off, so many members overwrite its value that the last write does not name it any more. The
+/// writer learns that the value was dropped only when the others send its own log back.
+#[test]
+fn returning_writers_give_up_overwritten_values_beside_long_ones() {
+    for lens @ [before, overwritten, after] in [[9, 9, 9], [5_000, 9, 9], [9, 5_000, 9], [9, 9, 5_000], [5_000; 3]] {
+        let (mut world, hosts) = cluster_of(24, 1, 0);
+        set(&mut world, hosts[0], b"before", &value(1, before));
+        set(&mut world, hosts[0], b"key", &value(2, overwritten));
+        set(&mut world, hosts[0], b"after", &value(3, after));
+        world.run_for(Span::secs(10));
+        world.network.partition(&[&hosts[..1], &hosts[1..]]);
+        world.run_for(Span::secs(30));
+        for host in &hosts[1..] {
+            set(&mut world, *host, b"key", b"early");
+            world.run_for(Span::secs(10));
+        }
+        set(&mut world, hosts[1], b"key", b"final");
+        world.run_for(Span::secs(30));
+        world.network.heal();
+        let took = world.run_until(Span::secs(10), |world| has(world, b"key", b"final") && converged(world, &hosts));
+        assert!(took.is_some(), "values of {lens:?} bytes");
+    }
 }

@@ -60,8 +60,12 @@ pub(super) struct Fetching {
     request: Option<Request>,
     /// The number of datagrams that the next request asks for.
     window: u8,
-    /// If there was no room for an entry lately: the time until which received pages do not lead to requests.
+    /// After [`States::stop_fetching`]: the time until which received pages do not lead to requests.
     no_room_until: Instant,
+    /// The value of [`Gaps::fills`] after the last datagram. It shows whether the present one has filled a gap.
+    fills_seen: u32,
+    /// Whether the datagram that is being read has a piece of a long page that this node still needs.
+    pub has_missing_piece: bool,
 }
 
 /// A request for missing versions.
@@ -78,8 +82,8 @@ struct Request {
     outstanding: u8,
     /// The number of requests in succession that have brought nothing new.
     fruitless: u8,
-    /// The value of [`Gaps::changes`] when the request was sent. It shows whether the request has brought anything new.
-    changes: u32,
+    /// The value of [`Gaps::fills`] when the request was sent. It shows whether the request has brought anything new.
+    fills: u32,
     /// Whether the datagram that is being read has a page from the member that was asked.
     has_new_page: bool,
     /// The time at which the last request to the member was sent, or its last page arrived.
@@ -100,7 +104,14 @@ impl Request {
 
 impl Fetching {
     pub fn new(now: Instant) -> Self {
-        Self { gaps: Gaps::new(), request: None, window: WINDOW_FIRST, no_room_until: now }
+        Self {
+            gaps: Gaps::new(),
+            request: None,
+            window: WINDOW_FIRST,
+            no_room_until: now,
+            fills_seen: 0,
+            has_missing_piece: false,
+        }
     }
 
     pub const fn memory_bytes() -> usize {
@@ -153,8 +164,8 @@ impl States {
         self.fetching.gaps.add_missing(log, versions, sender.slot.unwrap_or(NONE))
     }
 
-    /// Stops requesting a log, because there is no room for more of its entries. The next comparison finds the missing
-    /// versions again.
+    /// Stops requesting a log, because there is no room for more of its entries, or a long page was of no use. The next
+    /// comparison finds the missing versions again.
     pub(super) fn stop_fetching(&mut self, members: &Members, now: Instant, owner: NodeId, life: u32) {
         self.fetching.no_room_until = now + members.settle_time();
         if let Some(index) = self.fetching.gaps.find(owner, life) {
@@ -177,22 +188,27 @@ impl States {
         let now = cx.now;
         let fetching = &mut self.fetching;
         debug_assert!(fetching.request.is_none() || cx.is_armed(Timer::StateFetch), "no request waits for ever");
+        let has_filled = core::mem::replace(&mut fetching.fills_seen, fetching.gaps.fills) != fetching.gaps.fills;
+        let has_missing_part = core::mem::take(&mut fetching.has_missing_piece) || has_filled;
         let Some(request) = &mut fetching.request else {
             if !fetching.gaps.is_empty() {
                 self.request_missing(cx, members);
             }
             return;
         };
-        if !core::mem::take(&mut request.has_new_page) {
+        // The member also sends pages unasked, for instance urgent ones. A page outside the gaps is no part of the
+        // answer.
+        let is_unasked = !has_missing_part && fetching.gaps.has_any_from(request.supplier);
+        if !core::mem::take(&mut request.has_new_page) || is_unasked {
             return;
         }
         request.outstanding = request.outstanding.saturating_sub(1);
         request.note_datagram(now);
-        let request = *request;
+        let (request, has_progress) = (*request, fetching.gaps.fills != request.fills);
         if !fetching.gaps.has_any_from(request.supplier) {
             fetching.request = None;
             self.request_missing(cx, members);
-        } else if request.outstanding == 0 {
+        } else if request.outstanding == 0 && (has_progress || request.fruitless < FRUITLESS_MAX) {
             fetching.adapt_window(request.requested, 0);
             self.send_request(cx, members, request);
         } else {
@@ -228,7 +244,7 @@ impl States {
             requested: 0,
             outstanding: 0,
             fruitless: 0,
-            changes: self.fetching.gaps.changes,
+            fills: self.fetching.gaps.fills,
             has_new_page: false,
             active_at: now,
             longest_pause: None,
@@ -240,7 +256,7 @@ impl States {
     /// was chosen before is not up any more, chooses another one for all logs that it should have supplied.
     fn next_supplier(&mut self, cx: &mut Context, members: &Members) -> Option<u32> {
         let first = *self.fetching.gaps.first()?;
-        if self.can_supply(members, first.supplier) {
+        if can_supply(members, first.supplier) {
             return Some(first.supplier);
         }
         let other = self.other_supplier(cx, members, first.owner, first.supplier);
@@ -251,15 +267,10 @@ impl States {
         other
     }
 
-    /// Whether the slot is that of another member that is up.
-    fn can_supply(&self, members: &Members, slot: u32) -> bool {
-        slot != LOCAL_SLOT && slot != NONE && members.table.at(slot).is_some_and(|member| member.state.is_up())
-    }
-
     /// Returns the member to ask next for the log of an owner, instead of the member `former`. This is the owner
     /// itself, because it has all of the log. If the owner is not up or is `former`, returns a random member.
     fn other_supplier(&mut self, cx: &mut Context, members: &Members, owner: NodeId, former: u32) -> Option<u32> {
-        let owner = members.table.find(owner).filter(|slot| *slot != former && self.can_supply(members, *slot));
+        let owner = members.table.find(owner).filter(|slot| *slot != former && can_supply(members, *slot));
         owner.or_else(|| {
             let mut peer = [0];
             (members.roster.sample(&mut cx.rng, &mut peer, |slot| slot != former) == 1).then_some(peer[0])
@@ -271,17 +282,17 @@ impl States {
     fn send_request(&mut self, cx: &mut Context, members: &Members, last: Request) {
         let now = cx.now;
         debug_assert!(self.fetching.gaps.has_any_from(last.supplier), "a request asks for something");
-        let progress = self.fetching.gaps.changes != last.changes;
+        let progress = self.fetching.gaps.fills != last.fills;
         let fruitless = if progress || last.requested == 0 { 0 } else { last.fruitless + 1 };
         let repeated = last.requested > 0 && last.outstanding == last.requested;
         let nonce = if repeated { last.nonce } else { cx.rng.next_u32() };
-        let (window, changes) = (self.fetching.window, self.fetching.gaps.changes);
+        let (window, fills) = (self.fetching.window, self.fetching.gaps.fills);
         let request = Request {
             nonce,
             requested: window,
             outstanding: window,
             fruitless,
-            changes,
+            fills,
             has_new_page: false,
             active_at: now,
             ..last
@@ -297,12 +308,15 @@ impl States {
     /// Requests the missing versions again, because the next datagram of the answer has not arrived in time.
     pub(in crate::node) fn on_state_fetch_timer(&mut self, cx: &mut Context, members: &Members) {
         let request = self.fetching.request.take();
-        // In the meantime, other members may have supplied everything that was requested from this one.
+        if let Some(request) = request.filter(|request| request.outstanding == request.requested) {
+            self.ask_owners_instead(members, request.supplier);
+        }
+        // Everything that was requested from this member may have arrived from others, or is now requested from others.
         let Some(request) = request.filter(|request| self.fetching.gaps.has_any_from(request.supplier)) else {
             self.request_missing(cx, members);
             return;
         };
-        let progress = self.fetching.gaps.changes != request.changes;
+        let progress = self.fetching.gaps.fills != request.fills;
         if request.outstanding < request.requested || request.fruitless > 0 {
             self.fetching.adapt_window(request.requested, request.outstanding);
         }
@@ -312,7 +326,7 @@ impl States {
             return;
         }
         let is_same_instance =
-            self.can_supply(members, request.supplier) && members.table.get(request.supplier).boot == request.boot;
+            can_supply(members, request.supplier) && members.table.get(request.supplier).boot == request.boot;
         if is_same_instance && (progress || (request.fruitless + 1) % FRUITLESS_PER_SUPPLIER != 0) {
             self.send_request(cx, members, request);
             return;
@@ -328,6 +342,13 @@ impl States {
             members,
             Request { supplier, boot: members.table.get(supplier).boot, longest_pause: None, ..request },
         );
+    }
+
+    /// Makes the owner the supplier of each log that has a gap before an urgent write, because `supplier` has not
+    /// answered and may lack these versions too. An owner in another zone is not asked.
+    fn ask_owners_instead(&mut self, members: &Members, supplier: u32) {
+        let may_ask = |slot: &u32| can_supply(members, *slot) && !members.is_far(*slot);
+        self.fetching.gaps.ask_owners(supplier, |owner| members.table.find(owner).filter(may_ask));
     }
 
     /// Writes the request for the missing versions that the receiver should have.
@@ -430,4 +451,9 @@ impl States {
             self.gossip_queue.put(log, class as usize, 0);
         }
     }
+}
+
+/// Whether the slot is that of another member that is up.
+fn can_supply(members: &Members, slot: u32) -> bool {
+    slot != LOCAL_SLOT && slot != NONE && members.table.at(slot).is_some_and(|member| member.state.is_up())
 }

@@ -35,6 +35,18 @@ pub(super) struct IncompleteLog {
     pub floor: u64,
     /// Whether entries of the log have the mark [`MAYBE_REMOVED`](super::fetch::MAYBE_REMOVED).
     pub has_maybe_removed: bool,
+    fallback: Fallback,
+}
+
+/// Whether the owner of a log is asked as soon as the supplier does not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fallback {
+    /// No. The supplier has the missing versions, so the request or the answer was probably lost.
+    None,
+    /// Yes. The supplier may lack the missing versions too, because it has forwarded an urgent write.
+    Owner,
+    /// The owner, which has this slot, was asked.
+    Asked(u32),
 }
 
 impl IncompleteLog {
@@ -58,14 +70,14 @@ struct Gap {
 pub(super) struct Gaps {
     logs: Vec<IncompleteLog>,
     gaps: Vec<Gap>,
-    /// Increases each time that a gap is recorded or filled, or a chunk of a long entry arrives. So if the number has
+    /// Increases each time that a part of a gap is filled, or a chunk of a long entry arrives. So if the number has
     /// changed since a request, the request was useful.
-    pub changes: u32,
+    pub fills: u32,
 }
 
 impl Gaps {
     pub fn new() -> Self {
-        Self { logs: Vec::with_capacity(LOGS_MAX), gaps: Vec::with_capacity(GAPS_MAX), changes: 0 }
+        Self { logs: Vec::with_capacity(LOGS_MAX), gaps: Vec::with_capacity(GAPS_MAX), fills: 0 }
     }
 
     pub const fn memory_bytes() -> usize {
@@ -120,6 +132,7 @@ impl Gaps {
                 known_upto: upto,
                 floor: u64::MAX,
                 has_maybe_removed: false,
+                fallback: Fallback::None,
             };
             self.logs.push(log);
             return self.add_gap(self.logs.len() - 1, after, upto);
@@ -135,7 +148,12 @@ impl Gaps {
             if !self.add_gap(index, known_upto, upto) {
                 return false;
             }
-            (self.logs[index].known_upto, self.logs[index].supplier) = (upto, supplier);
+            let log = &mut self.logs[index];
+            log.known_upto = upto;
+            // The owner is more likely to have all versions than any other member, so it stays the supplier.
+            if log.fallback != Fallback::Asked(log.supplier) {
+                log.supplier = supplier;
+            }
         }
         true
     }
@@ -144,7 +162,6 @@ impl Gaps {
     /// Returns `false` if the table is full.
     fn add_gap(&mut self, log: usize, after: u64, upto: u64) -> bool {
         debug_assert!(log < self.logs.len() && after < upto);
-        self.changes = self.changes.wrapping_add(1);
         let touching = |gap: &&mut Gap| gap.log == log && (gap.upto == after || gap.after == upto);
         if let Some(gap) = self.gaps.iter_mut().find(touching) {
             (gap.after, gap.upto) = (gap.after.min(after), gap.upto.max(upto));
@@ -170,7 +187,7 @@ impl Gaps {
             if gap.log != index || upto <= gap.after || base >= gap.upto {
                 continue;
             }
-            self.changes = self.changes.wrapping_add(1);
+            self.fills = self.fills.wrapping_add(1);
             match (gap.after < base, upto < gap.upto) {
                 (false, false) => _ = self.gaps.swap_remove(at),
                 (true, false) => self.gaps[at].upto = base,
@@ -197,10 +214,12 @@ impl Gaps {
     /// Whether a log is recorded here, and no version after `after` and up to `upto` is missing.
     pub fn is_held(&self, (owner, life): (NodeId, u32), (after, upto): (u64, u64)) -> bool {
         let index = self.logs.iter().position(|log| (log.owner, log.life) == (owner, life));
-        index.is_some_and(|index| {
-            let is_in_gap = |gap: &Gap| gap.log == index && gap.after < upto && after < gap.upto;
-            upto <= self.logs[index].known_upto && !self.gaps.iter().any(is_in_gap)
-        })
+        index.is_some_and(|index| upto <= self.logs[index].known_upto && !self.is_any_missing(index, (after, upto)))
+    }
+
+    /// Whether any version after `after` and up to `upto` is in a gap of a log.
+    pub fn is_any_missing(&self, index: usize, (after, upto): (u64, u64)) -> bool {
+        self.gaps.iter().any(|gap| gap.log == index && gap.after < upto && after < gap.upto)
     }
 
     /// Returns the last missing version of a log, or 0 if none is missing.
@@ -229,6 +248,25 @@ impl Gaps {
     pub fn change_supplier(&mut self, from: u32, to: u32) {
         debug_assert_ne!(from, to, "another member is asked");
         self.logs.iter_mut().filter(|log| log.supplier == from).for_each(|log| log.supplier = to);
+    }
+
+    /// Notes that an urgent write has arrived after a gap. Members forward such a write even if they lack earlier ones.
+    pub fn note_urgent(&mut self, index: usize) {
+        let log = &mut self.logs[index];
+        if log.fallback == Fallback::None {
+            log.fallback = Fallback::Owner;
+        }
+    }
+
+    /// Replaces the supplier `from` by the owner in each log that [`Gaps::note_urgent`] has marked. `slot_of` returns
+    /// the slot of an owner that may be asked. This happens once for each log, because a new supplier resets the count
+    /// of fruitless requests.
+    pub fn ask_owners(&mut self, from: u32, slot_of: impl Fn(NodeId) -> Option<u32>) {
+        for log in self.logs.iter_mut().filter(|log| log.supplier == from && log.fallback == Fallback::Owner) {
+            if let Some(owner) = slot_of(log.owner) {
+                (log.supplier, log.fallback) = (owner, Fallback::Asked(owner));
+            }
+        }
     }
 
     /// Whether anything is to be requested from a member.

@@ -14,7 +14,7 @@ use crate::node::extensions::state_piece::{CHUNK, StatePiece};
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::state::States;
-use crate::state::Store;
+use crate::state::{Log, Store};
 use crate::time::Instant;
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 
@@ -123,28 +123,18 @@ impl States {
         if !cx.is_member() || sender.slot.is_none() {
             return;
         }
-        // Pieces of this node's own present log are useful only if a memory error has destroyed one of its entries
-        // here.
-        let is_own = self.is_own_present_log(cx, members, owner, life);
-        let restores = is_own && self.store.find_log(owner, life).is_some_and(|log| self.store.log(log).lost);
         self.on_page_from(cx, members, sender.slot);
-        if is_own && !restores {
-            self.note_compared((owner, life), versions);
-            return;
+        let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
+        if self.store.log(log).lost && self.is_own_present_log(cx, members, owner, life) {
+            // A memory error has destroyed an entry somewhere in this log.
+            self.request_damaged_log(sender, log);
         }
-        let Some(log) = self.log_of(cx, members, owner, life) else {
-            cx.counters.state_refused += 1;
-            self.stop_fetching(members, now, owner, life);
-            return;
-        };
-        let complete = self.store.log(log).complete;
-        if complete >= versions.1 && !restores || self.store.find_version(log, versions.1).is_some() {
+        if !self.needs_long_page(log, versions) {
             cx.counters.state_known += 1;
-            if restores {
-                self.note_restored(sender, log, versions);
-            }
             return;
         }
+        self.fetching.has_missing_piece = true;
+        let complete = self.store.log(log).complete;
         if piece.whole() > self.assembly.page.len() {
             cx.counters.state_refused += 1;
             self.stop_fetching(members, now, owner, life);
@@ -158,7 +148,7 @@ impl States {
             return;
         }
         if self.assembly.add(now, piece) {
-            self.fetching.gaps.changes = self.fetching.gaps.changes.wrapping_add(1);
+            self.fetching.gaps.fills = self.fetching.gaps.fills.wrapping_add(1);
         }
         if !self.assembly.is_complete() {
             self.add_missing(now, sender, (owner, life), (complete, versions.1));
@@ -172,5 +162,46 @@ impl States {
             None => cx.counters.state_corrupt += 1,
         }
         (self.assembly.page, self.assembly.page_id) = (page, None);
+        let gaps = &mut self.fetching.gaps;
+        if gaps.find(owner, life).is_some_and(|index| gaps.is_any_missing(index, versions)) {
+            // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
+            // chunk counts as progress, so the limit on fruitless requests would never be reached.
+            self.stop_fetching(members, now, owner, life);
+        }
+    }
+
+    /// Returns the slot of the log to which a piece belongs. Returns `None` if the piece cannot be applied to any log.
+    fn log_of_piece(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        piece: &StatePiece<'_>,
+    ) -> Option<u32> {
+        let ((owner, life), (_, upto)) = (piece.log(), piece.versions());
+        let held = self.store.find_log(owner, life);
+        if self.is_own_present_log(cx, members, owner, life) {
+            return if self.note_unwritten(cx, members, sender, life, upto) { None } else { held };
+        }
+        if !self.is_plausible_page(cx, members, held, (owner, life), upto) {
+            return None;
+        }
+        let log = self.log_of(cx, members, owner, life);
+        if log.is_none() {
+            cx.counters.state_refused += 1;
+            self.stop_fetching(members, cx.now, owner, life);
+        }
+        log
+    }
+
+    /// Whether a long page with these versions has to be put together. This may be so even if its entry is held: the
+    /// page also shows which entries before it are gone, and lets the watermark advance.
+    fn needs_long_page(&mut self, log: u32, versions: (u64, u64)) -> bool {
+        let &Log { owner, life, complete, .. } = self.store.log(log);
+        let gaps = &mut self.fetching.gaps;
+        match gaps.find(owner, life) {
+            Some(_) => !gaps.is_held((owner, life), versions),
+            None => complete < versions.1,
+        }
     }
 }

@@ -8,6 +8,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::class::Class;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
@@ -19,7 +20,7 @@ use crate::node::timers::Timer;
 use crate::state::{Born, Contribution, Log, SENDS_DONE, Stamp};
 use crate::time::Span;
 use crate::wire::Draft;
-use crate::wire::{Checks, Section, Sections, StateEntry, StateHead, StatePage, WholePage};
+use crate::wire::{Checks, Section, Sections, StateEntry, StatePage, WholePage};
 
 /// The number of times that this node forwards an entry that arrives so late that all members should already hold it.
 /// The number is a compromise, because this node does not know whether half of the cluster lacks the entry, or hardly
@@ -116,7 +117,7 @@ impl States {
             return;
         }
         let held = self.store.find_log(head.owner, head.life);
-        if !self.is_plausible_page(cx, members, held, &head) {
+        if !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
             return;
         }
         self.on_page_from(cx, members, sender.slot);
@@ -158,13 +159,20 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Whether the owner of a page can have written it. `held` is the slot of the log, if this node has it. If the page
-    /// cannot be true, counts it, and notes that its sender is to be reported.
+    /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
+    /// this node has it. If the page cannot be true, counts it, and notes that its sender is to be reported.
     ///
     /// This stops only gross untruths. The owner corrects the others, see `raise_above_unwritten`.
-    fn is_plausible_page(&self, cx: &mut Context, members: &Members, held: Option<u32>, head: &StateHead) -> bool {
+    pub(super) fn is_plausible_page(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        held: Option<u32>,
+        (owner, life): (NodeId, u32),
+        upto: u64,
+    ) -> bool {
         let Some(log) = held else {
-            let is_plausible = members.is_plausible_life(cx, head.owner, head.life);
+            let is_plausible = members.is_plausible_life(cx, owner, life);
             if !is_plausible {
                 cx.note_implausible_claim();
             }
@@ -172,7 +180,7 @@ impl States {
         };
         let &Log { complete, complete_before_refetch, .. } = self.store.log(log);
         let known = complete.max(complete_before_refetch);
-        let is_plausible = known == 0 || head.upto <= known + PLAUSIBLE_AHEAD;
+        let is_plausible = known == 0 || upto <= known + PLAUSIBLE_AHEAD;
         if !is_plausible {
             cx.note_implausible_version();
         }
@@ -218,6 +226,9 @@ impl States {
         if let Some(index) = self.fetching.gaps.find(head.owner, head.life).filter(|_| all_applied) {
             let floor = if head.partial { 0 } else { head.floor };
             self.fetching.gaps.fill(index, (head.base, head.upto), floor);
+            if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
+                self.fetching.gaps.note_urgent(index);
+            }
             self.advance_over_gaps(cx, log);
         }
         self.note_root_change(now, root);
@@ -235,22 +246,15 @@ impl States {
     /// error has destroyed here (rule R20).
     fn on_own_generation(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &WholePage<'_>) {
         let head = page.head();
-        if head.life > members.table.get(LOCAL_SLOT).incarnation.life() {
-            // The page is from a later generation of this node's name. If a process with that generation is up, a
-            // membership update reports it. So ignore the page, unless this node has requested it to find out whether
-            // another process has written in its name.
-            if self.sync.take_namesake_witness(sender.slot) {
-                cx.requests.raise_above = Some(head.life);
-            }
+        if self.note_unwritten(cx, members, sender, head.life, head.upto) {
             return;
         }
         let own_log = self.store.find_log(head.owner, head.life);
-        let complete = own_log.map_or(0, |log| self.store.log(log).complete);
         let is_of_other_process = |entry: StateEntry<'_>| {
             let held = own_log.and_then(|log| self.store.find_version(log, entry.draft.version));
             held.is_some_and(|slot| self.store.get(slot).check != entry.draft.check)
         };
-        if head.upto > complete || page.entries().any(is_of_other_process) {
+        if page.entries().any(is_of_other_process) {
             cx.requests.raise_above = Some(head.life);
         } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
             self.restore_own_entries(cx, members, sender, log, page);
@@ -260,9 +264,36 @@ impl States {
         }
     }
 
+    /// Returns whether a page in this node's name has versions that this node never wrote. `life` is the generation of
+    /// the page, which is the present or a later one, and `upto` is its last version. If so, asks for a higher
+    /// generation. For a page of a later generation, it does so only if this node has requested the page.
+    pub(super) fn note_unwritten(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        life: u32,
+        upto: u64,
+    ) -> bool {
+        if life > members.table.get(LOCAL_SLOT).incarnation.life() {
+            // The page is from a later generation of this node's name. If a process with that generation is up, a
+            // membership update reports it. So ignore the page, unless this node has requested it to find out whether
+            // another process has written in its name.
+            if self.sync.take_namesake_witness(sender.slot) {
+                cx.requests.raise_above = Some(life);
+            }
+            return true;
+        }
+        let is_unwritten = upto >= self.next_version(cx, members);
+        if is_unwritten {
+            cx.requests.raise_above = Some(life);
+        }
+        is_unwritten
+    }
+
     /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
     /// this node has requested the log because the peer's copy differs, it does not request this part again.
-    pub(super) fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
+    fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
         let gaps = &mut self.fetching.gaps;
         let Some(index) = gaps.find(owner, life) else { return };
         let requested_upto = gaps.get(index).known_upto;
@@ -295,13 +326,9 @@ impl States {
     /// Records which entries of this node's own damaged log have been restored: those after the version `base` and up
     /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
     /// damaged ([`Log::lost`]) until all of it has arrived.
-    pub(super) fn note_restored(&mut self, sender: Sender, log: u32, (base, upto): (u64, u64)) {
-        let &Log { owner, life, complete, .. } = self.store.log(log);
-        if self.fetching.gaps.find(owner, life).is_none() {
-            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
-            // another attempt.
-            let _is_recorded = self.add_listed_missing(sender, (owner, life), (0, complete));
-        }
+    fn note_restored(&mut self, sender: Sender, log: u32, (base, upto): (u64, u64)) {
+        let &Log { owner, life, .. } = self.store.log(log);
+        self.request_damaged_log(sender, log);
         let gaps = &mut self.fetching.gaps;
         let Some(index) = gaps.find(owner, life) else { return };
         gaps.fill(index, (base, upto), 0);
@@ -309,6 +336,16 @@ impl States {
         if gaps.complete_upto(index) == requested.known_upto {
             gaps.forget(index);
             self.store.log_mut(log).lost = requested.held_upto > 0;
+        }
+    }
+
+    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
+    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: u32) {
+        let &Log { owner, life, complete, .. } = self.store.log(log);
+        if self.fetching.gaps.find(owner, life).is_none() {
+            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
+            // another attempt.
+            let _is_recorded = self.add_listed_missing(sender, (owner, life), (0, complete));
         }
     }
 

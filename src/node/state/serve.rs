@@ -245,10 +245,10 @@ impl States {
         }
     }
 
-    /// Queues the next datagram of requested pages, if nothing else waits to be sent.
+    /// Queues the next datagram of requested pages, if nothing else waits to be sent. A node that has left sends none.
     pub(super) fn serve_next(&mut self, cx: &mut Context) {
         let now = cx.now;
-        if self.serving.open_count == 0 || !cx.outbox.is_empty() {
+        if self.serving.open_count == 0 || !cx.outbox.is_empty() || cx.phase == Phase::Left {
             return;
         }
         // Try again after a pause, even if nothing can be sent now.
@@ -306,14 +306,20 @@ impl States {
                 // Nothing of the range fits into the rest of this datagram, so the range begins the next one.
                 None if upto > range.after && !writer.is_empty() => break,
                 // The first entry of the range is too long for one datagram, so send it in pieces, and then continue
-                // after it. Do not do so in answer to state-wants (requests without a nonce): earlier builds send
-                // these, and such builds do not accept pages after a gap.
-                None if upto > range.after && transfer.nonce.is_some() && writer.needed() > writer.datagram_len() => {
+                // after it.
+                None if upto > range.after && writer.needed() > writer.datagram_len() => {
                     let first = log.and_then(|log| self.store.first_after(log, range.after));
                     let version = first.map_or(upto, |slot| self.store.get(slot).version());
                     let at = (range.after, transfer.chunks_sent);
                     let (written, ends) = first.map_or((0, true), |slot| self.write_piece(cx.now, writer, slot, at));
                     let transfer = &mut self.serving.transfers[index];
+                    if transfer.nonce.is_none() {
+                        // In answer to state-wants, a log ends with this first piece. The present build then requests
+                        // the other ones. Earlier builds ignore the piece, and do not accept pages after a gap.
+                        transfer.ranges.remove(0);
+                        transfer.last_entry = None;
+                        break;
+                    }
                     if written > 0 && !ends {
                         transfer.chunks_sent += written;
                         break;
