@@ -1,6 +1,7 @@
 //! Tests how the tags of a running node change.
 
-use bruit::sim::{HostId, World};
+use bruit::sim::{Fate, HostId, Passing, World};
+use bruit::wire::Kind;
 use bruit::{Class, Config, Event, Identity, Instant, Limits, Node, Params, Profile, Span, TagsError, Voters, Write};
 
 use super::support::{cluster, events, failures, join_one, own_incarnation, params};
@@ -90,4 +91,27 @@ fn voters_for_fences_change_only_with_a_restart() {
     assert_eq!(set(&mut node, "cache"), Ok(()), "neither of them votes");
     let refused = set(&mut node, "db").expect_err("it would become a voter");
     assert!(refused.starts_with("the tag \"role\" decides whether this node votes for fences"), "{refused}");
+}
+
+/// A quiet node hears little else than its two neighbours in the ring. It must notice that it differs from one of them,
+/// although the other one agrees.
+#[test]
+fn neighbours_that_both_missed_new_tags_catch_up() {
+    for seed in 1..=3 {
+        let mut world = World::new(seed);
+        let mut ring = cluster(&mut world, 100, &params(Profile::Lan, 108));
+        ring.sort_by_key(|host| world.id(*host));
+        world.run_for(Span::secs(30));
+        let tags = [("role", "db")];
+        let pair = [Some(ring[0]), Some(ring[1])];
+        let has_update = |p: &Passing<'_>| p.has(Kind::Profiles) || p.has(Kind::Claims);
+        world.meddle(Some(Box::new(
+            move |p| if pair.contains(&p.to) && has_update(p) { Fate::Drop } else { Fate::Pass },
+        )));
+        world.set_tags(ring[6], &tags).expect("it is short");
+        world.run_for(Span::secs(20));
+        world.meddle(None);
+        assert!(!all_know(&world, ring[6], &tags), "seed {seed}: the update was not missed");
+        assert!(world.run_until(Span::secs(60), |world| all_know(world, ring[6], &tags)).is_some(), "seed {seed}");
+    }
 }

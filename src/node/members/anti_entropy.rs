@@ -50,6 +50,8 @@ pub(in crate::node) struct Repair {
     /// The time since which the fingerprints of peers have differed from this node's. `None` if the last peer agreed,
     /// or if this node's fingerprint is not stable.
     differs_since: Option<Instant>,
+    /// The last pair of fingerprints that differed, and the time at which this node first saw this pair.
+    last_difference: Option<(FingerprintPair, Instant)>,
     /// The last time at which a peer had the same fingerprint as this node.
     agreed_at: Instant,
     /// Whether the datagram that is being processed has claims about members whose profiles this node lacks. Their ids
@@ -77,6 +79,7 @@ impl Repair {
     pub(in crate::node) fn new(now: Instant) -> Self {
         Self {
             differs_since: None,
+            last_difference: None,
             agreed_at: now,
             not_before: now,
             new_generations: 0,
@@ -91,6 +94,17 @@ impl Repair {
 
     pub(in crate::node) const fn memory_bytes() -> usize {
         PROFILES_MAX * (size_of::<NodeId>() + size_of::<u32>())
+    }
+
+    /// Notes that a peer's fingerprint differs from this node's, and returns since when the difference has lasted.
+    ///
+    /// It lasts while all peers differ, or while each peer that differs shows the same fingerprint, even if other peers
+    /// agree in between. The second rule is needed because a quiet node hears little else than its two neighbours in
+    /// the ring, and one of them may lack the same update as this node.
+    fn note_difference(&mut self, now: Instant, fingerprints: FingerprintPair) -> Instant {
+        let same = self.last_difference.filter(|(last, _)| *last == fingerprints);
+        let (_, first_seen) = *self.last_difference.insert(same.unwrap_or((fingerprints, now)));
+        first_seen.min(*self.differs_since.get_or_insert(now))
     }
 
     /// Notes that the profile of a member is to be requested.
@@ -154,15 +168,17 @@ impl Members {
         // same fingerprint was heard long ago.
         let has_not_agreed_for_long = now.since(self.repair.agreed_at) > settle * 10;
         let is_stable = self.fingerprint.stable_since().is_some_and(|since| now.since(since) >= settle);
+        if !is_stable {
+            self.repair.last_difference = None;
+        }
         if !is_stable && !has_not_agreed_for_long {
             self.repair.differs_since = None;
             return;
         }
-        // A difference usually has to last before it is repaired. But `differs_since` is reset whenever a peer agrees,
-        // and the members of this node's own zone usually agree. They send so often that a difference to another zone
-        // would never seem to last. So such a difference counts at once.
-        let since = if self.is_far(slot) { now - settle } else { *self.repair.differs_since.get_or_insert(now) };
+        // A difference usually has to last before it is repaired. But datagrams from another zone are rare, so a
+        // difference to it counts at once.
         let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
+        let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
         if now.since(since) < settle
             || now < self.repair.not_before
             || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)

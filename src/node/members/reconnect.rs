@@ -76,14 +76,14 @@ impl Members {
     }
 
     /// Sends a forgotten member the claim that it is dead at the incarnation `floor`. This node does so when it
-    /// receives a profile which says that the member is up in that same generation.
+    /// receives a profile which says that the member is up at that incarnation or a lower one.
     ///
-    /// The profile may be outdated, or may come from the other half of a partitioned cluster. Only the member itself
-    /// can decide this. If it is alive, it announces a higher incarnation, and then all members accept it again.
+    /// The profile may be outdated, or may come from the other half of a partitioned cluster. The member may also have
+    /// restarted, and joined through a seed that did not remember its generation. Only the member itself can show
+    /// that it is alive. It then announces a higher incarnation, and all members accept it again.
     pub(in crate::node) fn send_death_notice(&mut self, cx: &mut Context, profile: &Profile<'_>, floor: Incarnation) {
         let now = cx.now;
-        let may_send = cx.phase == Phase::Joined && floor.life() == profile.claim.incarnation.life();
-        if may_send && cx.budgets.repair.spend(now, 1) {
+        if cx.phase == Phase::Joined && cx.budgets.repair.spend(now, 1) {
             let message = Message::DeathNotice { subject: profile.claim.subject, at: floor };
             cx.push(Outgoing { to: profile.addr, receiver: Receiver::Stranger(Some(profile.boot)), message });
         }
