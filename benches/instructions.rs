@@ -29,7 +29,7 @@ use support::read::read;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 113_672;
+    pub const PING_AND_ACK: u64 = 109_872;
     /// 20 datagrams with 48 claims that the node knows.
     pub const KNOWN_CLAIMS: u64 = 96_176;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
@@ -39,17 +39,17 @@ mod counts {
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 134_068;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 541_315;
+    pub const QUIET_MINUTE: u64 = 535_677;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 20_903;
+    pub const KNOWN_RUMORS: u64 = 19_471;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 102_609;
+    pub const NEW_RUMORS: u64 = 86_751;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 124_986;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 261_201;
     /// A datagram with one ping, without a node.
-    pub const DECODE_PING: u64 = 287;
+    pub const DECODE_PING: u64 = 276;
     /// A datagram with 48 claims, without a node.
     pub const DECODE_CLAIMS: u64 = 2_290;
 }
