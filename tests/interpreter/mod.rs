@@ -21,6 +21,7 @@
 //!     CONDITION: all-see N up | A sees B STATE (or nothing) | all-see B STATE
 //!         | agree (all nodes know the same members) | quiet (they also see exactly the running nodes as up)
 //! clock   members A   events A (new ones)   notices A   counters A NAME,NAME   health A   phase A
+//! shared A KEY (the value of a key that all nodes may write)
 //! network (numbers of datagrams sent, lost and so on)   trace (a hash of all datagrams)
 //! disquiet (members that are seen in a wrong state, and missing rumors and keys)
 //! ```
@@ -89,7 +90,7 @@ impl Interpreter {
                 let missing = world.observer.missing(world);
                 Ok(disquiet(world).iter().chain(&missing).map(ToString::to_string).collect())
             }
-            "members" | "events" | "notices" | "counters" | "health" | "phase" => self.show(verb, rest),
+            "members" | "events" | "notices" | "counters" | "health" | "phase" | "shared" => self.show(verb, rest),
             _ => Err("no such command".to_owned()),
         };
         let broken = self.world.as_ref().and_then(|world| world.observer.found().first());
@@ -396,6 +397,7 @@ impl Interpreter {
         };
         match verb {
             "members" => Ok(print::members(node)),
+            "shared" => Ok(vec![print::shared(node, rest.get(1).ok_or("which key?")?)]),
             "health" => Ok(vec![node.health().to_string()]),
             "phase" => Ok(vec![format!("{:?}", node.phase()).to_lowercase()]),
             _ => print::counters(node.counters(), rest.get(1).ok_or("which counters?")?),

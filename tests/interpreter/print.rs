@@ -1,8 +1,10 @@
 //! Formats the results that test scripts print: one line for each item, and times in seconds with three decimals.
 
+use std::collections::BTreeSet;
+
 use bruit::sim::Tally;
 use bruit::wire::{Kind, State};
-use bruit::{Capacity, Counters, DropReason, Event, Instant, MemberRef, Node, Notice, Span};
+use bruit::{Capacity, Counters, DropReason, Event, Instant, MemberRef, Node, Notice, SharedValue, Span};
 
 pub fn time(at: Instant) -> String {
     span(at.since(Instant::ZERO))
@@ -126,4 +128,18 @@ pub fn tally(tally: &Tally) -> Vec<String> {
         ("inbox_lost", tally.inbox_lost),
     ];
     numbers.iter().filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {n}")).collect()
+}
+
+/// Returns the value of a shared key at a node.
+pub fn shared(node: &Node, key: &str) -> String {
+    match node.shared(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
+        SharedValue::Absent => "no value".to_owned(),
+        SharedValue::Bytes(bytes) => bytes.escape_ascii().to_string(),
+        SharedValue::Number(number) => number.to_string(),
+        SharedValue::Conflict => "conflict".to_owned(),
+        SharedValue::Set => {
+            let elements = node.shared_elements(key.as_bytes()).map(|element| element.escape_ascii().to_string());
+            format!("{:?}", elements.collect::<BTreeSet<_>>())
+        }
+    }
 }
