@@ -1,6 +1,6 @@
 //! Tests values that are too long for one datagram. They travel in pieces.
 
-use bruit::sim::{Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Death, Fate, HostId, Latency, Link, Spec, World};
 use bruit::{Class, Config, Limits, Profile, SharedOp, SharedValue, SharedWrite, Span, Write};
 
 use crate::state::support::{Cluster, Watch, converged, params, write};
@@ -50,6 +50,30 @@ fn long_values_reach_all_members_whole() {
         }
         assert!(world.run_until(Span::secs(20), |world| converged(world, &hosts)).is_some(), "loss {loss}");
     }
+}
+
+#[test]
+fn a_piece_that_never_arrives_is_requested_less_and_less() {
+    let (mut world, hosts) = cluster_of(3, 5, 0);
+    // The network drops the only piece that has these bytes. All others arrive twice, so each request seems to be
+    // answered in full.
+    let (mark, mut value) = (b"never arrives", vec![0; 63_000]);
+    value[40_000..][..mark.len()].copy_from_slice(mark);
+    let has_mark = move |bytes: &[u8]| bytes.windows(mark.len()).any(|part| part == mark);
+    let twice = Fate::Twice(Span::ZERO);
+    world.meddle(Some(Box::new(move |passing| if has_mark(passing.bytes) { Fate::Drop } else { twice })));
+    let set = SharedWrite { key: b"tokens", op: SharedOp::Set(&value), rule: None, class: Class::Urgent, wall_ms: 0 };
+    world.write_shared(hosts[0], set).expect("room");
+    let mut requests_in = |seconds| {
+        let requests = |world: &Cluster| world.running().map(|(_, node)| node.counters().state_fetches).sum::<u64>();
+        let before = requests(&world);
+        world.run_for(Span::secs(seconds));
+        requests(&world) - before
+    };
+    let (early, late) = (requests_in(60), requests_in(60));
+    assert!(early < 2_000 && late < early / 2, "{early} requests in the first minute, {late} in the second");
+    world.meddle(None);
+    assert!(world.run_until(Span::secs(600), |world| has(world, b"tokens", &value)).is_some());
 }
 
 #[test]
