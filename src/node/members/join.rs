@@ -540,7 +540,7 @@ impl Node {
         let now = self.cx.now;
         let own = self.members.table.get(LOCAL_SLOT).incarnation;
         let held = self.members.join.highest_held.map_or(own, |held| held.max(own));
-        let Some(incarnation) = held.max(self.states.last_written_life(&self.cx)).next_life() else { return };
+        let Some(incarnation) = held.max(self.states.last_written_life(&self.cx, held)).next_life() else { return };
         debug_assert!(incarnation > held, "no other instance of this name may seem newer");
         self.cx.phase = Phase::Joined;
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members);

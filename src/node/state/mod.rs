@@ -43,6 +43,7 @@
 //! - `owners`: handles owners that come up or go down
 //! - `obsolete`: removes contributions to shared keys that have no effect any more
 //! - `takeover`: takes over the contributions of members that have gone
+//! - `own_accounts`: checks what the contributions of other members say about this node's own writes
 //! - `accounts`: collects the *accounts* for a new contribution: what each generation of a member has contributed to a
 //!   shared key
 //! - `capacity`: makes room for new keys
@@ -60,6 +61,7 @@ mod long_entries;
 mod memory_errors;
 mod missing_ranges;
 mod obsolete;
+mod own_accounts;
 mod owners;
 mod printed;
 mod pull;

@@ -58,6 +58,7 @@ impl States {
     ///
     /// - If it is obsolete, removes it.
     /// - If it is this node's own, and has outdated copies of other contributions, writes it again without them.
+    /// - If it has a copy of an account that this node has removed, outdates the copy (see `own_accounts`).
     /// - If its writer has gone, and this node is the member that has to take over the content (see `takeover`), does
     ///   so.
     ///
@@ -79,6 +80,7 @@ impl States {
         if is_outdated && self.write_own_accounts_again(cx, members, slot, OtherAccounts::Keep) {
             return true;
         }
+        self.withdraw_copied_account(cx, members, slot);
         self.take_over(cx, members, slot)
     }
 

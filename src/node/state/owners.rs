@@ -1,7 +1,7 @@
 //! Handles owners that come up, go down or are forgotten, and their ephemeral entries: those that are valid only while
 //! their owner is up.
 
-use crate::id::{Incarnation, NodeId};
+use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -45,13 +45,6 @@ impl States {
             let member = members.table.get(slot);
             (slot == LOCAL_SLOT || member.state.is_up()) && member.incarnation.life() == life
         })
-    }
-
-    /// Returns the latest generation in which a node with this node's name has written, according to the logs that are
-    /// held here. The result is an incarnation with this generation and no refutations.
-    pub(in crate::node) fn last_written_life(&self, cx: &Context) -> Incarnation {
-        let logs = self.store.logs_in(cx.me.id, cx.me.id);
-        Incarnation::new(logs.map(|log| self.store.log(log).life).max().unwrap_or(0), 0)
     }
 
     /// Releases an empty log whose owner had already gone at the time `before`. If there are several, takes the one

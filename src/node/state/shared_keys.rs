@@ -446,9 +446,11 @@ impl States {
     }
 
     #[cfg(any(test, feature = "sim"))]
-    pub(in crate::node) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Stamp> + 'a {
-        let held = self.contributions_to(key);
-        held.flat_map(|(slot, held)| held.copied_stamps().chain(core::iter::once(self.stamp_of(slot))))
+    pub(in crate::node) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Stamp, Stamp)> + 'a {
+        self.contributions_to(key).flat_map(|(slot, held)| {
+            let holder = self.stamp_of(slot);
+            held.copied_stamps().chain(core::iter::once(holder)).map(move |write| (holder, write))
+        })
     }
 
     pub(in crate::node) fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
@@ -540,10 +542,11 @@ impl Node {
         self.states.shared_contributions(key)
     }
 
-    /// Returns the stamp of each contribution to a shared key. If a contribution has copies of other contributions,
-    /// also returns the stamp of the last write in each copy. Only tests and simulations use this.
+    /// Returns the writes that the contributions to a shared key hold: the contribution's own, and the last write in
+    /// each of its copies. Each pair has the stamp of the contribution, and then that of the write. Only tests and
+    /// simulations use this.
     #[cfg(any(test, feature = "sim"))]
-    pub(crate) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Stamp> + 'a {
+    pub(crate) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Stamp, Stamp)> + 'a {
         self.states.shared_writes(key)
     }
 

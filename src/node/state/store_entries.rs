@@ -46,6 +46,9 @@ impl States {
         }
         if entry.is_shared() {
             self.emit_conflict(cx, slot);
+            if from.is_some() {
+                self.note_named_writes(cx, members, slot);
+            }
         }
         if from.is_some() {
             self.apply_reset(cx, members, slot);

@@ -438,7 +438,10 @@ impl States {
             let is_own = self.is_own_present_contribution(cx, members, *slot);
             let since = |copy: &AccountCopy| if is_own { copy.since } else { self.next_version(cx, members) };
             let copies = held.copies(&writer).filter(|copy| !own_only || copy.stamp.has_same_generation(&writer));
-            for copy in copies {
+            // Another member's copy of this node's own account may have a later stamp, although the account has not
+            // changed. With that stamp, the account would survive a write that has unset it.
+            let is_known = |copy: &AccountCopy| !is_own && self.knows_own_account(cx, members, key, &copy.stamp);
+            for copy in copies.filter(|copy| !is_known(copy)) {
                 if !self.is_reliably_outdated(cx, key, *slot, &copy) {
                     accounts.add(AccountCopy { since: since(&copy), ..copy });
                 } else if self.proves_copies_outdated(key, &held, &copy.stamp) {

@@ -68,6 +68,11 @@ pub struct ContributionHead {
     pub clock: u64,
 }
 
+impl ContributionHead {
+    /// The length of the encoded head in bytes.
+    pub const LEN: usize = HEAD;
+}
+
 /// A copy of everything that one generation of a member has contributed to a key (its account), up to one of its
 /// writes. Another member keeps the copy after this member has gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! updates have spread.
 //!
 //! The check keeps a simple reference model, which contains each write that a node has accepted. Members that can
-//! exchange datagrams must hold the keys and values of that model. There are three exceptions:
+//! exchange datagrams must hold the keys and values of that model. There are four exceptions:
 //!
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
@@ -12,9 +12,12 @@
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
 //! - If some member has no room for another key, a member may lack writes, but not those that it says it has received
 //!   (rule R8).
+//! - If a member has missed for longer than `tombstone_retention` that a shared key was unset, the old value may come
+//!   back (see `unsets`). Members must only agree with each other.
 
 mod owned;
 mod shared;
+mod unsets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,9 +27,11 @@ use crate::merge_rule::MergeRule;
 use crate::node::{Node, Phase, SharedValue};
 use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, World, Written};
+use crate::state::Stamp;
 use crate::time::Instant;
 use owned::{OwnEntries, OwnKeys, OwnWrite};
 use shared::{SharedKeys, SharedRequest};
+use unsets::Unsets;
 
 /// Identifies a log: the writes that an owner has made in one generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +46,7 @@ struct LogId {
 pub(super) struct Replicas {
     own: OwnKeys,
     shared: SharedKeys,
+    unsets: Unsets,
     /// The processes that have written each log. Usually there is only one. Two processes of one name can have the same
     /// generation if they were in two separated parts of a cluster, or if no running node remembered the first one.
     processes: BTreeMap<LogId, BTreeSet<BootId>>,
@@ -102,6 +108,7 @@ impl Replicas {
             self.members.remove(&host);
             return;
         }
+        self.unsets.stepped(at, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {
             return;
@@ -117,10 +124,7 @@ impl Replicas {
     pub fn writing(&mut self, node: &Node, what: &Written<'_>) {
         self.requested = Some(match what {
             Written::Own(write) => Requested::Own(OwnWrite::of(write)),
-            Written::Shared(write) => {
-                let held = node.shared_writes(write.key).inserted();
-                Requested::Shared(write.key.to_vec(), SharedRequest::of(write, held))
-            }
+            Written::Shared(write) => Requested::Shared(write.key.to_vec(), SharedRequest::of(write, node)),
         });
     }
 
@@ -130,7 +134,13 @@ impl Replicas {
         let version = node.watermark(log.owner, log.generation);
         match self.requested.take() {
             Some(Requested::Own(write)) => self.own.add(log, write.accepted(at, node.me().boot, version)),
-            Some(Requested::Shared(key, request)) => self.shared.add(&key, log, version, request),
+            Some(Requested::Shared(key, request)) => {
+                if let Some(replaced) = request.unset_writes() {
+                    let stamp = Stamp { owner: log.owner, life: log.generation, version };
+                    self.unsets.add(&key, stamp, replaced.to_vec(), at + node.params().tombstone_retention);
+                }
+                self.shared.add(&key, log, version, request);
+            }
             None => {}
         }
     }
@@ -153,7 +163,8 @@ impl Replicas {
                     self.own.missing_received(world.now(), &received().only_at(node), &held)
                 } else {
                     let wrong = self.own.wrong(world.now(), &received(), &held);
-                    let wrong = wrong.or_else(|| self.shared.wrong(&received(), node));
+                    let wrong = wrong.or_else(|| self.shared.wrong(&received(), &self.unsets, node));
+                    let wrong = wrong.or_else(|| self.shared.difference(node, nodes.first()?.1));
                     wrong.or_else(|| first.as_ref().and_then(|first| held.difference(first)))
                 };
                 let wrong_root = || {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{LogId, MergeRule, ReceivedWrites, Value};
+use super::{LogId, MergeRule, ReceivedWrites, Unsets, Value};
 use crate::node::{Node, SharedOp, SharedWrite};
 use crate::sim::inserted::Inserted;
 use crate::state::{Stamp, greater};
@@ -31,12 +31,16 @@ pub(super) struct SharedRequest {
     wall_ms: u64,
     /// The writes of this key that the node had received before this request.
     held: Vec<Stamp>,
+    /// Those writes among `held` that the node had taken over from members that have gone.
+    taken_over: Vec<Stamp>,
 }
 
 impl SharedRequest {
-    /// Creates the record of a requested write. `held` are the writes of this key that the node had received before
-    /// this request.
-    pub fn of(write: &SharedWrite<'_>, held: Vec<Stamp>) -> Self {
+    /// Creates the record of a write that is requested from `node`.
+    pub fn of(write: &SharedWrite<'_>, node: &Node) -> Self {
+        let held = node.shared_writes(write.key).map(|(_, write)| write).inserted();
+        let is_taken_over = |(holder, write): &(Stamp, Stamp)| holder.owner == node.me().id && holder != write;
+        let taken_over = node.shared_writes(write.key).filter(is_taken_over).map(|(_, write)| write).inserted();
         let operation = match write.op {
             SharedOp::Set(value) => Operation::Set(value.to_vec()),
             SharedOp::Unset => Operation::Unset,
@@ -44,7 +48,12 @@ impl SharedRequest {
             SharedOp::Insert(element) => Operation::Insert(element.to_vec()),
             SharedOp::Remove(element) => Operation::Remove(element.to_vec()),
         };
-        Self { operation, rule: write.rule, wall_ms: write.wall_ms, held }
+        Self { operation, rule: write.rule, wall_ms: write.wall_ms, held, taken_over }
+    }
+
+    /// Returns the writes that this one replaces, if it unsets the key.
+    pub fn unset_writes(&self) -> Option<&[Stamp]> {
+        matches!(self.operation, Operation::Unset).then_some(&self.held)
     }
 }
 
@@ -85,6 +94,20 @@ impl Contribution {
     /// Returns whether this is a later contribution of the same writer in the same generation.
     fn follows(&self, other: &Self) -> bool {
         self.log() == other.log() && self.stamp.version > other.stamp.version
+    }
+
+    /// Returns this contribution without the parts from earlier generations of its writer that one of `all` has unset.
+    /// Nodes keep these parts separate, so a concurrent write of a later generation does not preserve them.
+    fn without_unset(&self, all: &[&Self]) -> Self {
+        let is_unset = |write: &Stamp| {
+            let log = LogId { owner: write.owner, generation: write.life };
+            let last = all.iter().filter(|c| c.log() == log).map(|c| c.stamp.version).max();
+            log != self.log() && all.iter().any(|c| c.absent && c.replaced.get(&log).copied() >= last)
+        };
+        let mut kept = self.clone();
+        kept.added.retain(|write, _| !is_unset(write));
+        kept.elements.retain(|write, _| !is_unset(write));
+        kept
     }
 
     /// Notes that this contribution replaces all writes that an owner has made in one generation (its log), up to this
@@ -144,7 +167,10 @@ impl SharedKeys {
         match request.operation {
             Operation::Unset => {}
             Operation::Set(value) => {
-                new.value = own().fold(value, |combined, c| combine(rule, combined, c.value.clone()));
+                // A contribution has only one value, so the values that its writer has taken over become its own.
+                let is_taken_over = |c: &&&Contribution| request.taken_over.iter().any(|copy| copy.covers(&c.stamp));
+                let included = own().chain(current.iter().filter(is_taken_over).filter(|c| !c.absent));
+                new.value = included.fold(value, |combined, c| combine(rule, combined, c.value.clone()));
             }
             Operation::Add(delta) => drop(new.added.insert(stamp, delta)),
             Operation::Insert(element) => {
@@ -164,11 +190,11 @@ impl SharedKeys {
     }
 
     /// Returns an error message for the first shared key that has a wrong value at a node.
-    pub fn wrong(&self, received: &ReceivedWrites, node: &Node) -> Option<String> {
-        self.0.iter().find_map(|(key, all)| {
+    pub fn wrong(&self, received: &ReceivedWrites, unsets: &Unsets, node: &Node) -> Option<String> {
+        self.0.iter().filter(|(key, _)| !unsets.may_be_undone(key)).find_map(|(key, all)| {
             // After a takeover, members forget the log of the writer. The write then counts as arrived if a
             // contribution has a copy of it.
-            let is_copied = |c: &Contribution| node.shared_writes(key).any(|write| write.covers(&c.stamp));
+            let is_copied = |c: &Contribution| node.shared_writes(key).any(|(_, write)| write.covers(&c.stamp));
             let has_arrived = |c: &&Contribution| received.contains(c.log(), c.stamp.version) || is_copied(c);
             let held: Vec<&Contribution> = all.iter().filter(has_arrived).collect();
             let has_lost_successor = |c: &Contribution| {
@@ -177,7 +203,8 @@ impl SharedKeys {
             if held.iter().any(|c| received.ambiguous.contains(&c.log()) || has_lost_successor(c)) {
                 return None;
             }
-            let current = not_replaced(&held);
+            let current: Vec<Contribution> = not_replaced(&held).iter().map(|c| c.without_unset(&held)).collect();
+            let current: Vec<&Contribution> = current.iter().collect();
             let got = Value::at(node, key);
             // After some time, nodes forget the removal of a value. So two values are correct: the one that is computed
             // with the removals, and the one without them.
@@ -185,6 +212,14 @@ impl SharedKeys {
             let expected = value(&current);
             let is_correct = got == expected || got == value(&without_removals);
             (!is_correct).then(|| format!("holds {got:?} as {}, not {expected:?}", key.escape_ascii()))
+        })
+    }
+
+    /// Returns an error message for the first shared key whose value at `node` is not the one at `other`.
+    pub fn difference(&self, node: &Node, other: &Node) -> Option<String> {
+        self.0.keys().find_map(|key| {
+            let (got, theirs) = (Value::at(node, key), Value::at(other, key));
+            (got != theirs).then(|| format!("holds {got:?} as {}, but another member {theirs:?}", key.escape_ascii()))
         })
     }
 }
