@@ -227,6 +227,7 @@ impl States {
             return;
         }
         self.postpone_comparison(members, now);
+        self.request_gap_from_owner(members, sender);
         let directions = Directions::between(cx.params.state_mode, listing.head.mode());
         let mut response = ListingResponse::new(directions, core::mem::take(&mut self.listed_logs));
         response.listed_logs.fill(0);

@@ -102,12 +102,12 @@ impl States {
         !owner_is_up && self.is_after_gap(cx, slot) && self.fetching.gaps.find(owner, life).is_none()
     }
 
-    /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for this node's
-    /// own entries.
+    /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
+    /// of this node's present generation.
     pub(super) fn is_after_gap(&self, cx: &Context, slot: u32) -> bool {
         let entry = self.store.get(slot);
         let log = self.store.log(entry.log());
-        entry.version() > log.complete && log.owner != cx.me.id
+        entry.version() > log.complete && !(log.owner == cx.me.id && log.owner_is_up)
     }
 
     /// Removes an entry that has expired, or a tombstone whose retention time is over. All members do so at the same

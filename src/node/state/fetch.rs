@@ -164,6 +164,23 @@ impl States {
         self.fetching.gaps.add_missing(log, versions, sender.slot.unwrap_or(NONE))
     }
 
+    /// Requests the missing versions of the sender's own log, if this node holds later ones. This is called when the two
+    /// compare their state.
+    ///
+    /// Listings show only how far logs are complete. So they do not reveal entries that a former process has written
+    /// under the sender's name and generation, if these entries lie after a gap. The request does, and makes the sender
+    /// take a higher generation.
+    pub(super) fn request_gap_from_owner(&mut self, members: &Members, sender: Sender) {
+        let Some(life) = sender.slot.map(|slot| members.table.get(slot).incarnation.life()) else { return };
+        let Some(log) = self.store.find_log(sender.id, life) else { return };
+        let complete = self.store.log(log).complete;
+        let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
+        if last > complete && self.fetching.gaps.find(sender.id, life).is_none() {
+            // If the table of gaps is full, the next comparison leads to another attempt.
+            let _is_recorded = self.add_listed_missing(sender, (sender.id, life), (complete, last));
+        }
+    }
+
     /// Stops requesting a log, because there is no room for more of its entries, or a long page was of no use. The next
     /// comparison finds the missing versions again.
     pub(super) fn stop_fetching(&mut self, members: &Members, now: Instant, owner: NodeId, life: u32) {

@@ -167,6 +167,7 @@ impl States {
         let Some(slot) = sender.slot.filter(|_| cx.phase == Phase::Joined) else { return };
         self.postpone_comparison(members, now);
         cx.differences.note_comparison_by_peer(now, FingerprintKind::State, members.peer_at(slot));
+        self.request_gap_from_owner(members, sender);
         let salt = raw.salt.get();
         let differs = |bucket: &usize| raw.marks[*bucket].get() != salted(self.store.bucket_sum(*bucket), salt);
         let mut differing = StateBuckets::default();
