@@ -61,6 +61,14 @@ impl Rumors {
         digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
     }
 
+    /// Returns the digest of an origin for a page of a walk. Unlike other digests, it always shows the highest sequence
+    /// number that this node knows. A node that has just joined learns from the page which rumors are older than its
+    /// membership, and would report those as lost that the page leaves out.
+    pub(super) fn digest_for_page(&mut self, cx: &Context, origin: u32) -> Digest {
+        let digest = self.digest_of(cx, origin);
+        Digest { ahead: saturated(self.origins.get(origin).window.highest() - digest.complete), ..digest }
+    }
+
     /// Returns a digest that shows exactly which rumor of an origin is the first that this node can supply. If it can
     /// supply more rumors than the 16 bits of the field `kept` can count, the digest leaves out the latest ones.
     pub(super) fn digest_of_first(&mut self, cx: &Context, origin: u32) -> Digest {

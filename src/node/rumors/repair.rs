@@ -146,7 +146,7 @@ impl Rumors {
     ///
     /// The answer is no in these cases:
     /// - A rumor has arrived that the origin published after this node joined.
-    /// - The member table holds this instance of the origin.
+    /// - The member table holds this instance of the origin, or has held a member of this name that is now forgotten.
     /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
     ///   yet.
     /// - This node joined so long ago that no member sends digests from that time any more.
@@ -158,7 +158,8 @@ impl Rumors {
         let joined_lately = self.joined_at.is_none_or(|joined_at| now.since(joined_at) < digests_end);
         let all_are_old = record.window.complete() == 0 || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = record.gap.is_some_and(|gap| now.since(gap.since) >= settle);
-        all_are_old && joined_lately && missing_for_long && !self.is_in_member_table(members, record)
+        let was_member = || self.is_in_member_table(members, record) || members.forgotten.get(record.id).is_some();
+        all_are_old && joined_lately && missing_for_long && !was_member()
     }
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this

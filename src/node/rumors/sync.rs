@@ -199,7 +199,7 @@ impl Rumors {
             .filter(|origin| self.sends_digests_of(cx, members, *origin))
             .collect();
         for origin in origins {
-            let written = writer.extend(Kind::RumorPage, &RawDigest::new(&self.digest_of(cx, origin)));
+            let written = writer.extend(Kind::RumorPage, &RawDigest::new(&self.digest_for_page(cx, origin)));
             debug_assert!(written, "the digests were counted");
         }
     }
