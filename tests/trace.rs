@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "8f7826b8ea47f376";
+const RECORDED: &str = "9d710f5c1d6ef758";
 
 #[test]
 fn recorded_trace_is_reproduced() {

@@ -351,9 +351,12 @@ impl Node {
         self.members.repair.to_send_len = 0;
         let source = UpdateSource::TableCopy { holder: sender.id, spread: true };
         for claim in listing.claims.iter().filter_map(crate::wire::RawClaim::get) {
-            let held = self.members.table.find(claim.subject).map(|s| self.members.table.get(s).incarnation);
-            let is_newer_generation = held.is_none_or(|held| claim.incarnation.life() > held.life());
-            if is_newer_generation && claim.state.is_up() && claim.subject != self.cx.me.id {
+            let table = &self.members.table;
+            let held = table.find(claim.subject);
+            let is_newer_generation =
+                held.is_none_or(|held| claim.incarnation.life() > table.get(held).incarnation.life());
+            let lacks_profile = is_newer_generation || held.is_some_and(|held| self.members.is_rival(held, &claim));
+            if lacks_profile && claim.state.is_up() && claim.subject != self.cx.me.id {
                 self.members.repair.add_wanted(claim.subject);
             } else if !is_newer_generation || claim.subject == self.cx.me.id {
                 let before = self.cx.counters.claims_news;

@@ -9,7 +9,7 @@ use crate::node::members::Members;
 use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
 use crate::node::receive::Sender;
-use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER};
+use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
 
 impl Members {
     /// Asks the sender of a datagram to introduce itself, because this node cannot decode the datagram.
@@ -44,6 +44,25 @@ impl Members {
     pub(in crate::node) fn introduce_to(&mut self, cx: &mut Context, slot: u32) {
         self.table.get_mut(slot).note_whois();
         self.probe(cx, slot);
+    }
+
+    /// Whether a claim says that another instance than the one in `slot` is up, in the same generation. This happens if
+    /// a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
+    pub(in crate::node) fn is_rival(&self, slot: u32, claim: &Claim) -> bool {
+        let held = self.table.get(slot);
+        claim.state.is_up() && claim.incarnation.life() == held.incarnation.life() && claim.boot != held.boot.short()
+    }
+
+    /// Sends the profile in `slot` to another instance of the same name and generation, which `rival` describes. If
+    /// that instance is alive, it begins a higher generation, so that this node can accept it. Otherwise this node would
+    /// ignore it until the two talk to each other, which members of different zones may never do.
+    #[cold]
+    pub(in crate::node) fn send_rival_profile(&mut self, cx: &mut Context, slot: u32, rival: &Profile<'_>) {
+        if cx.phase == Phase::Joined && cx.budgets.repair.spend(cx.now, 1) {
+            self.reply_with_only(slot);
+            let receiver = Receiver::Stranger(Some(rival.boot));
+            cx.push(Outgoing { to: rival.addr, receiver, message: Message::ProfileReply });
+        }
     }
 
     /// Answers a datagram that was meant for another instance of this node, because its sender does not know the

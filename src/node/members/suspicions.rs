@@ -301,9 +301,15 @@ impl Members {
     /// timeout.
     fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: u32) {
         let now = cx.now;
+        cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
+        // The last probe is repeated as long as no helper responds, and helpers ignore a node that they do not know. So
+        // one probe must stay free for the live members: only a ping introduces this node to them.
+        let is_repeated = self.suspicion(slot).evidence == Evidence::LastProbe;
+        if is_repeated && self.probes.len() + 1 >= cx.params.limits.probes {
+            return;
+        }
         cx.counters.last_questions += 1;
         self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::LastProbe);
-        cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
         self.probe(cx, slot);
     }
 

@@ -95,6 +95,10 @@ impl Members {
             self.apply_known(cx, slot, &claim, source);
         } else {
             cx.counters.claims_known += 1;
+            // If the instance has sent its profile itself, it gets the held one in answer to its introduction.
+            if self.is_rival(slot, &claim) && sender != claim.subject {
+                self.send_rival_profile(cx, slot, profile);
+            }
         }
     }
 
