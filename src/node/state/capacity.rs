@@ -117,6 +117,7 @@ impl States {
     /// Forgets a tombstone early. Raises the floor of the log to the version of the tombstone. An entry up to the floor
     /// that is not held here counts as removed, so this node does not accept it again from another member.
     pub(super) fn forget_removal(&mut self, cx: &mut Context, slot: u32) {
+        self.note_removed_contribution(cx, slot);
         let now = cx.now;
         let entry = *self.store.get(slot);
         let log = self.store.log_mut(entry.log());

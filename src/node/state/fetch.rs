@@ -164,12 +164,12 @@ impl States {
         self.fetching.gaps.add_missing(log, versions, sender.slot.unwrap_or(NONE))
     }
 
-    /// Requests the missing versions of the sender's own log, if this node holds later ones. This is called when the two
-    /// compare their state.
+    /// Requests the missing versions of the sender's own log, if this node holds later ones. This is called when the
+    /// two compare their state.
     ///
     /// Listings show only how far logs are complete. So they do not reveal entries that a former process has written
-    /// under the sender's name and generation, if these entries lie after a gap. The request does, and makes the sender
-    /// take a higher generation.
+    /// under the sender's name and generation, if these entries lie after a gap. The request reveals them: the sender
+    /// sees versions that it never wrote, and takes a higher generation.
     pub(super) fn request_gap_from_owner(&mut self, members: &Members, sender: Sender) {
         let Some(life) = sender.slot.map(|slot| members.table.get(slot).incarnation.life()) else { return };
         let Some(log) = self.store.find_log(sender.id, life) else { return };

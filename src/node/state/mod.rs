@@ -90,7 +90,7 @@ use missing_ranges::MissingRanges;
 use crate::bounded::{CompactTimers, TransmitQueue, boxed_slice};
 use crate::class::Class;
 use crate::limits::Limits;
-use crate::state::{Store, Watches};
+use crate::state::{Stamp, Store, Watches};
 use crate::time::Instant;
 use crate::wire::KEY_MAX;
 use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage};
@@ -121,6 +121,8 @@ pub(super) struct States {
     urgent_push: Option<UrgentPush>,
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
+    /// The latest write among the contributions to shared keys that this node has written and then removed.
+    latest_removed_contribution: Option<Stamp>,
     /// The time since which a rate limit has kept this node from pushing its urgent changes.
     push_held_since: Option<Instant>,
     /// The comparison of the replicated state that this node has begun with a peer. `None` if there is none in
@@ -203,6 +205,7 @@ impl States {
             urgent_push: None,
             push_held_since: None,
             own_writes: OwnWrites { unsent: false, sent_life: 0, sent_upto: 0, send_at: now },
+            latest_removed_contribution: None,
             pull_rounds_left: 0,
             root_changed_at: now,
             joined_at: now,

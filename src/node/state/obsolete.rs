@@ -13,7 +13,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::takeover::OtherAccounts;
-use crate::state::{Contribution, EntryStage, Stamp};
+use crate::state::{Contribution, Entry, EntryStage, Stamp};
 use crate::time::Instant;
 use crate::wire::{Draft, Nature, State, WholePage};
 
@@ -58,11 +58,11 @@ impl States {
     ///
     /// - If it is obsolete, removes it.
     /// - If it is this node's own, and has outdated copies of other contributions, writes it again without them.
-    /// - If it has a copy of an account that this node has removed, outdates the copy (see `own_accounts`).
+    /// - If the key has a copy of an account that this node has removed, outdates the copy (see `own_accounts`).
     /// - If its writer has gone, and this node is the member that has to take over the content (see `takeover`), does
     ///   so.
     ///
-    /// Returns whether anything was removed or written.
+    /// Returns whether the contribution was removed, written again or taken over.
     pub(super) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
         let entry = *self.store.get(slot);
         if !entry.is_shared() || entry.is_tombstone() || entry.stage() != EntryStage::Settled {
@@ -173,26 +173,41 @@ impl States {
     ///   node may never receive the write that superseded them, because a later write may have replaced it. If such a
     ///   contribution has content of this node's own that still counts, this node writes that content again, because
     ///   the member that had a copy of it may have gone since.
+    ///
+    /// Any other missing entry is written again. The sender has ignored it, because an earlier process with this node's
+    /// name had used its generation and version for an entry that is gone.
     pub(super) fn drop_what_peer_dropped(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
         let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.life();
         let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
-        let upto = head.upto.min(head.floor);
         let mut next = self.store.first_after(log, head.base);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
             let entry = *self.store.get(slot);
-            if entry.version() > upto {
+            if entry.version() > head.upto {
                 break;
             }
             if page.entries().any(|held| held.draft.version == entry.version()) {
                 continue;
             }
+            let next_write = next.map(|next| self.store.get(next).write_id());
+            let was_dropped = entry.version() <= head.floor;
+            // The sender may see an entry expire a little earlier than this node.
+            let may_have_expired = |ttl| entry.born.age(cx.now) + members.settle_time() * 2 >= ttl;
             if entry.is_tombstone() {
-                self.forget_removal(cx, slot);
-            } else if entry.is_shared() {
+                if was_dropped {
+                    self.forget_removal(cx, slot);
+                }
+            } else if entry.is_shared() && was_dropped {
                 self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
+            } else if !self.store.ttl(slot).is_some_and(may_have_expired) && !self.write_again(cx, members, slot) {
+                // The next comparison leads to another attempt.
+                cx.counters.state_refused += 1;
+            }
+            // A write may have made room by removing the next entry.
+            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
+                next = self.store.first_after(log, entry.version());
             }
         }
     }
@@ -279,7 +294,7 @@ impl States {
     /// Whether the member that made the write `stamp` is still in the same generation, and may have missed later
     /// changes. This is so if it is dead, because it may come back with its old contribution. It is also so if it is up
     /// but its record has changed lately, because it may have just come back.
-    fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
+    pub(super) fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
         members.table.find(stamp.owner).is_some_and(|writer| {
             let writer = members.table.get(writer);
             let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
@@ -291,6 +306,7 @@ impl States {
     /// Replaces this node's contribution to a shared key by a tombstone. Returns whether there was room for it.
     pub(super) fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
         debug_assert!(self.is_own_present_contribution(cx, members, slot));
+        self.note_removed_contribution(cx, slot);
         let class = self.store.get(slot).nature().class;
         let mut scratch = self.take_scratch();
         let key = self.store.key(slot);

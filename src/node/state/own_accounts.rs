@@ -1,7 +1,7 @@
 //! Checks what the contributions of other members say about this node's own writes to shared keys.
 //!
-//! A contribution can name a write, or have a copy of it, for much longer than members remember the writer. This matters
-//! to the writer in two ways:
+//! A contribution can have the stamp of a write long after members have forgotten the writer. This matters to the
+//! writer in two ways:
 //!
 //! - A new process with the same name must not use the generation of that write again. Otherwise its own writes would
 //!   seem to be overwritten already, or would seem to include what the former process had contributed.
@@ -10,6 +10,7 @@
 //!
 //! The head of `takeover` explains the words that are used here, such as *account* and *outdated*.
 
+use core::cmp::Ordering;
 use core::iter::successors;
 
 use crate::id::{Incarnation, NodeId};
@@ -18,15 +19,15 @@ use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
-use crate::state::{ContributionHead, ContributionWriter, Key, Removals, Stamp, elements_of};
+use crate::state::{Contribution, ContributionHead, ContributionWriter, Key, Removals, Stamp, elements_of};
 use crate::wire::Nature;
 
 impl States {
     /// Returns the latest generation in which a node with this node's name has written, according to the logs and the
     /// contributions that are held here. The result is an incarnation with this generation and no refutations.
     ///
-    /// `known` is the highest incarnation of the name that member tables show. A generation that a contribution names is
-    /// ignored if it is implausibly far above this.
+    /// `known` is the highest incarnation of the name that member tables show. A generation that a contribution names
+    /// is ignored if it is implausibly far above this.
     pub(in crate::node) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let store = &self.store;
         let in_logs = store.logs_in(cx.me.id, cx.me.id).map(|log| store.log(log).life).max();
@@ -38,14 +39,27 @@ impl States {
         named.filter(|named| named.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }
 
-    /// Asks for a higher generation if the received entry in `slot` names a write of this node's present generation that
-    /// this node has not made. A former process has made it, and this node did not hold the entry when it joined.
-    pub(super) fn note_named_writes(&self, cx: &mut Context, members: &Members, slot: u32) {
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        let is_unwritten = |stamp: Stamp| stamp.life == life && stamp.version >= self.next_version(cx, members);
-        if cx.is_member() && self.own_writes_named_by(cx, slot).any(is_unwritten) {
-            cx.requests.raise_above = Some(life);
+    /// Asks for a higher generation if the received entry in `slot` shows that an earlier process with this node's name
+    /// has written in the present generation or a later one. This node could not see that when it chose its generation.
+    pub(super) fn raise_if_generation_was_used(&self, cx: &mut Context, members: &Members, slot: u32) {
+        let own = members.table.get(LOCAL_SLOT).incarnation;
+        let is_unwritten = |stamp: &Stamp| match stamp.life.cmp(&own.life()) {
+            Ordering::Less => false,
+            Ordering::Equal => stamp.version >= self.next_version(cx, members) || self.is_foreign_copy(slot, stamp),
+            Ordering::Greater => Incarnation::new(stamp.life, 0).plausible_after(own),
+        };
+        let used = self.own_writes_named_by(cx, slot).filter(is_unwritten).map(|stamp| stamp.life).max();
+        if used.is_some() && cx.is_member() {
+            cx.requests.raise_above = cx.requests.raise_above.max(used);
         }
+    }
+
+    /// Whether the contribution in `slot` has a copy of the write `account`, although this node has never written that
+    /// account. `account` must have this node's name and present generation.
+    fn is_foreign_copy(&self, slot: u32, account: &Stamp) -> bool {
+        let is_copy = self.contribution_at(slot).is_some_and(|held| held.copied_stamps().any(|copy| copy == *account));
+        let is_damaged = self.store.find_log(account.owner, account.life).is_some_and(|log| self.store.log(log).lost);
+        is_copy && !is_damaged && !self.has_written(self.store.key(slot), account)
     }
 
     /// Returns the writes under this node's name that the entry in `slot` refers to: those that it has overwritten or
@@ -62,35 +76,50 @@ impl States {
         stamps.filter(move |stamp| stamp.owner == own_id)
     }
 
-    /// Whether `account` is a write of this node's present generation, so that its own log knows better than any copy:
-    /// either this node still has a contribution to the key, or it has removed the one with that write.
-    pub(super) fn knows_own_account(&self, cx: &Context, members: &Members, key: &[u8], account: &Stamp) -> bool {
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        if (account.owner, account.life) != (cx.me.id, life) {
-            return false;
+    /// Records that this node gives up the entry in `slot`, if this is one of its own contributions.
+    pub(super) fn note_removed_contribution(&mut self, cx: &Context, slot: u32) {
+        let stamp = self.stamp_of(slot);
+        if stamp.owner == cx.me.id && self.store.get(slot).is_shared() {
+            self.latest_removed_contribution = self.latest_removed_contribution.max(Some(stamp));
         }
-        let Some(log) = self.store.find_log(cx.me.id, life).map(|log| self.store.log(log)) else { return false };
-        let has_entry = self.store.contributions(key).any(|slot| self.stamp_of(slot).covers(account));
-        has_entry || !log.lost && account.version < log.floor
     }
 
-    /// Unsets this node's own account again, if the contribution in `slot` has a copy of it that still counts although
-    /// this node has removed its contribution.
+    /// Whether this node has written `account` to the key: it has an entry of the key that is at least as new, or has
+    /// removed a contribution that was. `account` must have this node's name and present generation.
+    fn has_written(&self, key: &[u8], account: &Stamp) -> bool {
+        self.latest_removed_contribution.is_some_and(|removed| removed.covers(account))
+            || self.store.contributions(key).any(|slot| self.stamp_of(slot).covers(account))
+    }
+
+    /// Whether this node's own log makes a copy of `account` redundant, because this node has written the account in
+    /// its present generation. It then either still has the account, or has removed it.
+    pub(super) fn own_log_covers(&self, cx: &Context, members: &Members, key: &[u8], account: &Stamp) -> bool {
+        let life = members.table.get(LOCAL_SLOT).incarnation.life();
+        (account.owner, account.life) == (cx.me.id, life) && self.has_written(key, account)
+    }
+
+    /// Writes an empty contribution to the key of the one in `slot`, if another member's contribution still counts a
+    /// copy of an account that this node has removed.
     ///
     /// A living member removes its contribution only if its account does not count any more (rule 2 in the head of
-    /// `takeover`). The new contribution names no writes. It outdates the copy only by being a later write of the
-    /// account's generation, so it leaves the accounts of other members as they are.
+    /// `takeover`). The empty contribution is a later write of the account's generation, so it outdates the copy. It
+    /// leaves the accounts of other members as they are.
     pub(super) fn withdraw_copied_account(&mut self, cx: &mut Context, members: &Members, slot: u32) {
-        let (key, by) = (self.store.key(slot), self.stamp_of(slot));
-        let Some(held) = self.contribution_at(slot).filter(|_| by.owner != cx.me.id) else { return };
-        let is_stale = held.copies(&by).any(|copy| {
-            self.knows_own_account(cx, members, key, &copy.stamp)
-                && !self.contributions_to(key).any(|(own, _)| self.is_own_present_contribution(cx, members, own))
-                && !self.is_superseded(key, slot)
-                && self.copy_counts(key, slot, &copy)
-        });
-        let Some(key) = Key::new(key).filter(|_| is_stale && cx.is_member()) else { return };
-        let head = ContributionHead { rule: held.head.rule, absent: true, retracts: false, clock: 0 };
+        let key = self.store.key(slot);
+        let Some(held) = self.contribution_at(slot).filter(|held| !held.head.absent) else { return };
+        let has_removed_account = |(holder, held): (u32, Contribution<'_>)| {
+            held.copies(&self.stamp_of(holder)).any(|copy| {
+                self.own_log_covers(cx, members, key, &copy.stamp)
+                    && !self.is_superseded(key, holder)
+                    && self.copy_counts(key, holder, &copy)
+            })
+        };
+        let must_withdraw = cx.is_member()
+            && self.latest_removed_contribution.is_some()
+            && !self.contributions_to(key).any(|(own, _)| self.is_own_present_contribution(cx, members, own))
+            && self.contributions_to(key).any(has_removed_account);
+        let Some(key) = Key::new(key).filter(|_| must_withdraw) else { return };
+        let head = ContributionHead { rule: held.head.rule, absent: true, retracts: true, clock: 0 };
         let mut value = [0; ContributionHead::LEN];
         let len = ContributionWriter::new(&head, &mut value, |_| Some(0)).map_or(0, |writer| writer.len());
         let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: false };

@@ -5,18 +5,22 @@ use arrayvec::ArrayVec;
 
 use crate::id::NodeId;
 use crate::node::context::Context;
+use crate::node::members::Members;
 use crate::node::state::States;
-use crate::state::{AccountCopy, Contribution, Dot, ElementsWriter, Removals, elements_of};
+use crate::state::{AccountCopy, Contribution, Dot, ElementsWriter, Removals, Stamp, elements_of};
 
 /// An element that this node adds to a set. The two numbers are this node's generation, and the version of the write
 /// that adds the element.
 type AddedElement<'a> = ((u32, u32), &'a [u8]);
 
-/// Several members can have added the same element. This says whether a contribution lists all of these additions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Additions {
-    All,
-    OneOfEachElement,
+/// How much a contribution to a set leaves out to save room. Each variant also leaves out what the one before it does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum LeftOut {
+    Nothing,
+    /// Removals that matter only if a dead member comes back with the removed element.
+    RemovalsForDeadMembers,
+    /// All but one addition of an element that several members have added.
+    RepeatedAdditions,
 }
 
 impl States {
@@ -47,28 +51,29 @@ impl States {
     }
 
     /// Writes the content of this node's next contribution to a set into `buf`, and returns its length. The content
-    /// combines the contributions in the slots `sources`, and may add or remove one element. If several members have
-    /// added the same element and not all of these additions fit, writes only one addition of each element.
+    /// combines the contributions in the slots `sources`, and may add or remove one element. If not everything fits,
+    /// leaves out what is least important (see [`LeftOut`]).
     pub(super) fn encode_set(
         &self,
         cx: &Context,
-        key: &[u8],
-        sources: &[u32],
+        members: &Members,
+        (key, sources): (&[u8], &[u32]),
         added: Option<AddedElement<'_>>,
         removed: Option<&[u8]>,
         buf: &mut [u8],
     ) -> Option<usize> {
-        let all = self.encode_elements(cx, key, sources, (added, removed), Additions::All, buf);
-        all.or_else(|| self.encode_elements(cx, key, sources, (added, removed), Additions::OneOfEachElement, buf))
+        [LeftOut::Nothing, LeftOut::RemovalsForDeadMembers, LeftOut::RepeatedAdditions]
+            .into_iter()
+            .find_map(|left_out| self.encode_elements(cx, members, (key, sources), (added, removed), left_out, buf))
     }
 
     fn encode_elements(
         &self,
         cx: &Context,
-        key: &[u8],
-        sources: &[u32],
+        members: &Members,
+        (key, sources): (&[u8], &[u32]),
         (added, removed): (Option<AddedElement<'_>>, Option<&[u8]>),
-        additions: Additions,
+        left_out: LeftOut,
         buf: &mut [u8],
     ) -> Option<usize> {
         let me = cx.me.id;
@@ -100,7 +105,7 @@ impl States {
             })
         };
         for (Dot { life, tag, .. }, element) in added_by_me(true) {
-            if additions == Additions::All || !writer.has(element) {
+            if left_out < LeftOut::RepeatedAdditions || !writer.has(element) {
                 writer.add_element((life, tag), element)?;
             }
         }
@@ -109,14 +114,19 @@ impl States {
         }
         let mut owners: ArrayVec<NodeId, { u8::MAX as usize }> = ArrayVec::new();
         for (Dot { owner, life, tag }, element) in added_by_me(false) {
-            if additions == Additions::All || !writer.has(element) {
+            if left_out < LeftOut::RepeatedAdditions || !writer.has(element) {
                 writer.add_element((life, tag), element)?;
                 owners.try_push(owner).ok()?;
             }
         }
         // Repeat the removals of earlier contributions as long as any contribution may still have the removed element.
+        // The member that added it may also seem dead, and come back with its contribution.
+        let may_return = |&Dot { owner, life, tag }: &Dot| {
+            let added = Stamp { owner, life, version: tag.into() };
+            left_out == LeftOut::Nothing && self.may_have_missed_writes(cx.now, members, &added)
+        };
         for source in sources.iter().filter_map(|slot| self.contribution_at(*slot)) {
-            for removal in Removals::of(source.content).filter(|removal| self.may_be_held(key, *removal)) {
+            for removal in Removals::of(source.content).filter(|dot| self.may_be_held(key, *dot) || may_return(dot)) {
                 writer.add_removal(removal)?;
             }
         }

@@ -235,12 +235,12 @@ impl States {
                 let added = Some(((life, tag), element));
                 ContributionWriter::new(&head, buf, |rest| {
                     let room = rest.len().checked_sub(stamps_len)?;
-                    self.encode_set(cx, key, &sources, added, None, &mut rest[..room])
+                    self.encode_set(cx, members, (key, &sources), added, None, &mut rest[..room])
                 })
             }
             SharedOp::Remove(element) => ContributionWriter::new(&head, buf, |rest| {
                 let room = rest.len().checked_sub(stamps_len)?;
-                self.encode_set(cx, key, &sources, None, Some(element), &mut rest[..room])
+                self.encode_set(cx, members, (key, &sources), None, Some(element), &mut rest[..room])
             }),
         };
         let mut writer = writer.ok_or(too_long(max + 1))?;

@@ -47,7 +47,7 @@ impl States {
         if entry.is_shared() {
             self.emit_conflict(cx, slot);
             if from.is_some() {
-                self.note_named_writes(cx, members, slot);
+                self.raise_if_generation_was_used(cx, members, slot);
             }
         }
         if from.is_some() {

@@ -316,7 +316,7 @@ impl States {
                 let copies = ContributionWriter::copies_len_max(accounts.copies.len());
                 let named = copies + sources.len() * Stamp::LEN + SPARE;
                 let room = rest.len().checked_sub(named)?;
-                self.encode_set(cx, key, sources, None, None, &mut rest[..room])
+                self.encode_set(cx, members, (key, sources), None, None, &mut rest[..room])
             }
             MergeRule::Max | MergeRule::Min | MergeRule::Conflict | MergeRule::Latest => {
                 let values = sources.iter().filter_map(|slot| Some(self.contribution_at(*slot)?.content));
@@ -438,9 +438,10 @@ impl States {
             let is_own = self.is_own_present_contribution(cx, members, *slot);
             let since = |copy: &AccountCopy| if is_own { copy.since } else { self.next_version(cx, members) };
             let copies = held.copies(&writer).filter(|copy| !own_only || copy.stamp.has_same_generation(&writer));
-            // Another member's copy of this node's own account may have a later stamp, although the account has not
-            // changed. With that stamp, the account would survive a write that has unset it.
-            let is_known = |copy: &AccountCopy| !is_own && self.knows_own_account(cx, members, key, &copy.stamp);
+            // Another member's copy of this node's account has the stamp of this node's last contribution, which may
+            // only have repeated the account. Keep the original stamp, so that a write that has unset it still covers
+            // it.
+            let is_known = |copy: &AccountCopy| !is_own && self.own_log_covers(cx, members, key, &copy.stamp);
             for copy in copies.filter(|copy| !is_known(copy)) {
                 if !self.is_reliably_outdated(cx, key, *slot, &copy) {
                     accounts.add(AccountCopy { since: since(&copy), ..copy });

@@ -206,29 +206,34 @@ impl States {
                 // Contributions to shared keys stay valid in the new generation.
                 continue;
             }
-            let entry: Entry = *self.store.get(slot);
-            let (key, value) = self.store.key_value(slot);
-            let (key_len, len) = (key.len(), key.len() + value.len());
-            if len > self.scratch.len() {
-                // A former process of this node had a higher limit for values, so this entry is too long now.
-                cx.counters.state_refused += 1;
-                self.drop_entry(now, slot);
-                continue;
-            }
-            let mut scratch = core::mem::take(&mut self.scratch);
-            scratch[..key_len].copy_from_slice(key);
-            scratch[key_len..len].copy_from_slice(value);
-            let age_ms = entry.born.age(now).as_millis();
-            let ttl = self.store.ttl(slot).map(|ttl| ttl.saturating_sub(Span::millis(age_ms)));
-            let (key, value) = scratch[..len].split_at(key_len);
-            let again = self.write_own(cx, members, key, value, entry.nature(), ttl);
-            self.scratch = scratch;
-            if again.is_err() {
-                // The write was refused. Usually, the entry is a tombstone, and there is nothing to remove in the new
-                // generation. Otherwise there is no room for the new log.
-                cx.counters.state_refused += u64::from(!entry.is_tombstone());
+            let is_tombstone = self.store.get(slot).is_tombstone();
+            if !self.write_again(cx, members, slot) {
+                // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
+                // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
+                // values.
+                cx.counters.state_refused += u64::from(!is_tombstone);
                 self.drop_entry(now, slot);
             }
         }
+    }
+
+    /// Writes the entry in `slot` again as this node's next write, with the rest of its time to live. Returns `false`
+    /// if the write is refused, or if a memory error has damaged the entry.
+    pub(super) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+        let entry: Entry = *self.store.get(slot);
+        let (key, value) = self.store.key_value(slot);
+        let (key_len, len) = (key.len(), key.len() + value.len());
+        if len > self.scratch.len() || !self.is_intact(slot) {
+            return false;
+        }
+        let mut scratch = core::mem::take(&mut self.scratch);
+        scratch[..key_len].copy_from_slice(key);
+        scratch[key_len..len].copy_from_slice(value);
+        let age_ms = entry.born.age(cx.now).as_millis();
+        let ttl = self.store.ttl(slot).map(|ttl| ttl.saturating_sub(Span::millis(age_ms)));
+        let (key, value) = scratch[..len].split_at(key_len);
+        let written = self.write_own(cx, members, key, value, entry.nature(), ttl);
+        self.scratch = scratch;
+        written.is_ok()
     }
 }

@@ -8,8 +8,7 @@
 //! ```
 //!
 //! Flag 1 means that the writer has unset the key. Flag 2 only occurs together with flag 1. It means that the writer
-//! does not unset the key, but withdraws what it contributed in a former generation. (This version accepts such
-//! contributions, but writes none.)
+//! does not unset the key, but only withdraws what it has contributed itself.
 //!
 //! An *account* is everything that one generation of a member has contributed to the key. If a member has gone, a
 //! living one keeps a copy of the departed member's account, and includes it in each of its own writes to the key. If
@@ -60,8 +59,8 @@ pub struct ContributionHead {
     pub rule: MergeRule,
     /// Whether the writer has unset the key.
     pub absent: bool,
-    /// Whether the contribution only withdraws what its writer contributed in a former generation. It then neither sets
-    /// nor unsets the key.
+    /// Whether the contribution only withdraws what its writer has contributed. It then neither sets nor unsets the
+    /// key.
     pub retracts: bool,
     /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
     /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].

@@ -12,8 +12,8 @@
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
 //! - If some member has no room for another key, a member may lack writes, but not those that it says it has received
 //!   (rule R8).
-//! - If a member has missed for longer than `tombstone_retention` that a shared key was unset, the old value may come
-//!   back (see `unsets`). Members must only agree with each other.
+//! - If a write that unsets a shared key does not reach a member within `tombstone_retention`, the old value may come
+//!   back in some cases (see `unsets`). Members must only agree with each other.
 
 mod owned;
 mod shared;

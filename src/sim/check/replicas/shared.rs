@@ -191,7 +191,7 @@ impl SharedKeys {
 
     /// Returns an error message for the first shared key that has a wrong value at a node.
     pub fn wrong(&self, received: &ReceivedWrites, unsets: &Unsets, node: &Node) -> Option<String> {
-        self.0.iter().filter(|(key, _)| !unsets.may_be_undone(key)).find_map(|(key, all)| {
+        self.0.iter().filter(|(key, _)| !unsets.may_be_undone(key, received)).find_map(|(key, all)| {
             // After a takeover, members forget the log of the writer. The write then counts as arrived if a
             // contribution has a copy of it.
             let is_copied = |c: &Contribution| node.shared_writes(key).any(|(_, write)| write.covers(&c.stamp));
