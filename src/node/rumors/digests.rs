@@ -62,8 +62,8 @@ impl Rumors {
     }
 
     /// Returns the digest of an origin for a page of a walk. Unlike other digests, it always shows the highest sequence
-    /// number that this node knows. A node that has just joined learns from the page which rumors are older than its
-    /// membership, and would report those as lost that the page leaves out.
+    /// number that this node knows. A new member uses the page to learn which rumors were published before it joined.
+    /// It would report any omitted rumor as lost.
     pub(super) fn digest_for_page(&mut self, cx: &Context, origin: u32) -> Digest {
         let digest = self.digest_of(cx, origin);
         Digest { ahead: saturated(self.origins.get(origin).window.highest() - digest.complete), ..digest }

@@ -156,7 +156,9 @@ impl Rumors {
         let digests_end = cx.params.rumor_retention + settle;
         let record = self.origins.get(origin);
         let joined_lately = self.joined_at.is_none_or(|joined_at| now.since(joined_at) < digests_end);
-        let all_are_old = record.window.complete() == 0 || self.joined_at.is_some_and(|at| record.last_published < at);
+        let is_first_missing = record.window.complete() == 0;
+        let has_none = is_first_missing && record.window.arrived_after(self.origins.bits(origin), 0) == 0;
+        let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = record.gap.is_some_and(|gap| now.since(gap.since) >= settle);
         let was_member = || self.is_in_member_table(members, record) || members.forgotten.get(record.id).is_some();
         all_are_old && joined_lately && missing_for_long && !was_member()
