@@ -121,6 +121,8 @@ messages! {
     Whois { counter: u32 } Alone => node.cx.put(writer, Kind::Whois, &RawWhois { counter: counter.into() });
     /// Introduces this node to the receiver. Contains only this node's own profile.
     Introduction Alone => node.members.write_own_profile(&mut node.cx, writer);
+    /// The profile in a slot of the member table. It belongs to another instance with the receiver's name.
+    HeldProfile { slot: u32 } Alone => node.members.write_held_profile(&mut node.cx, slot, writer);
     /// Informs the receiver that it was declared dead at the incarnation `at`.
     DeathNotice { subject: NodeId, at: Incarnation } Alone =>
         node.members.write_death_notice(&mut node.cx, outgoing, subject, at, writer);

@@ -90,8 +90,8 @@ impl Members {
     #[cold]
     fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: u32) {
         if cx.phase == Phase::Joined && cx.admit_stranger(sender.addr) {
-            self.reply_with_only(slot);
-            cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message: Message::ProfileReply });
+            let message = Message::HeldProfile { slot };
+            cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
         }
     }
 }

@@ -301,23 +301,24 @@ impl Members {
         }
     }
 
-    /// Makes the profile of the member at a slot the only one that the next [`Message::ProfileReply`] contains.
-    pub(in crate::node) fn reply_with_only(&mut self, slot: u32) {
-        self.repair.to_send_len = 0;
-        self.repair.add_to_send(slot);
-    }
-
     /// Selects the profiles that the sender of a listing lacks. They belong to members in the range of the listing that
-    /// are up in this node's table, and that the listing omits or contains with an older incarnation. Returns one of
-    /// the omitted members that are in other zones, if there are any.
+    /// are up in this node's table, and that the listing omits or contains with an older incarnation.
+    ///
+    /// Returns a member of another zone whose death this node may have missed, if there is one: the listing omits it,
+    /// or has a later generation of it that has gone.
     fn find_profiles_to_send(&mut self, listing: &Listing<'_>) -> Option<u32> {
         let mut unknown_far = None;
         for slot in self.table.range(listing.first(), listing.last()) {
             let member = self.table.get(slot);
             let listed = listing.claims.iter().filter_map(crate::wire::RawClaim::get).find(|c| c.subject == member.id);
-            if member.state.is_up() && listed.is_none_or(|c| c.incarnation < member.incarnation) {
+            if !member.state.is_up() {
+                continue;
+            }
+            if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.life() > member.incarnation.life()) {
+                unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| self.is_far(*slot)));
+            }
+            if listed.is_none_or(|c| c.incarnation < member.incarnation) {
                 self.repair.add_to_send(slot);
-                unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| listed.is_none() && self.is_far(*slot)));
             }
         }
         unknown_far
@@ -355,7 +356,8 @@ impl Node {
             let held = table.find(claim.subject);
             let is_newer_generation =
                 held.is_none_or(|held| claim.incarnation.life() > table.get(held).incarnation.life());
-            let lacks_profile = is_newer_generation || held.is_some_and(|held| self.members.is_rival(held, &claim));
+            let lacks_profile =
+                is_newer_generation || held.is_some_and(|held| self.members.is_namesake_in_generation(held, &claim));
             if lacks_profile && claim.state.is_up() && claim.subject != self.cx.me.id {
                 self.members.repair.add_wanted(claim.subject);
             } else if !is_newer_generation || claim.subject == self.cx.me.id {

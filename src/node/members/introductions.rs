@@ -46,22 +46,21 @@ impl Members {
         self.probe(cx, slot);
     }
 
-    /// Whether a claim says that another instance than the one in `slot` is up, in the same generation. This happens if
-    /// a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
-    pub(in crate::node) fn is_rival(&self, slot: u32, claim: &Claim) -> bool {
+    /// Whether a claim says that an instance other than the one in `slot` is up, in the same generation. This happens
+    /// if a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
+    pub(in crate::node) fn is_namesake_in_generation(&self, slot: u32, claim: &Claim) -> bool {
         let held = self.table.get(slot);
         claim.state.is_up() && claim.incarnation.life() == held.incarnation.life() && claim.boot != held.boot.short()
     }
 
-    /// Sends the profile in `slot` to another instance of the same name and generation, which `rival` describes. If
-    /// that instance is alive, it begins a higher generation, so that this node can accept it. Otherwise this node would
-    /// ignore it until the two talk to each other, which members of different zones may never do.
+    /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
+    /// begins a higher generation, so that this node can accept it. Otherwise this node would ignore it until the two
+    /// talk to each other, which members of different zones may never do.
     #[cold]
-    pub(in crate::node) fn send_rival_profile(&mut self, cx: &mut Context, slot: u32, rival: &Profile<'_>) {
+    pub(in crate::node) fn send_held_profile_to_namesake(&self, cx: &mut Context, slot: u32, namesake: &Profile<'_>) {
         if cx.phase == Phase::Joined && cx.budgets.repair.spend(cx.now, 1) {
-            self.reply_with_only(slot);
-            let receiver = Receiver::Stranger(Some(rival.boot));
-            cx.push(Outgoing { to: rival.addr, receiver, message: Message::ProfileReply });
+            let receiver = Receiver::Stranger(Some(namesake.boot));
+            cx.push(Outgoing { to: namesake.addr, receiver, message: Message::HeldProfile { slot } });
         }
     }
 

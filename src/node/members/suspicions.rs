@@ -302,8 +302,9 @@ impl Members {
     fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: u32) {
         let now = cx.now;
         cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
-        // The last probe is repeated as long as no helper responds, and helpers ignore a node that they do not know. So
-        // one probe must stay free for the live members: only a ping introduces this node to them.
+        // The last probe is repeated as long as no helper responds. Keep one of the `limits.probes` slots free for
+        // regular probes. If the others have forgotten this node, they ignore its ping-requests until a ping introduces
+        // it.
         let is_repeated = self.suspicion(slot).evidence == Evidence::LastProbe;
         if is_repeated && self.probes.len() + 1 >= cx.params.limits.probes {
             return;

@@ -95,9 +95,10 @@ impl Members {
             self.apply_known(cx, slot, &claim, source);
         } else {
             cx.counters.claims_known += 1;
-            // If the instance has sent its profile itself, it gets the held one in answer to its introduction.
-            if self.is_rival(slot, &claim) && sender != claim.subject {
-                self.send_rival_profile(cx, slot, profile);
+            // If the other instance is the sender, `after_sections` replies with the profile that is held here.
+            let is_from_third_member = sender != claim.subject && source != UpdateSource::Gossip { from: None };
+            if is_from_third_member && self.is_namesake_in_generation(slot, &claim) {
+                self.send_held_profile_to_namesake(cx, slot, profile);
             }
         }
     }

@@ -146,6 +146,13 @@ impl Members {
         cx.put(writer, Kind::Claims, &RawClaim::new(&claim));
     }
 
+    /// Writes the profile of the member in `slot`, unless the member was forgotten in the meantime.
+    pub(in crate::node) fn write_held_profile(&mut self, cx: &mut Context, slot: u32, writer: &mut Writer<'_>) {
+        if self.table.at(slot).is_some() && self.table.profile(slot, self.claim_to_send(slot, 0)).write(writer) {
+            cx.counters.sent_one(Kind::Profiles);
+        }
+    }
+
     /// Writes requests for the profiles that this node lacks.
     pub(in crate::node) fn write_wants(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         for i in 0..self.repair.wanted_len {
