@@ -17,6 +17,7 @@
 //!
 //! - `gossip`: sends changes, at once if they are urgent, and in gossip rounds
 //! - `receive_pages`: applies the pages of other members
+//! - `own_pages`: handles pages of this node's own log that other members send back
 //! - `store_entries`: stores received and written entries, and drops those that they replace.
 //! - `long_entries`: sends and receives entries that are too long for one datagram
 //! - `pull`: asks other members for changes, if this node is configured to pull
@@ -62,6 +63,7 @@ mod memory_errors;
 mod missing_ranges;
 mod obsolete;
 mod own_accounts;
+mod own_pages;
 mod owners;
 mod printed;
 mod pull;

@@ -8,14 +8,13 @@
 //!
 //! The head of `takeover` explains the words that are used here, such as *superseded* and *outdated*.
 
-use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::takeover::OtherAccounts;
-use crate::state::{Contribution, Entry, EntryStage, Stamp};
+use crate::state::{Contribution, EntryStage, Stamp};
 use crate::time::Instant;
-use crate::wire::{Draft, Nature, State, WholePage};
+use crate::wire::{Draft, Nature, State};
 
 /// The number of settle times within which a member that has come back should have compared its state with others. A
 /// settle time is the time in which a change reaches all members.
@@ -164,59 +163,11 @@ impl States {
         cx.counters.state_obsolete += 1;
     }
 
-    /// Handles a page in which another member sends back entries that this node itself has written. Gives up two kinds
-    /// of entries that are missing in the page, because the sender has dropped them:
-    ///
-    /// - Tombstones that the sender has forgotten because its store was full. Otherwise both nodes would differ until
-    ///   this node forgets them too.
-    /// - Contributions to shared keys that were superseded while other members believed that this node had gone. This
-    ///   node may never receive the write that superseded them, because a later write may have replaced it. If such a
-    ///   contribution has content of this node's own that still counts, this node writes that content again, because
-    ///   the member that had a copy of it may have gone since.
-    ///
-    /// Any other missing entry is written again. The sender has ignored it, because an earlier process with this node's
-    /// name had used its generation and version for an entry that is gone.
-    pub(super) fn drop_what_peer_dropped(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
-        let head = page.head();
-        let own_log = self.store.find_log(head.owner, head.life);
-        let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.life();
-        let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
-        let mut next = self.store.first_after(log, head.base);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            let entry = *self.store.get(slot);
-            if entry.version() > head.upto {
-                break;
-            }
-            if page.entries().any(|held| held.draft.version == entry.version()) {
-                continue;
-            }
-            let next_write = next.map(|next| self.store.get(next).write_id());
-            let was_dropped = entry.version() <= head.floor;
-            // The sender may see an entry expire a little earlier than this node.
-            let may_have_expired = |ttl| entry.born.age(cx.now) + members.settle_time() * 2 >= ttl;
-            if entry.is_tombstone() {
-                if was_dropped {
-                    self.forget_removal(cx, slot);
-                }
-            } else if entry.is_shared() && was_dropped {
-                self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
-            } else if !self.store.ttl(slot).is_some_and(may_have_expired) && !self.write_again(cx, members, slot) {
-                // The next comparison leads to another attempt.
-                cx.counters.state_refused += 1;
-            }
-            // A write may have made room by removing the next entry.
-            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
-                next = self.store.first_after(log, entry.version());
-            }
-        }
-    }
-
     /// Removes this node's contribution to a shared key, because it is obsolete or other members have dropped it. But
     /// if a part of its content still counts, writes that part again instead, because it is not certain that another
     /// member has a copy of it. `others` says whether the copies of other members' contributions are written again too.
     /// Returns whether anything was written.
-    fn give_up_own_contribution(
+    pub(super) fn give_up_own_contribution(
         &mut self,
         cx: &mut Context,
         members: &Members,

@@ -10,7 +10,6 @@ use arrayvec::ArrayVec;
 
 use crate::class::Class;
 use crate::id::NodeId;
-use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
@@ -53,7 +52,7 @@ enum Watermark {
 
 /// The sender of a page, with the facts about the page that are needed to apply each of its entries.
 #[derive(Clone, Copy, Debug)]
-struct PageSource {
+pub(super) struct PageSource {
     sender: Sender,
     /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
     transit: Span,
@@ -64,7 +63,7 @@ struct PageSource {
 
 /// The result of applying one entry of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EntryResult {
+pub(super) enum EntryResult {
     /// The entry was stored.
     New,
     /// The entry was not needed: it is held already, or it was superseded or removed, or has expired.
@@ -113,7 +112,7 @@ impl States {
         };
         if self.is_own_present_log(cx, members, head.owner, head.life) {
             self.on_own_generation(cx, members, sender, page);
-            self.drop_what_peer_dropped(cx, members, page);
+            self.handle_omitted_entries(cx, members, page);
             return;
         }
         let held = self.store.find_log(head.owner, head.life);
@@ -234,123 +233,8 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Whether a log belongs to this node's own name, and to its present generation or a later one.
-    pub(super) fn is_own_present_log(&self, cx: &Context, members: &Members, owner: NodeId, life: u32) -> bool {
-        owner == cx.me.id && cx.is_member() && life >= members.table.get(LOCAL_SLOT).incarnation.life()
-    }
-
-    /// Handles a page with writes under this node's own name, from its present generation or a later one. If a peer
-    /// holds writes of the present generation that this node has not made, another process with its name has made them,
-    /// and no member remembered them when this node joined. This node then takes a higher generation (rules R1 and R9
-    /// in `docs/rules.md`), and writes its entries again. Otherwise the page can only supply entries that a memory
-    /// error has destroyed here (rule R20).
-    fn on_own_generation(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &WholePage<'_>) {
-        let head = page.head();
-        if self.note_unwritten(cx, members, sender, head.life, head.upto) {
-            return;
-        }
-        let own_log = self.store.find_log(head.owner, head.life);
-        let is_of_other_process = |entry: StateEntry<'_>| {
-            let held = own_log.and_then(|log| self.store.find_version(log, entry.draft.version));
-            held.is_some_and(|slot| self.store.get(slot).check != entry.draft.check)
-        };
-        if page.entries().any(is_of_other_process) {
-            cx.requests.raise_above = Some(head.life);
-        } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
-            self.restore_own_entries(cx, members, sender, log, page);
-        } else {
-            self.on_page_from(cx, members, sender.slot);
-            self.note_compared((head.owner, head.life), (head.base, head.upto));
-        }
-    }
-
-    /// Returns whether a page in this node's name has versions that this node never wrote. `life` is the generation of
-    /// the page, which is the present or a later one, and `upto` is its last version. If so, asks for a higher
-    /// generation. For a page of a later generation, it does so only if this node has requested the page.
-    pub(super) fn note_unwritten(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        life: u32,
-        upto: u64,
-    ) -> bool {
-        if life > members.table.get(LOCAL_SLOT).incarnation.life() {
-            // The page is from a later generation of this node's name. If a process with that generation is up, a
-            // membership update reports it. So ignore the page, unless this node has requested it to find out whether
-            // another process has written in its name.
-            if self.sync.take_namesake_witness(sender.slot) {
-                cx.requests.raise_above = Some(life);
-            }
-            return true;
-        }
-        let is_unwritten = upto >= self.next_version(cx, members);
-        if is_unwritten {
-            cx.requests.raise_above = Some(life);
-        }
-        is_unwritten
-    }
-
-    /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
-    /// this node has requested the log because the peer's copy differs, it does not request this part again.
-    fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
-        let gaps = &mut self.fetching.gaps;
-        let Some(index) = gaps.find(owner, life) else { return };
-        let requested_upto = gaps.get(index).known_upto;
-        let upto = upto.min(requested_upto);
-        if base < upto {
-            gaps.fill(index, (base, upto), 0);
-        }
-        if gaps.complete_upto(index) == requested_upto {
-            gaps.forget(index);
-        }
-    }
-
-    /// Takes back entries of this node's own log that a memory error has destroyed (rule R20 in `docs/rules.md`).
-    fn restore_own_entries(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        log: u32,
-        page: &WholePage<'_>,
-    ) {
-        self.on_page_from(cx, members, sender.slot);
-        let source = self.source_of(members, sender, page);
-        for entry in page.entries() {
-            let _result = self.apply_entry(cx, members, log, &entry, &source);
-        }
-        self.note_restored(sender, log, (page.head().base, page.head().upto));
-    }
-
-    /// Records which entries of this node's own damaged log have been restored: those after the version `base` and up
-    /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
-    /// damaged ([`Log::lost`]) until all of it has arrived.
-    fn note_restored(&mut self, sender: Sender, log: u32, (base, upto): (u64, u64)) {
-        let &Log { owner, life, .. } = self.store.log(log);
-        self.request_damaged_log(sender, log);
-        let gaps = &mut self.fetching.gaps;
-        let Some(index) = gaps.find(owner, life) else { return };
-        gaps.fill(index, (base, upto), 0);
-        let requested = *gaps.get(index);
-        if gaps.complete_upto(index) == requested.known_upto {
-            gaps.forget(index);
-            self.store.log_mut(log).lost = requested.held_upto > 0;
-        }
-    }
-
-    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
-    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: u32) {
-        let &Log { owner, life, complete, .. } = self.store.log(log);
-        if self.fetching.gaps.find(owner, life).is_none() {
-            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
-            // another attempt.
-            let _is_recorded = self.add_listed_missing(sender, (owner, life), (0, complete));
-        }
-    }
-
     /// Returns the facts about a page that are needed to apply each of its entries.
-    fn source_of(&self, members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
+    pub(super) fn source_of(&self, members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
         let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
         let floor = if page.head().partial { 0 } else { page.head().floor };
         PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
@@ -469,7 +353,7 @@ impl States {
     }
 
     /// Stores an entry of a page, unless it has no effect any more.
-    fn apply_entry(
+    pub(super) fn apply_entry(
         &mut self,
         cx: &mut Context,
         members: &Members,
