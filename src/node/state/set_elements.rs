@@ -119,6 +119,24 @@ impl States {
                 owners.try_push(owner).ok()?;
             }
         }
+        self.encode_removals(cx, members, (key, sources), removed, left_out, &mut writer)?;
+        for owner in owners {
+            writer.add_owner(owner)?;
+        }
+        Some(writer.len())
+    }
+
+    /// Writes the removals of this node's next contribution: those in `sources` that are still needed, and those of the
+    /// element `removed`. Returns `None` if they do not fit.
+    fn encode_removals(
+        &self,
+        cx: &Context,
+        members: &Members,
+        (key, sources): (&[u8], &[u32]),
+        removed: Option<&[u8]>,
+        left_out: LeftOut,
+        writer: &mut ElementsWriter<'_>,
+    ) -> Option<()> {
         // Repeat the removals of earlier contributions as long as any contribution may still have the removed element.
         // The member that added it may also seem dead, and come back with its contribution.
         let may_return = |&Dot { owner, life, tag }: &Dot| {
@@ -135,7 +153,7 @@ impl States {
                 for (dot, element) in elements_of(self.stamp_of(slot).owner, held.content) {
                     // This node's own additions in `sources` need no removal: the new contribution replaces them, and
                     // leaves this element out.
-                    let needs_removal = !sources.contains(&slot) || dot.owner != me;
+                    let needs_removal = !sources.contains(&slot) || dot.owner != cx.me.id;
                     let is_in_set = || self.is_element(key, slot, dot, |copy| self.copy_counts(key, slot, copy));
                     if element == removed && needs_removal && is_in_set() {
                         writer.add_removal(dot)?;
@@ -143,10 +161,7 @@ impl States {
                 }
             }
         }
-        for owner in owners {
-            writer.add_owner(owner)?;
-        }
-        Some(writer.len())
+        Some(())
     }
 
     /// Whether any contribution may have an element that was added to a set: either one has it, or the write that added
