@@ -81,7 +81,8 @@ impl<T: Teller> Telling<T> {
         hear(&mut self.engine, &self.known_ones);
         let before = self.engine.new_ones();
         for _ in 0..SAMPLES {
-            self.known.add(hear(&mut self.engine, &self.known_ones), rumors);
+            // Known rumors leave nothing to send, so no time passes between the samples.
+            self.known.add(measured(|_| self.engine.hear(&self.known_ones)), rumors);
         }
         assert_eq!(self.engine.new_ones(), before, "none was new");
         for batch in (0..SAMPLES).map(|_| self.engine.rumors(DATAGRAMS)).collect::<Vec<_>>() {
