@@ -41,9 +41,9 @@ mod counts {
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
     pub const QUIET_MINUTE: u64 = 535_677;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 19_471;
+    pub const KNOWN_RUMORS: u64 = 19_211;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 86_751;
+    pub const NEW_RUMORS: u64 = 62_455;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 124_986;
     /// 2 seconds in which digests of 100 origins are gossiped.

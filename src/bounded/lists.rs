@@ -77,6 +77,30 @@ impl Lists {
         self.list_of[slot as usize] = list + 1;
     }
 
+    /// Appends `slots` to `list`, except for those that are in it already. Stops at the first slot that is in another
+    /// list. Returns the number of appended slots, and the slot at which it has stopped.
+    #[inline(always)]
+    pub fn append_unlisted(&mut self, list: u8, slots: &mut impl Iterator<Item = u32>) -> (u32, Option<u32>) {
+        let own = self.own_link(list);
+        let (links, list_of) = (&mut *self.links, &mut *self.list_of);
+        let (mut last, mut added, mut other) = (links[own][PREV], 0, None);
+        for slot in slots {
+            let present = &mut list_of[slot as usize];
+            if *present == UNLISTED {
+                *present = list + 1;
+                links[last as usize][NEXT] = slot;
+                links[slot as usize][PREV] = last;
+                (last, added) = (slot, added + 1);
+            } else if *present != list + 1 {
+                other = Some(slot);
+                break;
+            }
+        }
+        links[last as usize][NEXT] = own as u32;
+        links[own][PREV] = last;
+        (added, other)
+    }
+
     /// Removes `slot` from its list, if it is in one.
     #[inline]
     pub fn remove(&mut self, slot: u32) {

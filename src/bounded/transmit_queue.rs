@@ -117,6 +117,18 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
         }
     }
 
+    /// Does the same as [`TransmitQueue::put_unsent`] for each of the `slots`.
+    #[inline(always)]
+    pub fn put_all_unsent(&mut self, mut slots: impl Iterator<Item = u32>, class: usize) {
+        loop {
+            let (added, other) = self.lists.append_unlisted(list(class, 0), &mut slots);
+            self.waiting[class] += added;
+            self.levels[class] |= u64::from(added > 0);
+            let Some(slot) = other else { return };
+            self.put(slot, class, 0);
+        }
+    }
+
     /// Removes an item, so that it is not sent any more.
     pub fn remove(&mut self, slot: u32) {
         let was = self.status(slot);

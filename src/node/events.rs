@@ -37,6 +37,16 @@ impl Events {
         }
     }
 
+    /// Does the same as [`Events::emit_rumor`] for each of the `rumors`.
+    #[inline(always)]
+    pub(super) fn emit_rumors(&mut self, rumors: impl ExactSizeIterator<Item = RumorRef>, counters: &mut Counters) {
+        let appended = if self.lost == 0 { self.ring.append(rumors.len()) } else { None };
+        match appended {
+            Some(events) => events.iter_mut().zip(rumors).for_each(|(event, rumor)| *event = Event::Rumor(rumor)),
+            None => rumors.for_each(|rumor| self.emit_rumor(rumor, counters)),
+        }
+    }
+
     pub(super) fn emit(&mut self, event: Event, counters: &mut Counters) {
         // After the first loss, all further events are lost until the embedder has read the marker `Event::Resync`,
         // which reports the loss. So it always reads the marker before the events that came after the loss.

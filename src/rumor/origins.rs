@@ -7,7 +7,7 @@ use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
 use crate::bounded::{Index, boxed_slice};
 use crate::id::{NodeId, RumorId};
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 use crate::wire::RawDigest;
 
 /// The requests for the missing rumors of one origin.
@@ -80,9 +80,10 @@ impl LossReports {
 }
 
 /// One instance of an origin.
-// The fields that each rumor needs come first, so that they share cache lines.
+// The fields that each rumor needs come first, so that they share cache lines. The alignment gives a size for which the
+// address of a slot takes one instruction.
 #[derive(Clone, Debug)]
-#[repr(C)]
+#[repr(C, align(16))]
 pub struct Origin {
     /// The id of the origin.
     pub id: NodeId,
@@ -105,6 +106,8 @@ pub struct Origin {
     pub in_fingerprint: u64,
     /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
     digest_expires: Instant,
+    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
+    pub links: StreamLinks,
     /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
     /// repeat it.
     digest: RawDigest,
@@ -112,8 +115,6 @@ pub struct Origin {
     is_used: bool,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,
-    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
-    pub links: StreamLinks,
     /// The first gap in the sequence numbers that have arrived, if there is one.
     pub gap: Option<Gap>,
     /// Rumors up to this sequence number may have been published before this node became a member. If they cannot be
@@ -131,6 +132,23 @@ impl Origin {
     #[inline(always)]
     pub const fn lacks_none(&self) -> bool {
         !self.window.has_gap() && self.gap.is_none() && self.requests.count == 0
+    }
+
+    /// Notes that a new rumor of this origin arrives at `now`, and is retained. See [`StreamLinks::note_rumor`] for
+    /// `pause_max` and `from`.
+    #[inline(always)]
+    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_max: Span, from: Option<(u32, u8)>) {
+        self.retained += 1;
+        self.links.note_rumor(now, now.since(self.last_arrival), pause_max, from);
+        (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
+    }
+
+    /// Notes that a rumor of this origin is no longer retained.
+    #[inline(always)]
+    pub fn note_eviction(&mut self, sequence: u64) {
+        self.supplied_after = self.supplied_after.max(sequence);
+        self.retained -= 1;
+        debug_assert!(self.held <= self.retained, "the payloads of held rumors are retained");
     }
 }
 
@@ -191,6 +209,21 @@ impl Origins {
     #[inline(always)]
     pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
         self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
+    }
+
+    /// Marks a rumor as received if it has the next sequence number of a known origin that
+    /// [lacks none](Origin::lacks_none). Returns the slot of this origin. Otherwise changes nothing.
+    #[must_use]
+    #[inline(always)]
+    pub fn mark_if_next(&mut self, rumor: RumorId) -> Option<u32> {
+        let slot = self.find(rumor.origin, rumor.boot)?;
+        let origin = self.get(slot);
+        if !origin.window.is_next(rumor.sequence) {
+            return None;
+        }
+        debug_assert!(origin.lacks_none(), "the record of a gap ends with the gap");
+        self.get_mut(slot).window.mark_next();
+        Some(slot)
     }
 
     /// Returns the origin at a slot, if there is one.

@@ -3,6 +3,8 @@
 //! The rumors are forwarded in batches. A batch holds all rumors that have arrived since the last batch, and goes to a
 //! few peers, one after the other. Each peer gets the rumors that it needs, in as many datagrams as necessary.
 
+use core::ops::Range;
+
 use arrayvec::ArrayVec;
 
 use super::batch_head::BatchHead;
@@ -85,6 +87,24 @@ impl PushQueue {
         self.rumors[self.end] = rumor;
         self.end += 1;
         debug_assert!(self.batch_len < self.end - self.begin, "a new rumor waits for the next batch");
+        true
+    }
+
+    /// Adds the rumors with these indexes. Returns `false`, and adds none, if there is no room for all.
+    #[must_use]
+    #[inline(always)]
+    pub fn push_all(&mut self, rumors: Range<u32>) -> bool {
+        let count = rumors.len();
+        if self.end - self.begin + count > self.rumors.len() / 2 {
+            return false;
+        }
+        if self.end + count > self.rumors.len() {
+            self.move_to_start();
+        }
+        for (free, rumor) in self.rumors[self.end..][..count].iter_mut().zip(rumors) {
+            *free = rumor;
+        }
+        self.end += count;
         true
     }
 

@@ -55,6 +55,25 @@ pub struct RetainedRumor {
 const _: () = assert!(size_of::<RetainedRumor>() <= 64);
 
 impl RetainedRumor {
+    #[inline(always)]
+    fn new(draft: &NewRumor<'_>, offset: u32, next_older: u32) -> Self {
+        Self {
+            sequence: draft.sequence,
+            topic: draft.topic,
+            published_at: draft.published_at,
+            arrived_at: draft.arrived_at,
+            origin: draft.origin,
+            sender: draft.sender.unwrap_or(NONE),
+            offset,
+            next_older,
+            len: draft.payload.len() as u16,
+            class: draft.class,
+            hops: draft.hops,
+            held: false,
+            send_record: SendRecord::default(),
+        }
+    }
+
     /// Returns the length of the payload in bytes.
     #[must_use]
     pub const fn len(&self) -> u16 {
@@ -123,6 +142,11 @@ const fn cells_for(rumors: usize) -> usize {
     (rumors * CELLS_PER_RUMOR).next_power_of_two()
 }
 
+/// Returns the hash cell that a rumor selects. The number of `cells` is a power of two.
+const fn cell_of(origin: u32, sequence: u64, cells: usize) -> usize {
+    (origin.wrapping_mul(0x9e37_79b1) as usize).wrapping_add(sequence as usize) & (cells - 1)
+}
+
 impl RumorStore {
     /// Creates an empty store for at most `rumors` rumors with at most `bytes` bytes of payload in total.
     #[must_use]
@@ -187,7 +211,7 @@ impl RumorStore {
     /// Returns the index at which a rumor is retained, or `None` if it is not. `origin` is the slot of its origin.
     #[must_use]
     pub fn find(&self, origin: u32, sequence: u64) -> Option<u32> {
-        let mut number = self.cells[self.cell_of(origin, sequence)];
+        let mut number = self.cells[cell_of(origin, sequence, self.cells.len())];
         let mut last_rank = 0;
         loop {
             let rank = self.rank_of(number);
@@ -204,11 +228,6 @@ impl RumorStore {
             }
             (number, last_rank) = (entry.next_older, rank);
         }
-    }
-
-    /// Returns the hash cell that a rumor selects.
-    const fn cell_of(&self, origin: u32, sequence: u64) -> usize {
-        (origin.wrapping_mul(0x9e37_79b1) as usize).wrapping_add(sequence as usize) & (self.cells.len() - 1)
     }
 
     /// Returns the rank of the rumor that the store has given this number. The newest rumor has the rank 1, the one
@@ -259,7 +278,44 @@ impl RumorStore {
     #[must_use]
     #[inline(always)]
     pub fn room_for(&self, len: usize) -> Option<Room> {
-        if self.len < self.capacity { self.room_at(len.max(1)).map(Room) } else { None }
+        self.room_for_run(1, len.max(1))
+    }
+
+    /// Returns the largest run that can be stored next, if enough rumors are removed first: the number of its rumors,
+    /// and of their bytes. A run does not continue past the end of either ring.
+    #[must_use]
+    pub const fn run_max(&self) -> (usize, usize) {
+        let head = if self.len == 0 { 0 } else { self.head };
+        (self.capacity - self.wrapped(self.oldest + self.len), self.bytes.len() - head)
+    }
+
+    /// Returns the index that the next rumor gets.
+    #[must_use]
+    pub const fn next_index(&self) -> u32 {
+        self.wrapped(self.oldest + self.len) as u32
+    }
+
+    /// Returns the number of bytes that a payload takes in the ring. An empty one takes one byte.
+    #[must_use]
+    pub fn bytes_for(payload: &[u8]) -> usize {
+        payload.len().max(1)
+    }
+
+    /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed first.
+    #[must_use]
+    #[inline(always)]
+    pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
+        if self.len + count <= self.capacity { self.room_at(bytes).map(Room) } else { None }
+    }
+
+    /// Removes the oldest rumors until there are free entries for `count` more, or until `removes` returns `false` for
+    /// the index and the entry of a rumor.
+    #[inline(always)]
+    pub fn pop_for(&mut self, count: usize, mut removes: impl FnMut(u32, &RetainedRumor) -> bool) {
+        let (oldest, excess) = (self.oldest, (self.len + count).saturating_sub(self.capacity));
+        let entries = (oldest as u32..).zip(&self.entries[oldest..]).take(excess.min(self.len));
+        let removed = entries.take_while(|(index, entry)| removes(*index, entry)).count();
+        (self.oldest, self.len) = (self.wrapped(oldest + removed), self.len - removed);
     }
 
     /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
@@ -296,43 +352,54 @@ impl RumorStore {
 
     /// Does the same as [`RumorStore::push`] with the room that [`RumorStore::room_for`] has just returned.
     #[inline(always)]
-    pub fn push_into(&mut self, Room(offset): Room, draft: &NewRumor<'_>) -> u32 {
-        debug_assert!(self.room_for(draft.payload.len()) == Some(Room(offset)), "the store has not changed");
+    pub fn push_into(&mut self, room: Room, draft: &NewRumor<'_>) -> u32 {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
-        let room = draft.payload.len().max(1);
-        let cell = self.cell_of(draft.origin, draft.sequence);
-        let next_older = self.cells[cell];
-        // A closure, so that the entry is written directly into the ring, and not copied.
-        let entry = || RetainedRumor {
-            sequence: draft.sequence,
-            topic: draft.topic,
-            published_at: draft.published_at,
-            arrived_at: draft.arrived_at,
-            origin: draft.origin,
-            sender: draft.sender.unwrap_or(NONE),
-            offset: offset as u32,
-            next_older,
-            len: draft.payload.len() as u16,
-            class: draft.class,
-            hops: draft.hops,
-            held: false,
-            send_record: SendRecord::default(),
-        };
-        self.bytes[offset..offset + draft.payload.len()].copy_from_slice(draft.payload);
-        self.head = offset + room;
-        let index = self.wrapped(self.oldest + self.len);
-        match self.entries.get_mut(index) {
-            Some(free) => *free = entry(),
-            None => self.entries.push(entry()),
+        self.push_run(room, core::iter::once(*draft))
+    }
+
+    /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
+    /// first one. The others get the following indexes.
+    #[inline(always)]
+    pub fn push_run<'a>(&mut self, Room(start): Room, run: impl ExactSizeIterator<Item = NewRumor<'a>> + Clone) -> u32 {
+        let (first, count) = (self.wrapped(self.oldest + self.len), run.len());
+        debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");
+        if self.entries.len() < first + count {
+            self.use_entries(first + count);
         }
-        self.cells[cell] = self.next_number;
-        self.len += 1;
-        self.next_number = self.next_number.wrapping_add(1);
+        let (cells, mut offset, mut number) = (&mut *self.cells, start, self.next_number);
+        let entries = &mut self.entries[first..first + count];
+        for (entry, draft) in entries.iter_mut().zip(run.clone()) {
+            let cell = &mut cells[cell_of(draft.origin, draft.sequence, cells.len())];
+            *entry = RetainedRumor::new(&draft, offset as u32, core::mem::replace(cell, number));
+            (offset, number) = (offset + Self::bytes_for(draft.payload), number.wrapping_add(1));
+        }
+        let bytes = &mut *self.bytes;
+        for (entry, draft) in entries.iter().zip(run) {
+            bytes[entry.offset as usize..][..draft.payload.len()].copy_from_slice(draft.payload);
+        }
+        (self.head, self.len, self.next_number) = (offset, self.len + count, number);
         debug_assert!(
-            self.len == 1 || self.head != self.entries[self.oldest].offset as usize,
+            self.len == count || self.head != self.entries[self.oldest].offset as usize,
             "a full ring would look like an empty one"
         );
-        index as u32
+        first as u32
+    }
+
+    /// Makes the first `len` entries usable. Their memory was allocated at the start.
+    #[cold]
+    fn use_entries(&mut self, len: usize) {
+        let blank = NewRumor {
+            sequence: 0,
+            origin: NONE,
+            topic: Topic::from_u64(0),
+            published_at: Instant::ZERO,
+            arrived_at: Instant::ZERO,
+            sender: None,
+            class: Class::Bulk,
+            hops: 0,
+            payload: &[],
+        };
+        self.entries.resize(len, RetainedRumor::new(&blank, 0, 0));
     }
 }
 

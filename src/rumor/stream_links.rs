@@ -10,6 +10,7 @@
 //! misses a rumor. The node then requests the rumor from another member (graft). From then on, that member pushes the
 //! stream to the node.
 
+use crate::bounded::NONE;
 use crate::time::{Instant, Span};
 
 /// The maximum number of links that a node has for one stream.
@@ -49,11 +50,21 @@ impl StreamLink {
 /// The peer from which the rumors of an origin usually arrive first.
 #[derive(Clone, Copy, Debug)]
 struct Parent {
+    /// [`NONE`] if no rumor has arrived from a member yet.
     slot: u32,
     /// The number of hops that the last rumor from this peer had travelled.
     hops: u8,
+    /// The number of rumors in a row that arrived first from other peers.
+    misses: u8,
     /// The time since which this peer has been the parent.
     since: Instant,
+}
+
+impl Default for Parent {
+    /// Returns no parent. The next rumor from a member replaces it.
+    fn default() -> Self {
+        Self { slot: NONE, hops: 0, misses: PARENT_MISSES_MAX, since: Instant::ZERO }
+    }
 }
 
 /// The links on which this node forwards the rumors of one origin while the origin publishes steadily.
@@ -66,15 +77,15 @@ pub struct StreamLinks {
     version: u32,
     /// The number of rumors that the origin has published in close succession. It stops at [`STREAM_AFTER`].
     in_succession: u8,
-    /// The number of rumors in a row that arrived first from another peer than the parent.
-    parent_misses: u8,
+    /// The number of eager links in `list`.
+    eager: u8,
     /// Whether `list` may differ from the peers to which this node forwards the rumors of all other origins.
     has_other_peers: bool,
     /// The number of links in `list`.
     len: u8,
     /// The links, followed by unused entries, which are 0.
     list: [StreamLink; LINKS_MAX],
-    parent: Option<Parent>,
+    parent: Parent,
 }
 
 impl StreamLinks {
@@ -92,14 +103,14 @@ impl StreamLinks {
         if pause > pause_max {
             *self = Self { version: self.version, ..Self::default() };
         }
-        self.in_succession = (self.in_succession + 1).min(STREAM_AFTER);
+        self.in_succession += u8::from(!self.is_stream());
         let Some((slot, hops)) = from else { return };
-        match &mut self.parent {
-            Some(parent) if parent.slot == slot => (parent.hops, self.parent_misses) = (hops, 0),
-            Some(_) if self.parent_misses < PARENT_MISSES_MAX => self.parent_misses += 1,
-            Some(_) | None => {
-                (self.parent, self.parent_misses) = (Some(Parent { slot, hops, since: now }), 0);
-            }
+        if self.parent.slot == slot {
+            (self.parent.hops, self.parent.misses) = (hops, 0);
+        } else if self.parent.misses < PARENT_MISSES_MAX {
+            self.parent.misses += 1;
+        } else {
+            self.parent = Parent { slot, hops, misses: 0, since: now };
         }
     }
 
@@ -113,7 +124,10 @@ impl StreamLinks {
     /// nodes that have just become each other's parents could both give up all other links, and get no more rumors.
     #[must_use]
     pub fn may_prune(&self, now: Instant, (from, hops): (u32, u8), settled: Span) -> bool {
-        let Some(parent) = self.parent.filter(|_| self.is_stream()) else { return true };
+        let parent = self.parent;
+        if parent.slot == NONE || !self.is_stream() {
+            return true;
+        }
         parent.slot != from && (hops >= parent.hops || now.since(parent.since) >= settled)
     }
 
@@ -150,6 +164,7 @@ impl StreamLinks {
             self.links().iter().all(|link| is_up(link.slot())),
             "rumors are forwarded to members that are up"
         );
+        self.count_eager();
         self.has_other_peers = !self.links().iter().map(|link| link.slot()).eq(default_peers.iter().copied());
     }
 
@@ -175,6 +190,7 @@ impl StreamLinks {
         if let Some(link) = self.link_to(slot) {
             *link = StreamLink::lazy(slot);
         }
+        self.count_eager();
     }
 
     /// Begins to push the stream to a peer (makes the link eager), because the peer has requested a rumor that it
@@ -187,11 +203,24 @@ impl StreamLinks {
             Some(link) => *link = StreamLink::eager(slot),
             None => self.add(StreamLink::eager(slot)),
         }
+        self.count_eager();
+    }
+
+    fn count_eager(&mut self) {
+        self.eager = self.eager_peers().count() as u8;
     }
 
     /// Returns the slots of the peers to which this node pushes the stream.
     pub fn eager_peers(&self) -> impl Iterator<Item = u32> + '_ {
         self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
+    }
+
+    /// Whether this node pushes the stream to no other peers than `sender` and the peer for which `is_origin` holds.
+    #[must_use]
+    #[inline(always)]
+    pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
+        let leads_back = |slot| sender == Some(slot) || is_origin(slot);
+        self.eager <= 2 && self.eager_peers().fold(true, |all, slot| all && leads_back(slot))
     }
 
     /// Whether this node pushes the stream to a peer.

@@ -64,6 +64,12 @@ impl Subscriptions {
         self.find(topic).map_or(self.all, |at| Some(self.list[at].1))
     }
 
+    /// Whether the program has subscribed to all topics.
+    #[must_use]
+    pub const fn has_all(&self) -> bool {
+        self.all.is_some()
+    }
+
     fn find(&self, topic: Topic) -> Result<usize, usize> {
         self.list[..self.len].binary_search_by_key(&topic, |(topic, _)| *topic)
     }

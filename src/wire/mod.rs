@@ -87,6 +87,7 @@ pub use rumor_digests::{Digest, RawDigest};
 pub use rumor_ids::{RawRumorIds, RumorIds};
 pub use rumor_page::{RawRumorPage, RumorPage};
 pub use rumor_sync::RawRumorSync;
+pub(crate) use rumors::RumorView;
 pub use rumors::{RawRumor, RawSequence, Rumor, Rumors};
 pub use section::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
 pub use state_listing::{LogDigest, RawStateListing, StateListing, UNLISTED};

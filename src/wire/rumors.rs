@@ -108,25 +108,66 @@ pub struct RawRumor {
     class: u8,
 }
 
-impl RawRumor {
+/// A rumor in a section that has been checked. Unlike [`Rumor`], it reads each field only when it is needed.
+#[derive(FromBytes, KnownLayout, Immutable, Unaligned, Debug)]
+#[repr(C)]
+pub(crate) struct RumorView {
+    raw: RawRumor,
+    /// See [`Rumor::payload`].
+    pub payload: [u8],
+}
+
+impl RumorView {
     /// Returns [`Rumor::id`].
-    pub(crate) const fn id(&self) -> RumorId {
-        RumorId { origin: NodeId::from_u64(self.origin.get()), boot: self.boot.get(), sequence: self.sequence.get() }
+    pub const fn id(&self) -> RumorId {
+        let (origin, boot) = (NodeId::from_u64(self.raw.origin.get()), self.raw.boot.get());
+        RumorId { origin, boot, sequence: self.raw.sequence.get() }
+    }
+
+    /// Returns [`Rumor::topic`].
+    pub const fn topic(&self) -> Topic {
+        Topic::from_u64(self.raw.topic.get())
+    }
+
+    /// Returns [`Rumor::class`].
+    pub const fn class(&self) -> Class {
+        match self.raw.class & !ASKS {
+            0 => Class::Urgent,
+            1 => Class::Normal,
+            _ => Class::Bulk,
+        }
+    }
+
+    /// Whether the rumor is of this class.
+    pub const fn is_of(&self, class: Class) -> bool {
+        self.raw.class & !ASKS == class as u8
     }
 
     /// Returns [`Rumor::age_us`].
-    pub(crate) const fn age_us(&self) -> u32 {
-        self.age.get()
+    pub const fn age_us(&self) -> u32 {
+        self.raw.age.get()
+    }
+
+    /// Returns [`Rumor::hops`].
+    pub const fn hops(&self) -> u8 {
+        self.raw.hops
     }
 
     /// Returns [`Rumor::asks`].
-    pub(crate) const fn asks(&self) -> bool {
-        self.class & ASKS != 0
+    pub const fn asks(&self) -> bool {
+        self.raw.class & ASKS != 0
     }
 
-    /// Returns the length of the payload in bytes.
-    pub(crate) const fn payload_len(&self) -> usize {
-        self.len.get() as usize
+    /// Returns all fields.
+    #[inline]
+    pub const fn get(&self) -> Rumor<'_> {
+        let (id, topic, class) = (self.id(), self.topic(), self.class());
+        Rumor { id, topic, class, age_us: self.age_us(), hops: self.hops(), asks: self.asks(), payload: &self.payload }
+    }
+
+    /// Whether the sequence number and the class are valid.
+    fn is_valid(&self) -> bool {
+        self.id().sequence > 0 && usize::from(self.raw.class & !ASKS) < Class::ALL.len()
     }
 }
 
@@ -136,6 +177,7 @@ const _: () = {
     assert!(offset_of!(RawRumor, boot) == 16 && offset_of!(RawRumor, len) == 26);
     assert!(offset_of!(RawRumor, age) == 28 && offset_of!(RawRumor, class) == 33);
     assert!(Class::ALL.len() <= ASKS as usize, "no class uses the bit of the flag");
+    assert!(Class::ALL.len() == 3 && Class::Urgent as u8 == 0 && Class::Normal as u8 == 1, "as in `RumorView::class`");
 };
 
 /// An iterator over the rumors of one section.
@@ -172,15 +214,28 @@ impl<'a> Rumors<'a> {
         self.rest.is_empty()
     }
 
-    /// Skips rumors for as long as `skips` returns `true` for their fixed parts. Returns their number and the other
-    /// rumors. The section must have been checked.
+    /// Returns the length in bytes of the rumors that are left.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.rest.len()
+    }
+
+    /// Returns the next rumor without taking it. The section must have been checked.
+    pub(crate) fn first(&self) -> Option<&'a RumorView> {
+        split(self.rest).map(|(rumor, _)| rumor)
+    }
+
+    /// Passes rumors to `takes` until it returns `false`, and removes those that it has taken. The section must have been
+    /// checked.
     #[inline(always)]
-    pub(crate) fn skip_leading(self, skips: impl Fn(&RawRumor) -> bool) -> (u64, Self) {
-        let (mut skipped, mut rest) = (0, self.rest);
-        while let Some((_, _, after)) = split(rest).filter(|(raw, ..)| skips(raw)) {
-            (skipped, rest) = (skipped + 1, after);
+    pub(crate) fn take_leading(&mut self, mut takes: impl FnMut(&'a RumorView) -> bool) {
+        let mut rest = self.rest;
+        while let Some((rumor, after)) = split(rest) {
+            if !takes(rumor) {
+                break;
+            }
+            rest = after;
         }
-        (skipped, Self { rest, ..self })
+        self.rest = rest;
     }
 }
 
@@ -195,26 +250,16 @@ impl<'a> Iterator for Rumors<'a> {
     }
 }
 
-/// Splits `bytes` into the fixed part of a rumor, its payload, and the bytes after it.
+/// Splits `bytes` into a rumor and the bytes after it.
 #[inline]
-fn split(bytes: &[u8]) -> Option<(&RawRumor, &[u8], &[u8])> {
-    let (raw, rest) = RawRumor::ref_from_prefix(bytes).ok()?;
-    let (payload, rest) = rest.split_at_checked(raw.payload_len())?;
-    Some((raw, payload, rest))
+fn split(bytes: &[u8]) -> Option<(&RumorView, &[u8])> {
+    let (raw, _) = RawRumor::ref_from_prefix(bytes).ok()?;
+    RumorView::ref_from_prefix_with_elems(bytes, usize::from(raw.len.get())).ok()
 }
 
 /// Reads the rumor at the beginning of `bytes`. Returns it and the bytes after it, or `None` if it is not valid.
 #[inline]
 fn read(bytes: &[u8]) -> Option<(Rumor<'_>, &[u8])> {
-    let (raw, payload, rest) = split(bytes)?;
-    let rumor = Rumor {
-        id: Some(raw.id()).filter(|id| id.sequence > 0)?,
-        topic: Topic::from_u64(raw.topic.get()),
-        class: Class::from_code(raw.class & !ASKS)?,
-        age_us: raw.age_us(),
-        hops: raw.hops,
-        asks: raw.asks(),
-        payload,
-    };
-    Some((rumor, rest))
+    let (view, rest) = split(bytes).filter(|(view, _)| view.is_valid())?;
+    Some((view.get(), rest))
 }

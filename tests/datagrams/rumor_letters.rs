@@ -4,7 +4,7 @@
 use bruit::wire::{Binding, Claim, Datagram, Digest, Header, RumorIds, State};
 use bruit::{
     BootId, Class, ClusterKey, Config, Event, Identity, Incarnation, Input, Instant, Limits, Name, Node, Order, Params,
-    Profile, Publication, RumorId, Span, Topic,
+    Profile, Publication, Rng, RumorId, Span, Topic,
 };
 
 use crate::cast::{Actor, CAST, LABEL};
@@ -117,6 +117,24 @@ impl Desk {
             }
         }
         told
+    }
+
+    /// Describes the events of the node with their payloads, what it sends, and its state. If `waits` is set, a second
+    /// passes before the state is read.
+    fn outcome(&mut self, waits: bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        while let Some(event) = self.node.poll_event() {
+            let payload = if let Event::Rumor(rumor) = event { self.node.rumor(&rumor) } else { None };
+            lines.push(format!("{event:?} {payload:?}"));
+        }
+        // A run evicts older rumors before it is delivered, so events about other origins may come earlier.
+        lines.sort_by_key(|line| line.contains(&format!("{:?}", CAST[1].id())));
+        lines.extend(self.drain().iter().map(|(to, records)| format!("to {}: {records:?}", to.name)));
+        self.pass(u32::from(waits));
+        let counters = self.node.counters();
+        let counts = [counters.rumors_new, counters.rumors_known, counters.rumors_delivered, counters.rumors_told];
+        lines.push(format!("{counts:?} {} {:?}", self.node.rumor_root(), self.node.poll_timeout()));
+        lines
     }
 
     /// Gives the node some rumors in one datagram from `CAST[1]`. Their publisher is `CAST[2]`. Returns which rumors
@@ -390,4 +408,61 @@ fn replaced_starts_leave_the_root() {
     desk.hand(again, &[Record::Profile(profile)]);
     desk.pass(1);
     assert_eq!(desk.root(), 0);
+}
+
+/// Draws the rumors of a datagram. Most have the next sequence number of their origin, but some are duplicates or leave
+/// a gap. `last` has the highest number so far for each of the two origins.
+fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], len_max: u32) -> Vec<Heard> {
+    let class = Class::ALL[rng.below(3) as usize];
+    let draw = |_| {
+        let which = rng.below(2) as usize;
+        let (origin, last) = (CAST[1 + which], &mut last[which]);
+        let sequence = match rng.below(100) {
+            0 => *last + 2,
+            1..=20 => last.saturating_sub(u64::from(rng.below(4))).max(1),
+            _ => *last + 1,
+        };
+        *last = sequence.max(*last);
+        Heard {
+            id: RumorId { origin: origin.id(), boot: origin.boot.tag(), sequence },
+            topic: Topic::new(if rng.below(10) == 0 { "other" } else { "letters" }),
+            class: if rng.below(10) == 0 { Class::Normal } else { class },
+            age_us: 1_000 * rng.below(2),
+            hops: [0, 3, u8::MAX][rng.below(3) as usize],
+            asks: rng.below(4) == 0,
+            payload: vec![sequence as u8; rng.below(len_max) as usize],
+        }
+    };
+    (0..8).map(draw).collect()
+}
+
+/// A node processes successive rumors that are in order together. An expired rumor makes it process the next ones of
+/// the same origin one by one. So the second node of this test gets an expired rumor before each real one.
+#[test]
+fn runs_have_the_same_effect_as_single_rumors() {
+    for seed in 0..30 {
+        let mut rng = Rng::from_seed(seed);
+        let [mut together, mut singly] = [(); 2].map(|()| Desk::new(limits()));
+        if seed % 2 == 1 {
+            for desk in [&mut together, &mut singly] {
+                let subscribe = Input::Subscribe { topic: Some(Topic::new("letters")), order: Order::Arrival };
+                for input in [Input::Unsubscribe { topic: None }, subscribe] {
+                    desk.node.handle_input(desk.now, input).expect("there is room for a topic");
+                }
+            }
+        }
+        let mut last = [0; 2];
+        for step in 0..200 {
+            // With short payloads the entries of the store are used up first, and with long ones its bytes.
+            let rumors = mostly_in_order(&mut rng, &mut last, if step % 100 < 50 { 20 } else { 70 });
+            let expired = |heard: &Heard| Heard { age_us: u32::MAX, payload: vec![], ..heard.clone() };
+            let interleaved = rumors.iter().flat_map(|heard| [expired(heard), heard.clone()]);
+            let (from, waits) = (CAST[1 + rng.below(2) as usize], rng.below(20) == 0);
+            singly.hand(from, &interleaved.map(Record::Rumor).collect::<Vec<_>>());
+            together.hand(from, &rumors.into_iter().map(Record::Rumor).collect::<Vec<_>>());
+            let [first, second] = [&mut together, &mut singly].map(|desk| desk.outcome(waits));
+            assert_eq!(first, second, "seed {seed}, step {step}");
+        }
+        assert!(together.node.counters().rumors_new > 1_000, "seed {seed}");
+    }
 }

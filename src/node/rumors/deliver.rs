@@ -141,10 +141,7 @@ impl Rumors {
             self.push_queue.remove_oldest();
             cx.counters.rumors_evicted_early += 1;
         }
-        let record = self.origins.get_mut(origin);
-        record.supplied_after = record.supplied_after.max(sequence);
-        record.retained -= 1;
-        debug_assert!(record.held <= record.retained && record.retained < self.store.len());
+        self.origins.get_mut(origin).note_eviction(sequence);
         self.store.pop();
     }
 

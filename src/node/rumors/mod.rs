@@ -3,6 +3,7 @@
 //! - `publish`: accepts the rumors of the embedder (the program that uses the node), and starts the dissemination of
 //!   new rumors.
 //! - `receive`: processes the rumors that other members send.
+//! - `runs`: processes successive new rumors together, if none of them needs special handling.
 //! - `deliver`: delivers rumors to the embedder, and evicts the oldest ones.
 //! - `eager_push`: forwards urgent rumors at once.
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
@@ -22,6 +23,7 @@ mod gossip;
 mod publish;
 mod receive;
 mod repair;
+mod runs;
 mod start;
 mod supply;
 mod sync;

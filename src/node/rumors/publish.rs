@@ -9,7 +9,7 @@ use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
 use crate::node::{Node, Phase, Publication};
-use crate::rumor::{NewRumor, Order, RumorRef, SequenceWindow, StreamLinks};
+use crate::rumor::{NewRumor, Order, Origin, RumorRef, SequenceWindow, StreamLinks};
 use crate::time::{Instant, Span};
 use crate::wire::RawSequence;
 
@@ -34,6 +34,36 @@ pub(super) fn has_fixed_links(cx: &Context, class: Class, links: &StreamLinks) -
         Class::Urgent => true,
         Class::Normal => links.is_stream() && !cx.params.rumor_rule.feedback,
         Class::Bulk => false,
+    }
+}
+
+/// How this node forwards a new rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    /// Not at all: this node is a leaf of the tree along which the rumors of a stream travel.
+    EndsHere,
+    /// To certain peers. See [`has_fixed_links`].
+    FixedLinks,
+    /// To random peers, in gossip rounds.
+    GossipRounds,
+}
+
+impl Route {
+    /// Returns the route of a new rumor of `origin`. `sender` is the slot of the member that sent it.
+    #[inline(always)]
+    pub(super) fn of(cx: &Context, members: &Members, origin: &Origin, class: Class, sender: Option<u32>) -> Self {
+        let links = &origin.links;
+        let is_origin = |slot: u32| members.table.get(slot).id == origin.id;
+        if !has_fixed_links(cx, class, links) {
+            Self::GossipRounds
+        } else if links.is_stream()
+            && links.is_up_to_date(cx.eager.version())
+            && links.leads_only_back(sender, is_origin)
+        {
+            Self::EndsHere
+        } else {
+            Self::FixedLinks
+        }
     }
 }
 
@@ -158,37 +188,36 @@ impl Rumors {
         index: u32,
         rumor: &NewRumor<'_>,
     ) -> bool {
-        debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
-        let (class, links) = (rumor.class, &self.origins.get(rumor.origin).links);
-        let is_pushed =
-            has_fixed_links(cx, class, links) && (self.ends_here(cx, members, rumor) || self.push_queue.push(index));
-        if !is_pushed {
-            self.gossip_queue.put(index, class as usize, 0);
-        }
-        if class == Class::Urgent {
-            self.push_now = true;
-            self.arm_early_round(cx);
+        let route = Route::of(cx, members, self.origins.get(rumor.origin), rumor.class, rumor.sender);
+        let is_pushed = self.queue_rumor(index, rumor.class, route);
+        if rumor.class == Class::Urgent {
+            self.hurry(cx);
         }
         is_pushed
     }
 
-    /// Whether this node is a leaf of the tree along which the rumors of a stream travel, so that it need not forward
-    /// this one.
+    /// Queues a new rumor for its route. Returns `false` if it waits for gossip rounds.
     #[inline(always)]
-    fn ends_here(&self, cx: &Context, members: &Members, rumor: &NewRumor<'_>) -> bool {
-        let origin = self.origins.get(rumor.origin);
-        let has_rumor = |slot: u32| rumor.sender == Some(slot) || members.table.get(slot).id == origin.id;
-        origin.links.is_stream()
-            && origin.links.is_up_to_date(cx.eager.version())
-            && origin.links.eager_peers().all(has_rumor)
+    pub(super) fn queue_rumor(&mut self, index: u32, class: Class, route: Route) -> bool {
+        debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
+        let is_pushed = match route {
+            Route::EndsHere => true,
+            Route::FixedLinks => self.push_queue.push(index),
+            Route::GossipRounds => false,
+        };
+        if !is_pushed {
+            self.gossip_queue.put(index, class as usize, 0);
+        }
+        is_pushed
     }
 
-    /// Schedules an early gossip round after an urgent rumor, unless a round is scheduled already.
+    /// Lets an urgent rumor be pushed at once, and schedules an early gossip round, unless a round is scheduled already.
     ///
     /// A member that the push has missed learns of the rumor only from a digest. It should not have to wait for a whole
     /// gossip interval. The round comes at a random time, so that not all nodes send at once.
     #[inline(always)]
-    fn arm_early_round(&mut self, cx: &mut Context) {
+    pub(super) fn hurry(&mut self, cx: &mut Context) {
+        self.push_now = true;
         let now = cx.now;
         if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
             let within = (cx.params.gossip_interval / EARLY_ROUND_PART).as_micros() as u32;

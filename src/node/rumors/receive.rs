@@ -42,35 +42,9 @@ struct KnownRumors {
 /// The feedback for the sender of a datagram: the rumors in it that this node had already.
 type Feedback = ArrayVec<KnownRumors, 16>;
 
-/// New rumors of one class and one age that have not been counted yet. Rumors that were published together have the
-/// same age, so they share one update of the histogram.
-#[derive(Default)]
-struct EqualAges {
-    class: usize,
-    age: Span,
-    count: u32,
-}
-
-impl EqualAges {
-    /// Adds a new rumor. If its class or age differs, first records the rumors collected so far.
-    #[inline(always)]
-    fn add(&mut self, cx: &mut Context, class: Class, age: Span) {
-        if (class as usize, age) != (self.class, self.age) {
-            self.record(cx);
-            *self = Self { class: class as usize, age, count: 0 };
-        }
-        self.count += 1;
-    }
-
-    /// Counts the rumors and their ages. Returns whether there were any.
-    #[inline(always)]
-    fn record(&self, cx: &mut Context) -> bool {
-        if self.count > 0 {
-            cx.counters.rumors_new += u64::from(self.count);
-            cx.histograms.rumor_age[self.class].record_many(self.age, self.count);
-        }
-        self.count > 0
-    }
+/// Returns the maximum time between two successive rumors of a stream.
+pub(super) fn stream_pause_max(cx: &Context) -> Span {
+    cx.params.gossip_interval * STREAM_PAUSE_INTERVALS
 }
 
 impl Rumors {
@@ -81,7 +55,7 @@ impl Rumors {
         cx: &mut Context,
         members: &Members,
         sender: &Sender,
-        rumors: RumorSection<'_>,
+        mut rumors: RumorSection<'_>,
     ) {
         if !cx.is_member() {
             return;
@@ -94,29 +68,42 @@ impl Rumors {
             cx.unmeasured = sender.slot;
         }
         let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
-        let rumors = self.skip_leading_duplicates(cx, rumors, travel_time);
+        self.skip_leading_duplicates(cx, &mut rumors, travel_time);
         if !rumors.is_empty() {
-            self.on_each_rumor(cx, members, sender, rumors, travel_time);
+            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
         }
     }
 
-    /// Processes the rumors one by one, and queues the feedback for their sender.
+    /// Processes the rumors in runs where that is possible, and the others one by one. Queues the feedback for their
+    /// sender.
     #[inline(never)]
     fn on_each_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
         sender: &Sender,
-        rumors: RumorSection<'_>,
+        rumors: &mut RumorSection<'_>,
         travel_time: Span,
     ) {
-        let (mut feedback, mut ages) = (Feedback::new_const(), EqualAges::default());
-        for rumor in rumors {
-            if let Some(age) = self.on_rumor(cx, members, sender, rumor, travel_time, &mut feedback) {
-                ages.add(cx, rumor.class, age);
+        let (mut feedback, new_before) = (Feedback::new_const(), cx.counters.rumors_new);
+        loop {
+            if !self.on_run(cx, members, sender.slot, rumors, travel_time) {
+                // If a rumor needs special handling, the next ones of the same origin usually need it too.
+                let Some(origin) = rumors.first().map(|rumor| rumor.id().origin) else { break };
+                rumors.take_leading(|rumor| {
+                    let is_alike = rumor.id().origin == origin;
+                    if is_alike {
+                        self.on_rumor(cx, members, sender, rumor.get(), travel_time, &mut feedback);
+                    }
+                    is_alike
+                });
             }
+            if rumors.is_empty() {
+                break;
+            }
+            self.skip_leading_duplicates(cx, rumors, travel_time);
         }
-        if ages.record(cx) {
+        if cx.counters.rumors_new > new_before {
             cx.arm_gossip_round();
         }
         for &KnownRumors { origin, base, which } in &feedback {
@@ -126,36 +113,31 @@ impl Rumors {
         }
     }
 
-    /// Skips and counts the duplicates at the start of a section that need no feedback and no change to a queue. Returns
-    /// the other rumors.
+    /// Removes and counts the duplicates at the start of a section that need no feedback and no change to a queue.
     ///
     /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
     /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
     #[inline(never)]
-    fn skip_leading_duplicates<'a>(
-        &self,
-        cx: &mut Context,
-        rumors: RumorSection<'a>,
-        travel_time: Span,
-    ) -> RumorSection<'a> {
-        if self.starting || !cx.division.part.is_whole() || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
-            return rumors;
+    fn skip_leading_duplicates(&self, cx: &mut Context, rumors: &mut RumorSection<'_>, travel_time: Span) {
+        if self.starting || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
+            return;
         }
         let len_max = payload_max(&cx.params.limits);
         let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
-        let (skipped, rumors) = rumors.skip_leading(|rumor| {
-            !rumor.asks()
-                && rumor.payload_len() <= len_max
-                && u64::from(rumor.age_us()) < too_old_us
-                && self.origins.is_complete_up_to(rumor.id())
+        let mut skipped = 0;
+        rumors.take_leading(|rumor| {
+            let is_ordinary = !rumor.asks() && rumor.payload.len() <= len_max && u64::from(rumor.age_us()) < too_old_us;
+            if !is_ordinary || !self.origins.is_complete_up_to(rumor.id()) {
+                return false;
+            }
+            skipped += 1;
+            true
         });
         cx.counters.rumors_known += skipped;
-        rumors
     }
 
-    /// Processes one rumor, and returns its age if it is new. Nearly every rumor is a duplicate, or has the next sequence
-    /// number of its origin. Only the code for these two cases is inlined.
-    #[inline(always)]
+    /// Processes one rumor that is not in a run.
+    #[inline(never)]
     fn on_rumor(
         &mut self,
         cx: &mut Context,
@@ -164,46 +146,37 @@ impl Rumors {
         rumor: Rumor<'_>,
         travel_time: Span,
         feedback: &mut Feedback,
-    ) -> Option<Span> {
+    ) {
         if !cx.handles(rumor.id.origin) {
-            return None;
+            return;
         }
         let age = Span::micros(u64::from(rumor.age_us)) + travel_time;
         if age > cx.params.rumor_retention {
             cx.counters.rumors_too_old += 1;
-            return None;
+            return;
         }
-        let origin = self.origin_of(cx, members, rumor.id)?;
-        let (sequence, len) = (rumor.id.sequence, rumor.payload.len());
-        let (window, fits) = (self.origins.get(origin).window, len <= payload_max(&cx.params.limits));
-        let marked = if fits && sequence <= window.complete() {
-            Marked::Known
-        } else if fits && window.is_next(sequence) && !self.is_own(cx, rumor.id.origin, rumor.id.boot) {
-            self.origins.get_mut(origin).window.mark_next();
-            Marked::New
-        } else {
-            self.admit_unusual_rumor(cx, members, origin, rumor.id, len)?
-        };
-        match marked {
-            Marked::Known => {
+        let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
+        let sequence = rumor.id.sequence;
+        match self.admit_rumor(cx, members, origin, rumor.id, rumor.payload.len()) {
+            Some(Marked::Known) => {
                 cx.counters.rumors_known += 1;
                 self.note_duplicate(cx, origin, sequence, rumor.class);
                 if rumor.asks && self.had_when_sent(cx, travel_time, origin, sequence, rumor.class) {
                     self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
                 }
-                None
             }
-            Marked::New => {
+            Some(Marked::New) => {
                 self.retain_rumor(cx, members, sender, origin, &rumor, age);
-                Some(age)
+                cx.counters.rumors_new += 1;
+                cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
             }
+            None => {}
         }
     }
 
-    /// Checks a rumor that is out of order, too long or this node's own, and marks it as received. `len` is the length
-    /// of its payload. Returns `None` if the rumor is refused.
-    #[inline(never)]
-    fn admit_unusual_rumor(
+    /// Checks a rumor, and marks it as received. `len` is the length of its payload. Returns `None` if the rumor is
+    /// refused.
+    fn admit_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -347,8 +320,7 @@ impl Rumors {
         rumor: &Rumor<'_>,
         age: Span,
     ) {
-        // For a rumor out of order, `admit_unusual_rumor` has made room already. A rumor in order may be marked before
-        // the eviction, because its origin has no gap that an eviction could give up.
+        // `admit_rumor` has made room already.
         let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now;
         let draft = NewRumor {
@@ -372,12 +344,9 @@ impl Rumors {
     #[inline(always)]
     pub(super) fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now, rumor.origin);
-        let pause_max = cx.params.gossip_interval * STREAM_PAUSE_INTERVALS;
+        let pause_max = stream_pause_max(cx);
         let record = self.origins.get_mut(origin);
-        record.retained += 1;
-        let from = rumor.sender.map(|slot| (slot, rumor.hops));
-        record.links.note_rumor(now, now.since(record.last_arrival), pause_max, from);
-        (record.last_arrival, record.last_published) = (now, record.last_published.max(rumor.published_at));
+        record.note_rumor(now, rumor.published_at, pause_max, rumor.sender.map(|slot| (slot, rumor.hops)));
         let lacks_none = record.lacks_none();
         if record.in_fingerprint != 0 {
             self.set_in_fingerprint(now, origin, 0);

@@ -46,6 +46,7 @@ impl Rumors {
         (id, boot): (NodeId, u32),
         begin_after: u64,
     ) -> Option<u32> {
+        debug_assert!(cx.division.part.has(id), "the table holds only origins that this event loop handles");
         let now = cx.now;
         let window = SequenceWindow::starting_after(match self.forgotten.watermark(id, boot) {
             0 => begin_after,
