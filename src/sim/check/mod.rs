@@ -40,6 +40,7 @@ use core::fmt;
 use core::net::SocketAddr;
 
 pub use quiet::Quiet;
+pub(crate) use replicas::Value as SharedKeyValue;
 
 use super::{HostId, Observer, Passing, World, Written};
 use crate::closed_enum::closed_enum;

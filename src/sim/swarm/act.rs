@@ -4,6 +4,7 @@ use crate::class::Class;
 use crate::error::DropReason;
 use crate::limits::Limits;
 use crate::merge_rule::MergeRule;
+use crate::rng::Rng;
 use crate::sim::Death;
 use crate::time::Span;
 
@@ -45,6 +46,22 @@ pub enum SharedDeed {
     Insert(u8),
     /// Removes this element from a set.
     Remove(u8),
+}
+
+impl SharedDeed {
+    /// Returns a random change that the merge rule allows.
+    pub(super) fn draw(rng: &mut Rng, rule: MergeRule) -> Self {
+        let unset = rng.below(5) == 0;
+        match rule {
+            _ if unset => Self::Unset,
+            MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => {
+                Self::Set(rng.next_u64() as u16)
+            }
+            MergeRule::Counter => Self::Add(rng.next_u64() as i16),
+            MergeRule::Set if rng.below(3) == 0 => Self::Remove(rng.below(4) as u8),
+            MergeRule::Set => Self::Insert(rng.below(4) as u8),
+        }
+    }
 }
 
 /// An action. An action that is impossible when its time comes, such as the crash of a node that is down, is skipped.

@@ -14,9 +14,11 @@
 
 mod act;
 mod forge;
+mod orderly;
 mod plan;
 mod play;
 mod publishers;
+mod replacements;
 mod script;
 mod shrink;
 

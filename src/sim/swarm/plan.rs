@@ -85,17 +85,23 @@ pub struct Plan {
 
 /// One in this many plans [tests only rumors](Plan::of_publishers).
 const PUBLISHER_PLANS_ONE_IN: u64 = 4;
-/// The plans of odd seeds above this one have values that are too long for a datagram. `docs/rules.md` lists lower
-/// seeds with the bugs that they find, so their plans must not change.
-const LONG_VALUES_ABOVE: u64 = 1_000;
+/// Among the later seeds, one in this many plans [replaces all processes](Plan::of_replacements).
+const REPLACEMENT_PLANS_ONE_IN: u64 = 8;
+/// Seeds above this one have further kinds of plans. `docs/rules.md` lists lower seeds with the bugs that they find, so
+/// their plans must not change.
+const LATER_SEEDS_ABOVE: u64 = 1_000;
 
 impl Plan {
-    /// Draws the plan of a seed. Every fourth plan [tests only rumors](Self::of_publishers). In the plans of odd
-    /// seeds above 1,000, many values are too long for a datagram.
+    /// Draws the plan of a seed. Every fourth plan [tests only rumors](Self::of_publishers). Above seed 1,000, every
+    /// eighth plan [replaces all processes](Self::of_replacements), and in the plans of odd seeds many values are too
+    /// long for a datagram.
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
         if seed % PUBLISHER_PLANS_ONE_IN == 0 {
             return Self::of_publishers(seed, size);
+        }
+        if seed > LATER_SEEDS_ABOVE && seed % REPLACEMENT_PLANS_ONE_IN == 2 {
+            return Self::of_replacements(seed, size);
         }
         let (down, hindered, namesakes) = (Vec::new(), Vec::new(), Vec::new());
         PlanDraft {
@@ -140,6 +146,11 @@ impl Plan {
     }
 }
 
+/// Returns a random element of a list.
+pub(super) fn one_of<T: Clone>(rng: &mut Rng, list: &[T]) -> T {
+    list[rng.below(list.len() as u32) as usize].clone()
+}
+
 /// Draws the parts of a plan one after the other, and remembers the effects of the actions drawn so far.
 struct PlanDraft {
     rng: Rng,
@@ -172,7 +183,7 @@ impl PlanDraft {
         let ceiling = Span::from(config.ack_ceiling);
         let within = self.draw_link(ceiling);
         let mut limits = self.draw_limits(nodes + size.acts);
-        if seed > LONG_VALUES_ABOVE && seed % 2 == 1 {
+        if seed > LATER_SEEDS_ABOVE && seed % 2 == 1 {
             (limits.state_value, limits.state_bytes) = (8 * limits.state_value, 8 * limits.state_bytes);
         }
         let (zones, cold) = (self.one_of(&[1, 1, 2, 3]), self.below(4) == 0);
@@ -205,7 +216,7 @@ impl PlanDraft {
 
     /// Returns a random element of a list. An element that is in the list twice is drawn more often.
     fn one_of<T: Clone>(&mut self, list: &[T]) -> T {
-        list[self.rng.below(list.len() as u32) as usize].clone()
+        one_of(&mut self.rng, list)
     }
 
     /// Returns a configuration that differs in some settings from the defaults of `profile`.
@@ -287,7 +298,7 @@ impl PlanDraft {
     fn simultaneous_acts(&mut self, nodes: u32, act: Act) -> Vec<Act> {
         match act {
             Act::WriteShared(_, class, rule, key, _) if self.below(2) == 0 => {
-                let (other, deed) = (self.draw_host(nodes), self.draw_shared_deed(rule));
+                let (other, deed) = (self.draw_host(nodes), SharedDeed::draw(&mut self.rng, rule));
                 vec![Act::WriteShared(other, class, rule, key, deed)]
             }
             // Also restart the node that had the name first, so that two processes with one name join at the same time.
@@ -430,22 +441,8 @@ impl PlanDraft {
     /// Returns an action in which a node writes a shared key.
     fn draw_shared_write(&mut self, nodes: u32) -> Act {
         let rule = self.one_of(MergeRule::ALL);
-        let deed = self.draw_shared_deed(rule);
+        let deed = SharedDeed::draw(&mut self.rng, rule);
         Act::WriteShared(self.draw_host(nodes), self.one_of(Class::ALL), rule, self.below(2) as u8, deed)
-    }
-
-    /// Returns a change to a shared key that its merge rule allows.
-    fn draw_shared_deed(&mut self, rule: MergeRule) -> SharedDeed {
-        let unset = self.below(5) == 0;
-        match rule {
-            _ if unset => SharedDeed::Unset,
-            MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => {
-                SharedDeed::Set(self.rng.next_u64() as u16)
-            }
-            MergeRule::Counter => SharedDeed::Add(self.rng.next_u64() as i16),
-            MergeRule::Set if self.below(3) == 0 => SharedDeed::Remove(self.below(4) as u8),
-            MergeRule::Set => SharedDeed::Insert(self.below(4) as u8),
-        }
     }
 
     /// Returns a node that other members may consider dead: the last one that has crashed or left, if there is one.

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::act::{Act, Deed, SharedDeed, value_within};
 use super::forge::{NOBODY, junk};
+use super::orderly::OrderlyValues;
 use super::plan::{LEASE_MAX_S, Plan, SEEDS};
 use super::script::{Script, link_options, time};
 use crate::class::Class;
@@ -94,6 +95,10 @@ struct Player<'a> {
     /// The numbers of the hosts whose uplink has been limited.
     limited_uplinks: BTreeSet<u32>,
     script: Script,
+    /// The values that the shared keys must have. `None` unless the plan [is orderly](Plan::is_orderly).
+    orderly: Option<OrderlyValues>,
+    /// The first wrong value that was found by comparing with `orderly`.
+    wrong_value: Option<Violation>,
 }
 
 impl<'a> Player<'a> {
@@ -109,6 +114,8 @@ impl<'a> Player<'a> {
             within: Link::default(),
             limited_uplinks: BTreeSet::new(),
             script: Script::of(plan),
+            orderly: plan.is_orderly().then(OrderlyValues::default),
+            wrong_value: None,
         }
     }
 
@@ -119,6 +126,7 @@ impl<'a> Player<'a> {
         for timed in &self.plan.acts {
             self.run_to(timed.at);
             self.check_nodes();
+            self.check_values();
             if self.act(timed.act) {
                 self.world.observer.1.count("act", timed.act.name());
             }
@@ -131,6 +139,15 @@ impl<'a> Player<'a> {
     fn check_nodes(&self) {
         let nodes = self.hosts.values().filter_map(|host| self.world.node(host.id));
         nodes.for_each(Node::check_invariants);
+    }
+
+    /// Compares the shared keys of all running nodes with the writes so far, if the plan is orderly.
+    fn check_values(&mut self) {
+        let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
+        self.wrong_value = self.hosts.values().filter(|host| host.state == ProcessState::Up).find_map(|host| {
+            let what = values.first_wrong(self.world.node(host.id)?)?;
+            Some(Violation { check: Check::Replicas, at: self.world.now(), host: Some(host.id), what })
+        });
     }
 
     /// Lets time pass until `at`.
@@ -445,7 +462,11 @@ impl<'a> Player<'a> {
         let write = SharedWrite { key: key.as_bytes(), op, rule: Some(rule), class, wall_ms };
         let accepted = self.world.write_shared(host, write);
         self.script.push_command(&format!("share n{number} {} {key} {} {verb} {text}", class.name(), rule.name()));
-        accepted.ok()
+        accepted.ok()?;
+        if let Some(values) = &mut self.orderly {
+            values.note_write(&key, rule, deed);
+        }
+        Some(())
     }
 
     fn step_wall_clock(&mut self, number: u32, by_s: i64) -> Option<()> {
@@ -511,12 +532,13 @@ impl<'a> Player<'a> {
         let within = Quiet::of(&self.params, self.plan.hosts(), self.plan.further_addresses()).total();
         let within = within + Span::secs(LEASE_MAX_S);
         let (quiet_after, remaining) = self.settle(within);
+        self.check_values();
         self.script.run_to(self.world.now().since(Instant::ZERO));
         self.script.push_command("disquiet");
         let (checks, mut coverage) = core::mem::take(&mut self.world.observer);
         coverage.finish(&self.world);
         let mut found = checks.found().to_vec();
-        found.extend(remaining);
+        found.extend(remaining.into_iter().chain(self.wrong_value));
         let (trace, script) = (self.world.trace(), self.script.into_text());
         Played { found, coverage, quiet_after, quiet_within: within, trace, script }
     }

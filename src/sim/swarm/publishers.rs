@@ -9,7 +9,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::act::Act;
-use super::plan::{Plan, Size, Timed};
+use super::plan::{Plan, Size, Timed, one_of};
 use crate::class::Class;
 use crate::config::{Config, Mode, Profile, RumorStart};
 use crate::limits::Limits;
@@ -76,11 +76,6 @@ impl Plan {
         };
         self.zones == 1 && !self.cold && !self.acts.iter().any(|timed| disturbs(&timed.act))
     }
-}
-
-/// Returns a random element of a list.
-fn one_of<T: Copy>(rng: &mut Rng, list: &[T]) -> T {
-    list[rng.below(list.len() as u32) as usize]
 }
 
 /// Draws the actions of a plan, and remembers the effects of those drawn so far.

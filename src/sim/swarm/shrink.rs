@@ -34,7 +34,11 @@ const SIMPLIFICATIONS: [Change; 10] = [
 /// plans.
 #[must_use]
 pub fn shorter(plan: &Plan, check: Check, plays: u32) -> Plan {
-    let breaks_rule = |plan: &Plan| play(plan, None).found.iter().any(|violation| violation.check == check);
+    // An orderly plan must stay orderly. Otherwise it could lose a write for a reason that is no fault.
+    let breaks_rule = |shorter: &Plan| {
+        (shorter.is_orderly() || !plan.is_orderly())
+            && play(shorter, None).found.iter().any(|violation| violation.check == check)
+    };
     Shortening { best: plan.clone(), breaks_rule: &breaks_rule, plays }.run()
 }
 

@@ -199,7 +199,7 @@ impl Replicas {
 
 /// The value of a shared key, which all members may write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Value {
+pub(crate) enum Value {
     /// The key has no value.
     Absent,
     Bytes(Vec<u8>),
@@ -212,7 +212,7 @@ enum Value {
 
 impl Value {
     /// Returns the value of a shared key at a node.
-    fn at(node: &Node, key: &[u8]) -> Self {
+    pub(crate) fn at(node: &Node, key: &[u8]) -> Self {
         match node.shared(key) {
             None | Some((_, SharedValue::Absent)) => Self::Absent,
             Some((_, SharedValue::Bytes(bytes))) => Self::Bytes(bytes.to_vec()),
