@@ -157,6 +157,12 @@ impl Checks {
         self
     }
 
+    /// Compares the values of shared keys only among the members, because the caller predicts them itself. The model
+    /// here cannot do that if all members are replaced, since it needs the logs that they remember.
+    pub(crate) fn leave_shared_values_to_caller(&mut self) {
+        self.replicas.caller_predicts_shared = true;
+    }
+
     /// Returns the first 32 violations, in the order in which they were found.
     #[must_use]
     pub fn found(&self) -> &[Violation] {

@@ -104,7 +104,11 @@ struct Player<'a> {
 impl<'a> Player<'a> {
     fn new(plan: &'a Plan, allocations: Option<fn() -> u64>) -> Self {
         let checks = allocations.map_or_else(Checks::default, Checks::counting);
-        let checks = if plan.is_undisturbed() { checks.undisturbed() } else { checks };
+        let mut checks = if plan.is_undisturbed() { checks.undisturbed() } else { checks };
+        let orderly = plan.is_orderly().then(OrderlyValues::default);
+        if orderly.is_some() {
+            checks.leave_shared_values_to_caller();
+        }
         Self {
             plan,
             params: plan.params(0).expect("a plan has good parameters"),
@@ -114,7 +118,7 @@ impl<'a> Player<'a> {
             within: Link::default(),
             limited_uplinks: BTreeSet::new(),
             script: Script::of(plan),
-            orderly: plan.is_orderly().then(OrderlyValues::default),
+            orderly,
             wrong_value: None,
         }
     }

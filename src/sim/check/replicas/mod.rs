@@ -54,6 +54,8 @@ pub(super) struct Replicas {
     members: BTreeMap<HostId, u32>,
     /// The write that a program has requested from a node, until the node has accepted it.
     requested: Option<Requested>,
+    /// Whether the values of shared keys are only compared among the members, and not with the model.
+    pub caller_predicts_shared: bool,
 }
 
 /// A write that a program has requested from a node.
@@ -163,7 +165,8 @@ impl Replicas {
                     self.own.missing_received(world.now(), &received().only_at(node), &held)
                 } else {
                     let wrong = self.own.wrong(world.now(), &received(), &held);
-                    let wrong = wrong.or_else(|| self.shared.wrong(&received(), &self.unsets, node));
+                    let unpredicted = || self.shared.wrong(&received(), &self.unsets, node);
+                    let wrong = if self.caller_predicts_shared { wrong } else { wrong.or_else(unpredicted) };
                     let wrong = wrong.or_else(|| self.shared.difference(node, nodes.first()?.1));
                     wrong.or_else(|| first.as_ref().and_then(|first| held.difference(first)))
                 };

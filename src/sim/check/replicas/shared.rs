@@ -129,14 +129,6 @@ fn not_replaced<'a>(all: &[&'a Contribution]) -> Vec<&'a Contribution> {
     all.iter().filter(is_current).copied().collect()
 }
 
-/// Returns the value that follows from these contributions, and the value without the removals among them. Both are
-/// correct, because nodes forget the removal of a value after some time.
-fn correct_values(held: &[&Contribution]) -> [Value; 2] {
-    let current: Vec<Contribution> = not_replaced(held).iter().map(|c| c.without_unset(held)).collect();
-    let without_removals: Vec<&Contribution> = current.iter().filter(|c| !c.absent).collect();
-    [value(&current.iter().collect::<Vec<_>>()), value(&without_removals)]
-}
-
 impl SharedKeys {
     /// Adds a write that a node has accepted. Computes the node's new contribution (the result of all its writes to the
     /// key) from the contributions that it held before.
@@ -211,13 +203,14 @@ impl SharedKeys {
             if held.iter().any(|c| received.ambiguous.contains(&c.log()) || has_lost_successor(c)) {
                 return None;
             }
-            // Members forget a log once nothing is left in it. So a write that unset the key may have arrived although
-            // no member knows its log any more.
-            let is_forgotten = |c: &&Contribution| c.absent && !received.contains(c.log(), 1);
-            let with_forgotten: Vec<&Contribution> = all.iter().filter(|c| has_arrived(c) || is_forgotten(c)).collect();
-            let (got, [expected, without_removals]) = (Value::at(node, key), correct_values(&held));
-            let is_correct =
-                got == expected || got == without_removals || correct_values(&with_forgotten).contains(&got);
+            let current: Vec<Contribution> = not_replaced(&held).iter().map(|c| c.without_unset(&held)).collect();
+            let current: Vec<&Contribution> = current.iter().collect();
+            let got = Value::at(node, key);
+            // After some time, nodes forget the removal of a value. So two values are correct: the one that is computed
+            // with the removals, and the one without them.
+            let without_removals: Vec<&Contribution> = current.iter().filter(|c| !c.absent).copied().collect();
+            let expected = value(&current);
+            let is_correct = got == expected || got == value(&without_removals);
             (!is_correct).then(|| format!("holds {got:?} as {}, not {expected:?}", key.escape_ascii()))
         })
     }
