@@ -23,6 +23,12 @@ enum LeftOut {
     RepeatedAdditions,
 }
 
+/// Whether an earlier build has written `remover`, and has removed in it an element that `holder` has taken over. Such
+/// a build names the holder in place of the member that added the element. `dot` identifies the addition.
+fn has_inexact_removal(remover: &Contribution<'_>, holder: NodeId, dot: Dot) -> bool {
+    dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
+}
+
 impl States {
     /// Whether an element of the contribution in `slot` is still in the set: no member has removed it. `dot` identifies
     /// the addition of the element.
@@ -43,10 +49,10 @@ impl States {
         // is no such copy, the writer has merged that content into its own, and the element counts like one that the
         // writer has added itself.
         let copy = || self.contribution_at(slot).and_then(|held| held.copies(&writer).find(is_of_generation));
-        // A removal names the member that added the element. Earlier builds name the writer of the contribution
-        // instead, so look for both.
-        let is_removed = self.is_removed_element(key, dot)
-            || !is_own && self.is_removed_element(key, Dot { owner: writer.owner, ..dot });
+        let mut with_removal = self.contributions_to(key).filter(|(_, held)| {
+            Removals::of(held.content).any(|gone| gone == dot) || has_inexact_removal(held, writer.owner, dot)
+        });
+        let is_removed = with_removal.any(|(slot, _)| !self.is_superseded(key, slot));
         !is_removed && (is_own || copy().is_none_or(|copy| copy_counts(&copy)))
     }
 
@@ -123,7 +129,7 @@ impl States {
         for owner in owners {
             writer.add_owner(owner)?;
         }
-        Some(writer.len())
+        writer.finish()
     }
 
     /// Writes the removals of this node's next contribution: those in `sources` that are still needed, and those of the
@@ -146,6 +152,14 @@ impl States {
         for source in sources.iter().filter_map(|slot| self.contribution_at(*slot)) {
             for removal in Removals::of(source.content).filter(|dot| self.may_be_held(key, *dot) || may_return(dot)) {
                 writer.add_removal(removal)?;
+            }
+            for (slot, held) in self.contributions_to(key) {
+                let holder = self.stamp_of(slot).owner;
+                for (dot, _) in elements_of(holder, held.content) {
+                    if has_inexact_removal(&source, holder, dot) {
+                        writer.add_removal(dot)?;
+                    }
+                }
             }
         }
         if let Some(removed) = removed {

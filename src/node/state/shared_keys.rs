@@ -17,9 +17,7 @@ use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::accounts::{clamped, encode_counter};
 use crate::node::state::write::{check_key, check_phase};
-use crate::state::{
-    AccountCopy, Contribution, ContributionHead, ContributionWriter, Dot, Removals, Stamp, elements_of, greater,
-};
+use crate::state::{AccountCopy, Contribution, ContributionHead, ContributionWriter, Dot, Stamp, elements_of, greater};
 use crate::time::{Instant, Span};
 use crate::wire::Nature;
 
@@ -355,13 +353,6 @@ impl States {
             MergeRule::Max | MergeRule::Min | MergeRule::Conflict | MergeRule::Latest => best,
             MergeRule::Counter | MergeRule::Set => best,
         })
-    }
-
-    /// Whether a contribution that counts has removed an element. `dot` identifies the addition of the element.
-    pub(super) fn is_removed_element(&self, key: &[u8], dot: Dot) -> bool {
-        let mut with_removal =
-            self.contributions_to(key).filter(|(_, held)| Removals::of(held.content).any(|gone| gone == dot));
-        with_removal.any(|(slot, _)| !self.is_superseded(key, slot))
     }
 
     /// Returns all contributions to a shared key that are held here, with their slots. Tombstones are left out.

@@ -6,6 +6,7 @@
 //!  2  elements, each: 0 generation u32   4 tag u32   8 length u8   9 the element
 //! ..  removals, each: 0 id of the member that added the element u64   8 its generation u32   12 tag u32
 //! ..  ids of departed members, each u64: see below
+//! ..  the byte 1, if there are removals: see below
 //! ```
 //!
 //! The tag is the version of the write that added the element. Together with the member and its generation, it
@@ -14,9 +15,13 @@
 //!
 //! If a member has gone, another one takes over its elements, and lists them after its own. The ids at the end say
 //! which member added each of these elements. Earlier builds do not read the ids, and treat the elements as the
-//! writer's own.
+//! writer's own. So their removals name this writer, and not the member that added the element. They do not write the
+//! last byte, by which their removals can be told from exact ones.
 
 use crate::id::NodeId;
+
+/// The last byte of a content whose removals are exact: each names the member that added the element.
+const EXACT_REMOVALS: u8 = 1;
 
 /// Reads the elements of a contribution to a set, but not which members have added them.
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +91,16 @@ impl<'a> Removals<'a> {
         while elements.next().is_some() {}
         Self { left: content.get(1).copied().unwrap_or(0), rest: elements.rest }
     }
+
+    /// Returns the removals if an earlier build has written the content, and none otherwise. These may name the member
+    /// that has taken over an element, in place of the one that added it.
+    #[must_use]
+    pub fn inexact_of(content: &'a [u8]) -> Self {
+        let removals = Self::of(content);
+        // Each removal and each id has a multiple of eight bytes.
+        let is_exact = removals.rest.len() % size_of::<u64>() == 1 && removals.rest.last() == Some(&EXACT_REMOVALS);
+        if is_exact { Self { left: 0, ..removals } } else { removals }
+    }
 }
 
 impl Iterator for Removals<'_> {
@@ -149,10 +164,12 @@ impl<'b> ElementsWriter<'b> {
         self.append(&owner.as_u64().to_le_bytes())
     }
 
-    /// Returns the number of bytes written.
-    #[must_use]
-    pub const fn len(&self) -> usize {
-        self.len
+    /// Ends the content, and returns its length. Returns `None` if there is no room.
+    pub fn finish(mut self) -> Option<usize> {
+        if self.buf[1] > 0 {
+            self.append(&[EXACT_REMOVALS])?;
+        }
+        Some(self.len)
     }
 
     fn append(&mut self, bytes: &[u8]) -> Option<()> {
@@ -180,7 +197,7 @@ mod tests {
         writer.add_element((1, 8), b"").expect("room");
         writer.add_removal(REMOVED).expect("room");
         assert_eq!(writer.add_element((1, 9), b"late"), None, "removals have begun");
-        let len = writer.len();
+        let len = writer.finish().expect("room");
         let content = &buf[..len];
         assert_eq!(Elements::of(content).collect::<Vec<_>>(), [(1, 7, &b"seven"[..]), (1, 8, &b""[..])]);
         assert_eq!(Removals::of(content).collect::<Vec<_>>(), [REMOVED]);
@@ -197,10 +214,12 @@ mod tests {
         writer.add_element((5, 6), b"of 4").expect("room");
         writer.add_removal(REMOVED).expect("room");
         writer.add_owner(NodeId::from_u64(4)).expect("room");
-        let len = writer.len();
+        let len = writer.finish().expect("room");
         let found: Vec<_> = elements_of(NodeId::from_u64(9), &taken_over[..len]).collect();
         let expected = [(dot(9, 1, 7), &b"own"[..]), (dot(4, 5, 6), b"of 4")];
         assert_eq!(found, expected);
+        assert_eq!(Removals::inexact_of(&taken_over[..len]).count(), 0);
+        assert_eq!(Removals::inexact_of(&taken_over[..len - 1]).collect::<Vec<_>>(), [REMOVED], "of an earlier build");
         let mut small = [0; 8];
         let mut writer = ElementsWriter::new(&mut small).expect("room");
         assert_eq!(writer.add_element((1, 1), b"too long"), None);
