@@ -27,6 +27,7 @@
 //! - `sync`: compares the fingerprints of two nodes, and then those of each part of the state (the buckets)
 //! - `digests`: lists the logs of the buckets that differ, and compares the listings of peers with this node's logs
 //! - `sync_session`: repeats the lost steps of a comparison, until both nodes have equal fingerprints
+//! - `reused_generation`: saves the first writes of a process that has taken the generation of an earlier one
 //! - `send_pages`: sends a peer the pages that it lacks according to a listing
 //! - `fetch`: requests missing versions
 //! - `gaps`: records which versions are missing here
@@ -71,6 +72,7 @@ mod read;
 mod receive_pages;
 mod replication;
 mod reset;
+mod reused_generation;
 mod send_pages;
 mod serve;
 mod set_elements;

@@ -9,6 +9,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::state::States;
+use crate::node::state::reused_generation::is_too_young_to_drop;
 use crate::node::state::takeover::OtherAccounts;
 use crate::state::{Entry, Log};
 use crate::wire::{StateEntry, WholePage};
@@ -146,7 +147,8 @@ impl States {
     ///   the member that had a copy of it may have gone since.
     ///
     /// Any other missing entry is written again. The sender has ignored it, because an earlier process with this node's
-    /// name had used its generation and version for an entry that is gone.
+    /// name had used its generation and version for an entry that is gone. If such an entry is a young contribution, this
+    /// node takes a higher generation instead (see `reused_generation`).
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
@@ -165,14 +167,18 @@ impl States {
             let next_write = next.map(|next| self.store.get(next).write_id());
             let was_dropped = entry.version() <= head.floor;
             // The sender may see an entry expire a little earlier than this node.
-            let may_have_expired = |ttl| entry.born.age(cx.now) + members.settle_time() * 2 >= ttl;
+            let age = entry.born.age(cx.now);
+            let may_have_expired = self.store.ttl(slot).is_some_and(|ttl| age + members.settle_time() * 2 >= ttl);
             if entry.is_tombstone() {
                 if was_dropped {
                     self.forget_removal(cx, slot);
                 }
+            } else if entry.is_shared() && was_dropped && is_too_young_to_drop(members, age) && !may_have_expired {
+                cx.requests.raise_above = Some(head.life);
+                return;
             } else if entry.is_shared() && was_dropped {
                 self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
-            } else if !self.store.ttl(slot).is_some_and(may_have_expired) && !self.write_again(cx, members, slot) {
+            } else if !may_have_expired && !self.write_again(cx, members, slot) {
                 // The next comparison leads to another attempt.
                 cx.counters.state_refused += 1;
             }

@@ -125,6 +125,7 @@ impl States {
             self.stop_fetching(members, now, head.owner, head.life);
             return;
         };
+        self.show_log_if_reused(cx, members, log, page);
         let record = self.store.log(log);
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.

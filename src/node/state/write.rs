@@ -203,7 +203,8 @@ impl States {
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
             if self.store.get(slot).is_shared() {
-                // Contributions to shared keys stay valid in the new generation.
+                // Contributions to shared keys stay valid in the new generation, unless members have ignored them.
+                self.renew_if_young(cx, members, slot);
                 continue;
             }
             let is_tombstone = self.store.get(slot).is_tombstone();
