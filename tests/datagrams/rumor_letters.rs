@@ -373,6 +373,27 @@ fn departed_origins_leave_the_root_late() {
 }
 
 #[test]
+fn an_unknown_origin_may_still_supply_its_rumors() {
+    let stranger = CAST[3];
+    for (origin, expected, reason) in [
+        (stranger, vec![], "it may be on the other side of a partition that is healing"),
+        (CAST[2], vec![Lost(2, 2), Came(3)], "it has said that it lacks the rumor, too"),
+    ] {
+        let mut desk = Desk::new(limits());
+        let id = |sequence| RumorId { origin: origin.id(), boot: origin.boot.tag(), sequence };
+        let Record::Rumor(heard) = rumor(1, 8) else { unreachable!("it is one") };
+        desk.hand(CAST[1], &[1, 3].map(|sequence| Record::Rumor(Heard { id: id(sequence), ..heard.clone() })));
+        assert_eq!(desk.told(), [Came(1)]);
+        desk.pass(2);
+        let only_the_last = Digest { origin: origin.id(), boot: id(1).boot, complete: 3, ahead: 0, kept: 1, seen: 0 };
+        for member in [CAST[1], CAST[2]] {
+            desk.hand(member, &[Record::Digest(only_the_last)]);
+        }
+        assert_eq!(desk.told(), expected, "{reason}");
+    }
+}
+
+#[test]
 fn claims_about_own_rumors_are_ignored() {
     let mut desk = Desk::new(limits());
     let [anna, berta, ..] = CAST;
