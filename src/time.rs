@@ -124,8 +124,7 @@ impl From<Span> for Duration {
 }
 
 impl Instant {
-    /// Returns the time `micros` microseconds earlier. Unlike the subtraction of a [`Span`], it does not saturate 292
-    /// years before the origin, so it takes fewer instructions.
+    /// Returns the time `micros` microseconds earlier. It wraps on overflow instead of saturating, which is faster.
     pub(crate) const fn minus_micros(self, micros: u32) -> Self {
         Self(self.0.wrapping_sub(micros as i64 * 1_000))
     }

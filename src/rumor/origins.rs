@@ -80,8 +80,8 @@ impl LossReports {
 }
 
 /// One instance of an origin.
-// The fields that each rumor needs come first, so that they share cache lines. The alignment gives a size for which the
-// address of a slot takes one instruction.
+// The fields that each rumor needs come first, so that they share cache lines. The alignment rounds the size up, so that
+// indexing needs fewer instructions.
 #[derive(Clone, Debug)]
 #[repr(C, align(16))]
 pub struct Origin {

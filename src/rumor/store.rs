@@ -281,8 +281,8 @@ impl RumorStore {
         self.room_for_run(1, len.max(1))
     }
 
-    /// Returns the largest run that can be stored next, if enough rumors are removed first: the number of its rumors,
-    /// and of their bytes. A run does not continue past the end of either ring.
+    /// Returns the maximum number of rumors and of bytes in the next run, if enough rumors are removed first. A run does
+    /// not continue past the end of either ring.
     #[must_use]
     pub const fn run_max(&self) -> (usize, usize) {
         let head = if self.len == 0 { 0 } else { self.head };

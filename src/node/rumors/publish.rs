@@ -211,7 +211,7 @@ impl Rumors {
         is_pushed
     }
 
-    /// Lets an urgent rumor be pushed at once, and schedules an early gossip round, unless a round is scheduled already.
+    /// Requests an immediate push of an urgent rumor. Also schedules an early gossip round if none is scheduled.
     ///
     /// A member that the push has missed learns of the rumor only from a digest. It should not have to wait for a whole
     /// gossip interval. The round comes at a random time, so that not all nodes send at once.

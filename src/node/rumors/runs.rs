@@ -1,7 +1,7 @@
 //! Processes runs of new rumors, which is faster than processing each rumor by itself.
 //!
 //! A *run* consists of successive rumors of one datagram that need no special handling. They have the same class, and
-//! each has the next sequence number of a known origin of which no rumor is missing. Most new rumors are in a run.
+//! each is the next rumor of a known origin that has no gaps. Most new rumors are in a run.
 //!
 //! A run changes the same tables as `receive` does for a single rumor. But each table is changed for the whole run
 //! in a short loop of its own, so that its bounds and the settings are read only once. The functions with these loops
@@ -60,7 +60,7 @@ impl Run<'_> {
 }
 
 impl Rumors {
-    /// Processes the run at the start of `rumors`, and removes it from them. Returns `false`, and does nothing, if the
+    /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the
     /// first rumor needs special handling. `sender` is the slot of the member that has sent the rumors.
     #[inline(always)]
     pub(super) fn on_run(

@@ -27,7 +27,7 @@
 //! - `sync`: compares the fingerprints of two nodes, and then those of each part of the state (the buckets)
 //! - `digests`: lists the logs of the buckets that differ, and compares the listings of peers with this node's logs
 //! - `sync_session`: repeats the lost steps of a comparison, until both nodes have equal fingerprints
-//! - `reused_generation`: saves the first writes of a process that has taken the generation of an earlier one
+//! - `reused_generation`: prevents the loss of the first writes of a process that reuses a generation
 //! - `send_pages`: sends a peer the pages that it lacks according to a listing
 //! - `fetch`: requests missing versions
 //! - `gaps`: records which versions are missing here
@@ -127,6 +127,9 @@ pub(super) struct States {
     pub own_writes: OwnWrites,
     /// The latest write among the contributions to shared keys that this node has written and then removed.
     latest_removed_contribution: Option<Stamp>,
+    /// The latest generation of this node in which a member has ignored a contribution, because an earlier process had
+    /// used that generation.
+    reused_life: Option<u32>,
     /// The time since which a rate limit has kept this node from pushing its urgent changes.
     push_held_since: Option<Instant>,
     /// The comparison of the replicated state that this node has begun with a peer. `None` if there is none in
@@ -210,6 +213,7 @@ impl States {
             push_held_since: None,
             own_writes: OwnWrites { unsent: false, sent_life: 0, sent_upto: 0, send_at: now },
             latest_removed_contribution: None,
+            reused_life: None,
             pull_rounds_left: 0,
             root_changed_at: now,
             joined_at: now,

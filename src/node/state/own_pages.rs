@@ -11,7 +11,7 @@ use crate::node::receive::Sender;
 use crate::node::state::States;
 use crate::node::state::reused_generation::is_too_young_to_drop;
 use crate::node::state::takeover::OtherAccounts;
-use crate::state::{Entry, Log};
+use crate::state::Log;
 use crate::wire::{StateEntry, WholePage};
 
 impl States {
@@ -154,38 +154,32 @@ impl States {
         let own_log = self.store.find_log(head.owner, head.life);
         let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.life();
         let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
-        let mut next = self.store.first_after(log, head.base);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            let entry = *self.store.get(slot);
-            if entry.version() > head.upto {
-                break;
+        self.for_each_own_entry(log, (head.base, head.upto), |states, slot| {
+            let version = states.store.get(slot).version();
+            if !page.entries().any(|held| held.draft.version == version) {
+                states.handle_omitted_entry(cx, members, slot, version <= head.floor);
             }
-            if page.entries().any(|held| held.draft.version == entry.version()) {
-                continue;
+        });
+    }
+
+    /// Handles one entry that a page omits. `was_dropped` says whether its version is not above the floor of the page.
+    fn handle_omitted_entry(&mut self, cx: &mut Context, members: &Members, slot: u32, was_dropped: bool) {
+        let entry = *self.store.get(slot);
+        let age = entry.born.age(cx.now);
+        // The sender may see an entry expire a little earlier than this node.
+        let may_have_expired = self.store.ttl(slot).is_some_and(|ttl| age + members.settle_time() * 2 >= ttl);
+        if entry.is_tombstone() {
+            if was_dropped {
+                self.forget_removal(cx, slot);
             }
-            let next_write = next.map(|next| self.store.get(next).write_id());
-            let was_dropped = entry.version() <= head.floor;
-            // The sender may see an entry expire a little earlier than this node.
-            let age = entry.born.age(cx.now);
-            let may_have_expired = self.store.ttl(slot).is_some_and(|ttl| age + members.settle_time() * 2 >= ttl);
-            if entry.is_tombstone() {
-                if was_dropped {
-                    self.forget_removal(cx, slot);
-                }
-            } else if entry.is_shared() && was_dropped && is_too_young_to_drop(members, age) && !may_have_expired {
-                cx.requests.raise_above = Some(head.life);
-                return;
-            } else if entry.is_shared() && was_dropped {
-                self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
-            } else if !may_have_expired && !self.write_again(cx, members, slot) {
-                // The next comparison leads to another attempt.
-                cx.counters.state_refused += 1;
-            }
-            // A write may have made room by removing the next entry.
-            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
-                next = self.store.first_after(log, entry.version());
-            }
+        } else if entry.is_shared() && was_dropped && is_too_young_to_drop(members, age) && !may_have_expired {
+            self.reused_life = Some(self.stamp_of(slot).life);
+            cx.requests.raise_above = cx.requests.raise_above.max(self.reused_life);
+        } else if entry.is_shared() && was_dropped {
+            self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
+        } else if !may_have_expired && !self.write_again(cx, members, slot) {
+            // The next comparison leads to another attempt.
+            cx.counters.state_refused += 1;
         }
     }
 }

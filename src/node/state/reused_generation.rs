@@ -1,8 +1,9 @@
-//! Saves the first writes of a process that has taken the generation of an earlier process with its name.
+//! Prevents the loss of the first writes of a process that reuses the generation of an earlier process with its name.
 //!
 //! A joining node copies no empty logs, so it cannot see that a generation was used if all its entries are gone. But
-//! members that remember such a log ignore the versions that it had. They show their log to the owner as soon as they
-//! ignore a young contribution. The owner then takes a higher generation, in which it writes its entries again.
+//! members that remember such a log ignore the versions that it had. A contribution is *young* for one spreading time.
+//! A member that ignores a young contribution sends its copy of the log to the owner. The owner then takes a higher
+//! generation, in which it writes its young contributions again.
 //!
 //! This cannot wait for the next comparison. By then, the owner would conclude that its contribution was overwritten and
 //! dropped, and would remove it too.
@@ -23,8 +24,7 @@ pub(super) fn is_too_young_to_drop(members: &Members, age: Span) -> bool {
 }
 
 impl States {
-    /// Sends a log to its owner if this node is about to ignore a young contribution in `page`, although it has never
-    /// held it.
+    /// Sends a log to its owner if `page` has a young contribution that this node does not hold and will ignore.
     pub(super) fn show_log_if_reused(&self, cx: &mut Context, members: &Members, log: u32, page: &WholePage<'_>) {
         let &Log { owner, life, floor, owner_is_up, .. } = self.store.log(log);
         if page.head().base >= floor || !owner_is_up {
@@ -44,8 +44,8 @@ impl States {
         }
     }
 
-    /// Writes a young contribution of this node's former generation again in the present one. An older one is left
-    /// alone: if members lack it, they may have dropped it for a good reason.
+    /// Writes a young contribution of this node's former generation again in the present one. Members may have dropped
+    /// an older one because it was overwritten.
     pub(super) fn renew_if_young(&mut self, cx: &mut Context, members: &Members, slot: u32) {
         let entry = self.store.get(slot);
         if entry.is_tombstone() || !is_too_young_to_drop(members, entry.born.age(cx.now)) {

@@ -23,8 +23,8 @@ enum LeftOut {
     RepeatedAdditions,
 }
 
-/// Whether an earlier build has written `remover`, and has removed in it an element that `holder` has taken over. Such
-/// a build names the holder in place of the member that added the element. `dot` identifies the addition.
+/// Whether `remover` removes the addition `dot` in the format of earlier builds. That format names the member that holds
+/// the element (`holder`), not the one that added it.
 fn has_inexact_removal(remover: &Contribution<'_>, holder: NodeId, dot: Dot) -> bool {
     dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
 }

@@ -199,21 +199,40 @@ impl States {
         let now = cx.now;
         debug_assert!(former < members.table.get(LOCAL_SLOT).incarnation.life());
         let Some(old) = self.store.find_log(cx.me.id, former) else { return };
-        let mut next = self.store.first_after(old, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_shared() {
+        self.for_each_own_entry(old, (0, u64::MAX), |states, slot| {
+            let entry = states.store.get(slot);
+            let is_tombstone = entry.is_tombstone();
+            if entry.is_shared() {
                 // Contributions to shared keys stay valid in the new generation, unless members have ignored them.
-                self.renew_if_young(cx, members, slot);
-                continue;
-            }
-            let is_tombstone = self.store.get(slot).is_tombstone();
-            if !self.write_again(cx, members, slot) {
+                if states.reused_life == Some(former) {
+                    states.renew_if_young(cx, members, slot);
+                }
+            } else if !states.write_again(cx, members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
                 // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
                 // values.
                 cx.counters.state_refused += u64::from(!is_tombstone);
-                self.drop_entry(now, slot);
+                states.drop_entry(now, slot);
+            }
+        });
+    }
+
+    /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. `visit` may write,
+    /// although a write can make room by removing other entries.
+    pub(super) fn for_each_own_entry(
+        &mut self,
+        log: u32,
+        (base, upto): (u64, u64),
+        mut visit: impl FnMut(&mut Self, u32),
+    ) {
+        let mut next = self.store.first_after(log, base);
+        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
+            let version = self.store.get(slot).version();
+            next = self.store.next_in_log(slot);
+            let next_write = next.map(|next| self.store.get(next).write_id());
+            visit(self, slot);
+            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
+                next = self.store.first_after(log, version);
             }
         }
     }

@@ -34,7 +34,7 @@ const SIMPLIFICATIONS: [Change; 10] = [
 /// plans.
 #[must_use]
 pub fn shorter(plan: &Plan, check: Check, plays: u32) -> Plan {
-    // An orderly plan must stay orderly. Otherwise it could lose a write for a reason that is no fault.
+    // An orderly plan must stay orderly. Otherwise a write could be lost without any bug.
     let breaks_rule = |shorter: &Plan| {
         (shorter.is_orderly() || !plan.is_orderly())
             && play(shorter, None).found.iter().any(|violation| violation.check == check)

@@ -15,8 +15,8 @@
 //!
 //! If a member has gone, another one takes over its elements, and lists them after its own. The ids at the end say
 //! which member added each of these elements. Earlier builds do not read the ids, and treat the elements as the
-//! writer's own. So their removals name this writer, and not the member that added the element. They do not write the
-//! last byte, by which their removals can be told from exact ones.
+//! writer's own. So their removals name this writer. Later builds append the byte 1 to show that their removals name the
+//! member that added the element.
 
 use crate::id::NodeId;
 
