@@ -220,7 +220,7 @@ impl StreamLinks {
     #[inline(always)]
     pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
-        self.eager <= 2 && self.eager_peers().fold(true, |all, slot| all && leads_back(slot))
+        self.eager <= 2 && self.eager_peers().all(leads_back)
     }
 
     /// Whether this node pushes the stream to a peer.
