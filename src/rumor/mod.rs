@@ -7,6 +7,8 @@
 //! - `topic`: subscriptions
 //! - `window`: the sequence numbers of one origin that have arrived
 //! - `origins`: the table of origins, which are the nodes that publish rumors
+//! - `requests`: when the next request for the missing rumors of an origin is due
+//! - `loss_reports`: when the missing rumors are given up
 //! - `forgotten_origins`: for each origin that has left the table, the sequence number up to which all rumors have
 //!   arrived or were given up
 //! - `store`: the rumors that are retained, so that other members can request them
@@ -26,11 +28,13 @@
 
 mod batch_head;
 mod forgotten_origins;
+mod loss_reports;
 mod origins;
 mod part;
 mod peer_loops;
 mod push_queue;
 mod ranks;
+mod requests;
 mod rule;
 mod rumor_ref;
 mod store;
@@ -39,11 +43,13 @@ mod topic;
 mod window;
 
 pub(crate) use forgotten_origins::ForgottenOrigins;
-pub(crate) use origins::{Gap, LossReports, Origin, Origins, RumorRequests};
+pub(crate) use loss_reports::LossReports;
+pub(crate) use origins::{Gap, Origin, Origins};
 pub use part::{LOOPS_MAX, Part};
 pub(crate) use peer_loops::PeerLoops;
 pub(crate) use push_queue::PushQueue;
 pub(crate) use ranks::{DEGREE_MAX, Ranks};
+pub(crate) use requests::{RumorRequests, Waits};
 pub use rule::Rule;
 pub use rumor_ref::RumorRef;
 pub(crate) use store::{NewRumor, Room, RumorStore};

@@ -3,24 +3,14 @@
 
 use zerocopy::FromZeros;
 
+use super::loss_reports::LossReports;
+use super::requests::RumorRequests;
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
 use crate::bounded::{Index, boxed_slice};
 use crate::id::{NodeId, RumorId};
 use crate::time::{Instant, Span};
 use crate::wire::RawDigest;
-
-/// The requests for the missing rumors of one origin.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RumorRequests {
-    /// The time until which this node waits for an answer to its last request. Until then, it sends no other request.
-    pub wait_until: Instant,
-    /// The number of requests that this node has sent since the first gap in the sequence numbers last changed.
-    pub count: u8,
-    /// The last request covered the missing rumors up to this sequence number. 0 if there was no request, or if all of
-    /// these rumors have arrived.
-    pub up_to: u64,
-}
 
 /// The first gap in the sequence numbers of an origin: rumors are missing, although later ones have arrived or are
 /// known from a digest.
@@ -32,51 +22,6 @@ pub struct Gap {
     pub after: u64,
     /// The highest sequence number of this origin that this node knew when it noticed the gap.
     pub highest: u64,
-}
-
-/// Before the retention time is over, missing rumors are given up only after this many members have reported that they
-/// can no longer supply them. If there are fewer other members, reports of all of them are enough.
-const LOSS_REPORTS_ENOUGH: usize = 4;
-
-/// Counts the members that have reported that they cannot supply the missing rumors of an origin. A digest is such a
-/// report if it shows that its sender retains only later rumors.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct LossReports {
-    /// The slots of the members that have reported. Senders that are not in the member table have no slot. They all get
-    /// the value `u32::MAX`, and count as one member.
-    senders: [u32; LOSS_REPORTS_ENOUGH],
-    /// The number of `senders`.
-    count: u8,
-    /// Whether the origin itself cannot supply the missing rumors either: it has reported this, or it is down.
-    origin_lacks_them: bool,
-    /// The sequence number up to which none of the reporting members can supply any rumor.
-    up_to: u64,
-}
-
-impl LossReports {
-    /// Whether no member has reported.
-    #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    /// Adds the report of the member at the slot `sender`, which cannot supply any rumor up to the sequence number
-    /// `up_to`. `origin_lacks_them` says whether the origin cannot supply these rumors either. `others` is the number
-    /// of other members that are up.
-    ///
-    /// If enough members have reported, and the origin cannot supply the rumors either, returns the sequence number up
-    /// to which the missing rumors can be given up.
-    pub fn add(&mut self, sender: u32, up_to: u64, origin_lacks_them: bool, others: u32) -> Option<u64> {
-        let count = usize::from(self.count);
-        self.up_to = if count == 0 { up_to } else { self.up_to.min(up_to) };
-        self.origin_lacks_them |= origin_lacks_them;
-        if count < LOSS_REPORTS_ENOUGH && !self.senders[..count].contains(&sender) {
-            self.senders[count] = sender;
-            self.count += 1;
-        }
-        let enough = others.clamp(1, LOSS_REPORTS_ENOUGH as u32);
-        (u32::from(self.count) >= enough && self.origin_lacks_them).then_some(self.up_to)
-    }
 }
 
 /// One instance of an origin.
@@ -131,7 +76,7 @@ impl Origin {
     #[must_use]
     #[inline(always)]
     pub const fn lacks_none(&self) -> bool {
-        !self.window.has_gap() && self.gap.is_none() && self.requests.count == 0
+        !self.window.has_gap() && self.gap.is_none() && self.requests.count() == 0
     }
 
     /// Notes that a new rumor of this origin arrives at `now`, and is retained. See [`StreamLinks::note_rumor`] for
@@ -346,20 +291,6 @@ mod tests {
     use super::*;
     use crate::rng::Rng;
     use std::collections::BTreeMap;
-
-    #[test]
-    fn each_member_reports_a_loss_once() {
-        let mut reports = LossReports::default();
-        for _ in 0..10 {
-            assert_eq!((reports.add(1, 9, true, 7), reports.add(2, 8, true, 7)), (None, None), "in turn");
-        }
-        assert_eq!((reports.add(3, 7, true, 7), reports.add(4, 12, true, 7)), (None, Some(7)));
-
-        let mut reports = LossReports::default();
-        assert!((1..9).all(|sender| reports.add(sender, 9, false, 7).is_none()), "the origin may have them");
-        assert_eq!(reports.add(9, 9, true, 7), Some(9), "the origin may report last");
-        assert_eq!(LossReports::default().add(1, 9, true, 1), Some(9), "there is no other member");
-    }
 
     #[test]
     fn matches_an_ordered_map() {

@@ -394,6 +394,24 @@ fn an_unknown_origin_may_still_supply_its_rumors() {
 }
 
 #[test]
+fn rumors_that_may_predate_the_join_are_given_up_silently() {
+    let stranger = CAST[3];
+    for (origin, seconds_later, expected, reason) in [
+        (stranger, 0, vec![], "it may have published them and died before this node joined"),
+        (stranger, 20, vec![Lost(1, 5)], "no member would still send digests from before the join"),
+        (CAST[2], 0, vec![Lost(1, 5)], "it has been a member together with this node"),
+    ] {
+        let mut desk = Desk::new(limits());
+        desk.pass(seconds_later);
+        // The sender has only heard that the rumors exist. No further digest comes until the retention time is over.
+        let heard_of = Digest { origin: origin.id(), boot: origin.boot.tag(), complete: 0, ahead: 5, kept: 0, seen: 0 };
+        desk.hand(CAST[1], &[Record::Digest(heard_of)]);
+        desk.pass(35);
+        assert_eq!(desk.told(), expected, "{reason}");
+    }
+}
+
+#[test]
 fn claims_about_own_rumors_are_ignored() {
     let mut desk = Desk::new(limits());
     let [anna, berta, ..] = CAST;

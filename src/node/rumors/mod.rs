@@ -10,6 +10,7 @@
 //! - `digests`: writes digests, which show the rumors that this node has.
 //! - `repair`: compares digests, requests missing rumors, and finally gives them up.
 //! - `supply`: writes the requests for missing rumors, and answers those of other members.
+//! - `settling`: adds origins to the fingerprint once none of their rumors is missing, and forgets departed ones.
 //! - `sync`: compares the rumors of all origins with a peer whose fingerprint differs, page by page (a walk).
 //! - `start`: finds out where the rumors of each origin begin for a node that has just joined.
 //!
@@ -24,6 +25,7 @@ mod publish;
 mod receive;
 mod repair;
 mod runs;
+mod settling;
 mod start;
 mod supply;
 mod sync;

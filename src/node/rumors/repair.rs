@@ -12,18 +12,17 @@ use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
-use crate::rumor::{Gap, LossReports, Origin, RumorRequests, SequenceWindow};
+use crate::rumor::{Gap, LossReports, Origin, RumorRequests, SequenceWindow, Waits};
 use crate::time::Instant;
 use crate::wire::{Digest, RawDigest};
 
 use crate::node::rumors::deliver::report_lost;
 use crate::node::rumors::receive::START_LOOKS_BACK;
+use crate::node::rumors::settling::settled_sum;
 
 /// A request names the missing rumors of an origin in groups of 64 successive sequence numbers. This is the maximum
 /// number of such groups.
 pub(super) const RUNS_MAX: usize = 4;
-/// The wait before the next request for an origin's missing rumors doubles at most this many times.
-const DOUBLINGS: u8 = 9;
 /// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
 const LONGEST_WAIT_INTERVALS: u32 = 64;
 /// Origins that are due within a short time are checked for missing rumors together. This time is a gossip interval
@@ -106,10 +105,7 @@ impl Rumors {
         let lacking_to = digest.complete - u64::from(digest.kept).min(digest.complete);
         let skipped_to = lacking_to.min(record.maybe_before_join);
         self.skip_earlier_rumors(cx, origin, skipped_to);
-        if self.may_predate_join(cx, members, origin) {
-            let record = self.origins.get_mut(origin);
-            record.maybe_before_join = record.maybe_before_join.max(lacking_to);
-        }
+        self.note_if_before_join(cx, members, origin, lacking_to);
         let record = self.origins.get_mut(origin);
         if lacking_to > record.window.complete() {
             // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
@@ -126,16 +122,28 @@ impl Rumors {
         let complete = record.window.complete();
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
         let can_help = suppliable_after(digest, complete) & !has_arrived != 0;
-        if can_help && record.requests.wait_until <= now && cx.has_budget() && members.is_member(&sender) {
+        if record.requests.expects_answer(now, sender.slot) {
+            // An answer ends with a digest if the member lacks some rumors. This digest may still show rumors that the
+            // member has evicted, so it must not cause another request to the same member.
+            self.note_refusal(cx, members, origin, sender.slot);
+        } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.is_member(&sender) {
             let message = Message::RumorWants { origin };
             if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
                 // The next digest or the next check of the origin causes another request.
                 return;
             }
             cx.counters.rumors_asked += 1;
-            let wait_until = self.note_request(cx, members, origin, sender.slot);
-            self.next_checks.set_earlier(origin, wait_until);
-            cx.arm_earlier(Timer::Rumors, wait_until);
+            let due = self.note_request(cx, members, origin, sender.slot);
+            self.check_origin_by(cx, origin, due);
+        }
+    }
+
+    /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
+    /// published before this node joined.
+    fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+        if self.may_predate_join(cx, members, origin) {
+            let record = self.origins.get_mut(origin);
+            record.maybe_before_join = record.maybe_before_join.max(up_to);
         }
     }
 
@@ -150,17 +158,18 @@ impl Rumors {
     /// - The member table holds this instance of the origin, or has held a member of this name that is now forgotten.
     /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
     ///   yet.
-    /// - This node joined so long ago that no member sends digests from that time any more.
+    /// - This node noticed the gap so long after it joined that no member sent digests from before the join any more.
     fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
         let now = cx.now;
         let settle = members.settle_time();
         let digests_end = cx.params.rumor_retention + settle;
         let record = self.origins.get(origin);
-        let joined_lately = self.joined_at.is_none_or(|joined_at| now.since(joined_at) < digests_end);
+        let Some(gap) = record.gap else { return false };
+        let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
         let is_first_missing = record.window.complete() == 0;
         let has_none = is_first_missing && record.window.arrived_after(self.origins.bits(origin), 0) == 0;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
-        let missing_for_long = record.gap.is_some_and(|gap| now.since(gap.since) >= settle);
+        let missing_for_long = now.since(gap.since) >= settle;
         let was_member = || self.is_in_member_table(members, record) || members.forgotten.get(record.id).is_some();
         all_are_old && joined_lately && missing_for_long && !was_member()
     }
@@ -187,27 +196,25 @@ impl Rumors {
         self.add_origin(cx, members, (digest.origin, digest.boot), begin_after)
     }
 
-    /// Notes that a request for the missing rumors of an origin was sent to the member at `slot`. Returns the time
-    /// until which this node waits for the answer, before it sends another request.
-    ///
-    /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a
-    /// gossip interval. The wait doubles with each request. It can be shorter than the wait for an ack, because an
-    /// unnecessary request only costs a second copy of some rumors.
-    fn note_request(&mut self, cx: &mut Context, members: &Members, origin: u32, slot: Option<u32>) -> Instant {
-        let now = cx.now;
-        let interval = cx.params.gossip_interval;
-        let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
-        let answer = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
+    /// Notes that a request for the missing rumors of an origin was sent to the member at `slot`. Returns the time at
+    /// which the next request is due.
+    fn note_request(&mut self, cx: &Context, members: &Members, origin: u32, slot: Option<u32>) -> Instant {
         let record = self.origins.get_mut(origin);
         let up_to = record.window.complete() + RUNS_MAX as u64 * u64::from(u64::BITS);
-        let count = record.requests.count;
-        let wait = (answer * (1 << count.min(DOUBLINGS))).min(interval * LONGEST_WAIT_INTERVALS);
-        record.requests = RumorRequests { wait_until: now + wait, count: count.saturating_add(1), up_to };
-        record.requests.wait_until
+        record.requests.note_request(cx.now, slot, up_to, waits_for(cx, members, slot));
+        record.requests.due()
+    }
+
+    /// Notes that the member at `slot`, which got the last request, lacks the first missing rumor of an origin.
+    fn note_refusal(&mut self, cx: &mut Context, members: &Members, origin: u32, slot: Option<u32>) {
+        let requests = &mut self.origins.get_mut(origin).requests;
+        requests.note_refusal(cx.now, waits_for(cx, members, slot));
+        let due = requests.due();
+        self.check_origin_by(cx, origin, due);
     }
 
     /// Notes that a member cannot supply any rumor of an origin up to a sequence number. Once enough members have
-    /// reported this, the missing rumors are given up.
+    /// reported this, and enough others were asked, the missing rumors are given up.
     ///
     /// Members that joined after the publication report the same. So two more conditions must hold: the rumors have
     /// been missing for a while, and the origin itself has reported this, has died or has left. If the conditions never
@@ -226,8 +233,9 @@ impl Rumors {
         if cx.phase != Phase::Joined || !missing_for_long {
             return;
         }
-        let reports = &mut self.origins.get_mut(origin).loss_reports;
-        if let Some(up_to) = reports.add(slot, up_to, origin_lacks_them, members.roster.up_len()) {
+        let record = self.origins.get_mut(origin);
+        record.loss_reports.add(slot, up_to, origin_lacks_them);
+        if let Some(up_to) = record.loss_reports.verdict(members.roster.up_len(), record.requests.count()) {
             self.give_up(cx, members, origin, up_to);
         }
     }
@@ -281,18 +289,10 @@ impl Rumors {
         let due = if record.window.has_gap() {
             let (after, mut due) = (record.window.complete(), now + interval);
             if record.gap.is_none_or(|gap| gap.after != after) {
-                // This gap is new, so the next request need not wait as long as the last one. If everything that was
-                // requested has arrived, the next request is due at once. So missing rumors arrive as fast as members
-                // answer, however many there are.
-                let last = record.requests;
-                let is_answered = 0 < last.up_to && last.up_to <= after;
                 record.gap = Some(Gap { since: now, after, highest: record.window.highest() });
-                record.requests = if is_answered {
+                if record.requests.begin_again(now, after, due) {
                     due = now;
-                    RumorRequests { wait_until: now, count: 0, up_to: 0 }
-                } else {
-                    RumorRequests { wait_until: last.wait_until.min(now + interval), count: 0, up_to: last.up_to }
-                };
+                }
             }
             due
         } else {
@@ -339,6 +339,7 @@ impl Rumors {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
                 // Only rumors that were known to exist when the gap was noticed are given up. Later ones may still
                 // arrive.
+                self.note_if_before_join(cx, members, origin, gap.highest);
                 self.give_up(cx, members, origin, gap.highest);
                 return;
             }
@@ -368,8 +369,8 @@ impl Rumors {
         let now = cx.now;
         let record = self.origins.get(origin);
         let (id, requests) = (record.id, record.requests);
-        if now < requests.wait_until {
-            return requests.wait_until;
+        if now < requests.due() {
+            return requests.due();
         }
         // A request that is not sent now must not double the wait for the next one. This happens if a budget is used up
         // or the outbox is full.
@@ -377,14 +378,14 @@ impl Rumors {
         if !cx.has_budget() {
             return try_again_at;
         }
-        let is_its_turn = requests.count % 4 == 3;
+        let is_its_turn = requests.turn() % 4 == 3;
         let origin_slot = members
             .table
             .find(id)
             .filter(|slot| is_its_turn && *slot != LOCAL_SLOT && members.table.get(*slot).state.is_up());
         // If the origin is in another zone, all members of this node's zone may miss its rumors. So every second
         // request goes to the zone of the origin.
-        let far_origin = members.table.find(id).filter(|slot| requests.count % 2 == 1 && members.is_far(*slot));
+        let far_origin = members.table.find(id).filter(|slot| requests.turn() % 2 == 1 && members.is_far(*slot));
         let selected = origin_slot.or_else(|| members.random_in_zone_of(&mut cx.rng, far_origin?));
         if selected.is_none() && drawn.is_none() {
             let mut sampled = [0; 1];
@@ -398,62 +399,12 @@ impl Rumors {
             }
             cx.counters.rumors_asked += 1;
         }
+        self.origins.get_mut(origin).requests.next_turn();
         self.note_request(cx, members, origin, slot)
     }
 
-    /// Checks an origin of which no rumor is missing. Returns the time of the next check, or `None` if no check is
-    /// needed until the origin or the membership changes.
-    ///
-    /// Once no new rumor has arrived for a while, the origin is settled. It then counts in the fingerprint for as long
-    /// as it is up or its last rumors can still be supplied. When none of its rumors is retained any more, it is
-    /// forgotten, except for its last sequence number.
-    fn check_complete_origin(&mut self, cx: &mut Context, members: &Members, origin: u32) -> Option<Instant> {
-        let now = cx.now;
-        let settle = members.settle_time();
-        let record = self.origins.get(origin);
-        debug_assert_eq!(record.held, 0, "no rumor waits for an earlier one if none is missing");
-        let settled_at = record.last_arrival + settle;
-        if now < settled_at {
-            return Some(settled_at);
-        }
-        if self.sends_digests_of(cx, members, origin) {
-            let (sum, expires_at) = (settled_sum(record), record.last_published + cx.params.rumor_retention);
-            let is_up = self.is_up(cx, members, record);
-            self.set_in_fingerprint(now, origin, sum);
-            return (!is_up).then_some(expires_at);
-        }
-        let forgotten_at = record.last_published + cx.params.rumor_retention * 2;
-        self.set_in_fingerprint(now, origin, 0);
-        if now < forgotten_at {
-            return Some(forgotten_at);
-        }
-        self.evict_expired(cx, members);
-        let record = self.origins.get(origin);
-        if record.retained > 0 {
-            return Some(now + cx.params.rumor_retention);
-        }
-        self.forgotten.remember(record.id, record.boot, record.window.complete());
-        self.digest_queue.remove(origin);
-        self.origins.remove(origin);
-        cx.counters.origins_forgotten += 1;
-        None
-    }
-
-    /// Evicts the rumors that are older than twice the retention time, unless there are unread events. If the delivery
-    /// of a rumor had to wait for an earlier one, the rumor can be that old when it is delivered. The embedder must
-    /// still be able to read its payload.
-    fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now;
-        let retention = cx.params.rumor_retention * 2;
-        let is_old =
-            |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
-        while cx.events.len() == 0 && is_old(self) {
-            self.evict_rumor(cx, members);
-        }
-    }
-
     /// Whether this instance of an origin is up. The origin can be this node itself.
-    fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
+    pub(super) fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
         is_instance_up(cx, members, record.id, record.boot)
     }
 
@@ -461,35 +412,6 @@ impl Rumors {
     fn is_in_member_table(&self, members: &Members, record: &Origin) -> bool {
         let member = members.table.find(record.id).map(|slot| members.table.get(slot));
         member.is_some_and(|member| member.boot.tag() == record.boot)
-    }
-
-    /// Sets the amount that an origin adds to the fingerprint of the rumors. 0 if it does not count.
-    pub(super) fn set_in_fingerprint(&mut self, now: Instant, origin: u32, sum: u64) {
-        let record = self.origins.get_mut(origin);
-        if record.in_fingerprint != sum {
-            let change = sum.wrapping_sub(record.in_fingerprint);
-            record.in_fingerprint = sum;
-            self.root = self.root.wrapping_add(change);
-            self.root_changed_at = now;
-        }
-        debug_assert!(self.origins.len() > 1 || self.root == sum, "the fingerprint is the sum over all origins");
-    }
-
-    /// Schedules a check of all instances of an origin, because the member has come up, has gone down or has begun
-    /// another generation. The check decides which instances count in the fingerprint.
-    pub(in crate::node) fn origin_up_or_down(&mut self, cx: &mut Context, id: NodeId) {
-        if self.origins.len() == 0 || id == cx.me.id {
-            return;
-        }
-        let now = cx.now;
-        let mut any = false;
-        for origin in self.origins.range(id, id) {
-            self.next_checks.set_earlier(origin, now);
-            any = true;
-        }
-        if any {
-            cx.arm_earlier(Timer::Rumors, now);
-        }
     }
 }
 
@@ -501,6 +423,18 @@ pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: 
     }
     let member = members.table.find(id).map(|slot| members.table.get(slot));
     member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
+}
+
+/// Returns the bounds of the wait after a request to the member at `slot`.
+///
+/// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
+/// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
+/// some rumors.
+fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
+    let interval = cx.params.gossip_interval;
+    let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
+    let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
+    Waits { first, longest: interval * LONGEST_WAIT_INTERVALS }
 }
 
 /// Returns which of the 64 rumors after `base` the sender of a digest can supply, as a bitmap. The lowest bit stands
@@ -515,14 +449,4 @@ fn suppliable_after(digest: &Digest, base: u64) -> u64 {
         };
         has | u64::from(can_supply) << i
     })
-}
-
-/// Returns the amount that an origin adds to the fingerprint of the rumors once no new rumor of it has arrived for a
-/// while. The amount is never 0.
-fn settled_sum(record: &Origin) -> u64 {
-    let mut bytes = [0; 20];
-    bytes[..8].copy_from_slice(&record.id.as_u64().to_le_bytes());
-    bytes[8..12].copy_from_slice(&record.boot.to_le_bytes());
-    bytes[12..].copy_from_slice(&record.window.complete().to_le_bytes());
-    xxhash_rust::xxh3::xxh3_64(&bytes).max(1)
 }
