@@ -33,7 +33,7 @@ pub fn coverage(inputs: &Inputs, figures: &Figures) -> Plot {
             Timing::Rounds => format!("rounds of {}, all at once", inputs.interval()),
             Timing::Event => format!("intervals of {}, each node in its own phase", inputs.interval()),
         },
-        y_label: "informed, % of the living: mean, p5 to p95".to_owned(),
+        y_label: "informed nodes (%), mean and p5 to p95".to_owned(),
         percentiles: false,
         log_x: false,
         log_y: false,

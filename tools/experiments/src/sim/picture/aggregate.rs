@@ -15,9 +15,9 @@ pub fn averaging(Results { setup, rows }: &Results) -> Plot {
         let points = (1..).map(f64::from).zip(&row.report.worst).map(|(round, (mean, _))| (round, mean.max(LEAST)));
         series(row.name.label(), points.collect(), Style::Line)
     };
-    let right = series("1 %", vec![(1.0, 0.01), (f64::from(setup.rounds), 0.01)], Style::Dashed);
+    let right = series("error of 1 %", vec![(1.0, 0.01), (f64::from(setup.rounds), 0.01)], Style::Dashed);
     let results = rows.iter().filter(|row| row.loss_permille == loss).map(curve);
-    let title = format!("{} nodes, loss {} %", setup.base.nodes, f64::from(loss) / 10.0);
-    let y = "error of the worst node: mean, sum or count";
+    let title = format!("averaging among {} nodes, loss {} %", setup.base.nodes, f64::from(loss) / 10.0);
+    let y = "relative error of the least accurate node";
     Plot { log_y: true, ..plot(title, "round".to_owned(), y, [right].into_iter().chain(results).collect()) }
 }

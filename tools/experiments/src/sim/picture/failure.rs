@@ -17,12 +17,12 @@ pub fn detection(detect::Results { setup, report }: &detect::Results) -> Plot {
     let law = (0..=100_u32).map(|i| end * f64::from(i) / 100.0);
     let law = law.map(|ms| (ms / 1e3, 100.0 * report.theory.first_pinged_within(ms))).collect();
     let all = vec![
-        series("first pinged in SWIM", law, Style::Dashed),
-        series("first pinged", share(&report.first_pinged), Style::Line),
+        series("first ping, plain SWIM", law, Style::Dashed),
+        series("first ping", share(&report.first_pinged), Style::Line),
         series("known to all", share(&report.all_detected), Style::Line),
     ];
     let title = format!("{} nodes, one crashes", setup.base.nodes);
-    plot(title, "seconds after the crash".to_owned(), "crashes, %", all)
+    plot(title, "seconds after the crash".to_owned(), "share of the crashes (%)", all)
 }
 
 /// Draws how many members have not been declared failed, over time. There is one curve for each of the compared
@@ -36,8 +36,8 @@ pub fn group(loss::Results { setup, report }: &loss::Results) -> Plot {
     };
     let all = report.rows.iter().map(|row| series(row.row.name(), points(&row.course), Style::Line)).collect();
     let loss = f64::from(setup.base.link.loss_permille) / 10.0;
-    let title = format!("{} join one after the other, loss {loss} %", setup.base.nodes);
-    plot(title, "seconds from the first start".to_owned(), "members never declared failed", all)
+    let title = format!("{} nodes join one after the other, loss {loss} %", setup.base.nodes);
+    plot(title, "seconds since the first start".to_owned(), "members never declared failed", all)
 }
 
 /// Draws the false positives by the number of blocked members. There is one curve for each of the compared protocols.
@@ -55,7 +55,7 @@ pub fn false_positives(lifeguard::Results { setup, report }: &lifeguard::Results
         series(row.row.name(), points, Style::Dots)
     };
     let all = report.rows.iter().map(curve).collect();
-    let title = format!("{} members, some blocked now and then", setup.base.nodes);
+    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
     Plot { log_y: true, ..plot(title, "blocked members".to_owned(), "false positives", all) }
 }
 
@@ -69,8 +69,8 @@ pub fn latency(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plo
         series(row.row.name(), points, Style::Dots)
     };
     let all = report.rows.iter().map(dot).collect();
-    let title = format!("{} members, some blocked now and then", setup.base.nodes);
-    Plot { log_x: true, ..plot(title, "false positives".to_owned(), "first detected after, s: p50", all) }
+    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
+    Plot { log_x: true, ..plot(title, "false positives".to_owned(), "seconds until the first detection, p50", all) }
 }
 
 /// Draws how many living members are suspected and declared dead, by the share of lost datagrams.
@@ -80,22 +80,21 @@ pub fn false_deaths(false_death::Results { setup, report }: &false_death::Result
         series(name, points, Style::Dots)
     };
     let all = vec![
-        curve("false verdicts", |row| row.verdicts.mean),
-        curve("own suspicions", |row| row.accusations.mean),
-        curve("suspicions", |row| row.suspicions.mean),
+        curve("declared dead", |row| row.verdicts.mean),
+        curve("suspected by own probe", |row| row.accusations.mean),
+        curve("suspected", |row| row.suspicions.mean),
     ];
-    let title = format!("{} members that live, {} s", setup.base.nodes, setup.watch.as_millis() / 1_000);
-    Plot { log_y: true, ..plot(title, "loss, %".to_owned(), "in all, at one member each", all) }
+    let title =
+        format!("false alarms among {} living members in {} s", setup.base.nodes, setup.watch.as_millis() / 1_000);
+    Plot { log_y: true, ..plot(title, "lost datagrams (%)".to_owned(), "events, summed over all nodes", all) }
 }
 
-/// Draws how soon all members know of a crash against how often a living member is declared dead. There is one curve
+/// Draws how often a living member is declared dead, by the time until all members know of a crash. There is one curve
 /// for each probe interval. `ours` is the point of the default parameters, which gets a ring.
 pub fn tradeoff(curves: &[(String, Vec<(f64, f64)>)], ours: Vec<(f64, f64)>) -> Plot {
     let curves = curves.iter().map(|(name, dots)| series(name, dots.clone(), Style::Dots));
-    let all = curves.chain([series("as lan has it", ours, Style::Ring)]).collect();
-    let x = "verdicts on members that live".to_owned();
-    Plot {
-        log_x: true,
-        ..plot("a faster verdict is more often wrong".to_owned(), x, "a crash is known to all after, s: p50", all)
-    }
+    let all = curves.chain([series("profile lan", ours, Style::Ring)]).collect();
+    let title = "speed of detection against false deaths at 40 % loss".to_owned();
+    let x = "seconds until all nodes know of a crash, p50".to_owned();
+    Plot { log_y: true, ..plot(title, x, "false deaths, summed over all nodes", all) }
 }

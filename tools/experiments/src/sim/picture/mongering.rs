@@ -22,9 +22,9 @@ pub fn residue(Results { setup, rows }: &Results) -> Plot {
     };
     let most = rows.iter().map(|row| row.report.traffic.mean).fold(0.0, f64::max);
     let law = (0..=20_u32).map(|i| most * f64::from(i) / 20.0).map(|traffic| (traffic, exp(-traffic))).collect();
-    let law = series("e^-traffic", law, Style::Dashed);
+    let law = series("theory: e^-traffic", law, Style::Dashed);
     let all = [law].into_iter().chain(RuleName::ALL.iter().filter_map(curve)).collect();
-    let title = format!("{} sites, one rumor, k from left to right", setup.base.nodes);
-    let x = "traffic: updates sent, per site".to_owned();
-    Plot { log_y: true, ..plot(title, x, "residue: share that never hears of it", all) }
+    let title = format!("one rumor among {} nodes; k grows from left to right", setup.base.nodes);
+    let x = "traffic: copies sent per node".to_owned();
+    Plot { log_y: true, ..plot(title, x, "residue: share of nodes that miss the rumor", all) }
 }

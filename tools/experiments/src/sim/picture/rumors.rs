@@ -24,8 +24,8 @@ pub fn left_to_repair(Results { setup, report, .. }: &Results) -> Plot {
     }
     let curves = curves.into_iter().map(|(name, dots)| series(&name, dots, Style::Dots)).collect();
     let loss = f64::from(setup.base.link.loss_permille) / 10.0;
-    let title = format!("one rumor told in rounds, {} nodes, loss {loss} %", setup.base.nodes);
-    let (x, y) = ("copies told, per node", "share of nodes left to repair");
+    let title = format!("one rumor in gossip rounds, {} nodes, loss {loss} %", setup.base.nodes);
+    let (x, y) = ("copies sent per node", "share of nodes that gossip misses");
     Plot { log_y: true, ..plot(title, x.to_owned(), y, curves) }
 }
 
@@ -35,5 +35,5 @@ pub fn storm(storm::Results { setup, report }: &storm::Results) -> Plot {
     let all = published.map(|row| over_time(row.part.name(), &row.course, 100.0)).collect();
     let title = format!("{} nodes publish {} rumors each at once", setup.base.nodes, setup.rumors);
     // Use a logarithmic axis, because nearly everything happens in the first of many seconds.
-    Plot { log_x: true, ..plot(title, "seconds from then on".to_owned(), "delivered, % of all", all) }
+    Plot { log_x: true, ..plot(title, "seconds since the publication".to_owned(), "rumors delivered (%)", all) }
 }

@@ -13,7 +13,7 @@ fn title(results: &Results) -> String {
     let percent = |permille: u32| f64::from(permille) / 10.0;
     let loss = percent(setup.base.link.loss_permille);
     let (mode, fanout) = (setup.mode.name(), setup.base.config.fanout);
-    format!("{mode} to {fanout}, loss {loss} %, dead {} %", percent(setup.dead_permille))
+    format!("{mode}, fanout {fanout}, loss {loss} %, {} % dead", percent(setup.dead_permille))
 }
 
 /// Draws the share of informed nodes by round, with a band that contains the values of nine of ten runs.
@@ -29,12 +29,13 @@ pub fn coverage(results: &Results) -> Plot {
     let end = report.coverage.last().map_or(0.0, |c| c.round);
     let theory = report.theory.iter().map(|theory| {
         let points = theory.coverage.iter().filter(|(round, _)| *round <= end);
-        series(theory.name, points.map(|(round, share)| (*round, 100.0 * share)).collect(), Style::Dashed)
+        let points = points.map(|(round, share)| (*round, 100.0 * share)).collect();
+        series(&format!("theory: {}", theory.name), points, Style::Dashed)
     });
     let title = format!("{} nodes, {}", results.setup.base.nodes, title(results));
     // Draw the theoretical curve on top and dashed, so that both curves are visible where they agree.
     let all = theory.into_iter().chain([ours]).collect();
-    plot(title, unit(results.setup.timing).to_owned(), "informed, % of the living: mean, p5 to p95", all)
+    plot(title, unit(results.setup.timing).to_owned(), "informed nodes (%), mean and p5 to p95", all)
 }
 
 /// Draws the time until all nodes know the update, as mean and p99, by the number of nodes.
@@ -51,10 +52,10 @@ pub fn by_size(results: &[Results]) -> Plot {
     let all = vec![
         series("theory, mean", theory(false), Style::Dashed),
         series("theory, p99", theory(true), Style::Dashed),
-        series("all know, mean", ours(|p| p.report.rounds_to[2].mean), Style::Dots),
-        series("all know, p99", ours(|p| p.report.rounds_to[2].p99), Style::Dots),
+        series("measured, mean", ours(|p| p.report.rounds_to[2].mean), Style::Dots),
+        series("measured, p99", ours(|p| p.report.rounds_to[2].p99), Style::Dots),
     ];
     let title = results.first().map(title).unwrap_or_default();
-    let y = results.first().map_or("", |p| unit(p.setup.timing));
-    Plot { log_x: true, ..plot(title, "nodes".to_owned(), y, all) }
+    let y = format!("{} until all nodes know", results.first().map_or("", |p| unit(p.setup.timing)));
+    Plot { log_x: true, ..plot(title, "nodes".to_owned(), &y, all) }
 }

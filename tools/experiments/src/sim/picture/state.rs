@@ -25,7 +25,11 @@ pub fn repair(results: &[&Results]) -> Plot {
         }
     }
     let allowed = [1.0, 10.0, 100.0, 1_000.0].map(|keys| (keys, 3.0 * ENTRY * keys + 2_500.0)).to_vec();
-    all.push(series("3 × own + 2.5 kB", allowed, Style::Dashed));
-    let title = "two nodes differ".to_owned();
-    Plot { log_x: true, log_y: true, ..plot(title, "keys that differ".to_owned(), "bytes until they do not", all) }
+    all.push(series("3 × their size + 2.5 kB", allowed, Style::Dashed));
+    let title = "repair of the state between two nodes".to_owned();
+    Plot {
+        log_x: true,
+        log_y: true,
+        ..plot(title, "keys that differ".to_owned(), "bytes exchanged until the nodes agree", all)
+    }
 }

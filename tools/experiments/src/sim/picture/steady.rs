@@ -6,12 +6,12 @@ use crate::sim::steady::Results;
 
 /// Draws how many bytes of UDP payload a node sends per second, by the number of nodes.
 pub fn idle_bytes(results: &[Results]) -> Plot {
-    by_size(results, "bytes of payload, per node and second", |p| p.report.bytes_per_node_s.mean)
+    by_size(results, "UDP payload per node (bytes/s)", |p| p.report.bytes_per_node_s.mean)
 }
 
 /// Draws the processor time of a node per second, by the number of nodes. It includes the work of the simulator.
 pub fn idle_work(results: &[Results]) -> Plot {
-    by_size(results, "µs of processor time, per node and second", |p| p.report.cpu_ns_per_node_s.mean / 1e3)
+    by_size(results, "processor time per node (µs/s)", |p| p.report.cpu_ns_per_node_s.mean / 1e3)
 }
 
 /// Draws a figure by the number of nodes. A band from zero to the figure makes the axis begin at zero. So the plot
@@ -21,5 +21,5 @@ fn by_size(results: &[Results], y: &str, figure: fn(&Results) -> f64) -> Plot {
     let points = results.iter().map(|p| (nodes(p), figure(p))).collect();
     let band = results.iter().map(|p| (nodes(p), 0.0, figure(p))).collect();
     let node = Series { band: Some(band), ..series("a node", points, Style::Dots) };
-    Plot { log_x: true, ..plot("nothing happens".to_owned(), "nodes".to_owned(), y, vec![node]) }
+    Plot { log_x: true, ..plot("an idle cluster".to_owned(), "nodes".to_owned(), y, vec![node]) }
 }

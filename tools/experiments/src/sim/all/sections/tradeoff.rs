@@ -75,7 +75,7 @@ fn commands(interval: &str, pause: &str) -> [String; 2] {
 
 /// Returns the position in the plot for one combination of probe interval and `--pause-to-forgive`.
 fn point(choice: &Choice) -> (f64, f64) {
-    (choice.false_deaths, choice.known_ms / 1e3)
+    (choice.known_ms / 1e3, choice.false_deaths)
 }
 
 fn choice(section: &mut Section, interval: &'static str, pause: &'static str) -> Result<Choice, Failure> {
