@@ -3,9 +3,9 @@
 /// Before the retention time is over, missing rumors are given up only after this many members have reported that they
 /// can no longer supply them. If there are fewer other members, reports of all of them are enough.
 const LOSS_REPORTS_ENOUGH: usize = 4;
-/// Before the retention time is over, missing rumors are given up only after this many requests. Members evict rumors
+/// Before the retention time is over, missing rumors are given up only after this many refused requests. Members evict rumors
 /// in different orders, so a few may still have a rumor that the origin and most others have evicted.
-const REQUESTS_ENOUGH: u32 = 32;
+pub const REFUSALS_ENOUGH: u8 = 32;
 
 /// Counts the members that have reported that they cannot supply the missing rumors of an origin. A digest is such a
 /// report if it shows that its sender retains only later rumors.
@@ -18,7 +18,7 @@ pub struct LossReports {
     count: u8,
     /// Whether the origin itself cannot supply the missing rumors either: it has reported this, or it is down.
     origin_lacks_them: bool,
-    /// The sequence number up to which none of the reporting members can supply any rumor.
+    /// The sequence number up to which the digest of no reporting member shows a rumor that it can supply.
     up_to: u64,
 }
 
@@ -42,14 +42,14 @@ impl LossReports {
     }
 
     /// Returns the sequence number up to which the missing rumors can be given up, if there is enough evidence that
-    /// no member has them. `others` is the number of other members that are up, and `requests` is the number of
-    /// requests for the first missing rumor.
+    /// no member has them. `others` is the number of other members that are up, and `refusals` is the number of
+    /// requests that were answered without the first missing rumor.
     #[must_use]
-    pub fn verdict(&self, others: u32, requests: u8) -> Option<u64> {
+    pub fn verdict(&self, others: u32, refusals: u8) -> Option<u64> {
         let reports_needed = others.clamp(1, LOSS_REPORTS_ENOUGH as u32);
-        // A small cluster needs fewer requests: one for each member that need not report.
-        let requests_needed = others.saturating_sub(reports_needed).min(REQUESTS_ENOUGH);
-        let is_enough = u32::from(self.count) >= reports_needed && u32::from(requests) >= requests_needed;
+        // A small cluster needs fewer refusals: together with the reports, as many as it has other members.
+        let refusals_needed = others.saturating_sub(reports_needed).min(u32::from(REFUSALS_ENOUGH));
+        let is_enough = u32::from(self.count) >= reports_needed && u32::from(refusals) >= refusals_needed;
         (is_enough && self.origin_lacks_them).then_some(self.up_to)
     }
 }
@@ -70,27 +70,27 @@ mod tests {
     }
 
     #[test]
-    fn giving_up_needs_reports_and_requests() {
+    fn giving_up_needs_reports_and_refusals() {
         let cases = [
-            // Other members, reporting members, whether the origin is one of them, requests, verdict, reason.
+            // Other members, reporting members, whether the origin is one of them, refusals, verdict, reason.
             (1, 1, true, 0, Some(10), "the origin is the only other member"),
             (2, 2, true, 0, Some(10), "all members have reported"),
             (2, 1, true, 255, None, "one member has not reported"),
-            (10, 4, true, 6, Some(10), "there was a request for each of the six others"),
-            (10, 4, true, 5, None, "there was one request too few"),
-            (1_000, 4, true, 32, Some(10), "32 requests are enough in any cluster"),
+            (10, 4, true, 6, Some(10), "four reports and six refusals are as many as there are members"),
+            (10, 4, true, 5, None, "there was one refusal too few"),
+            (1_000, 4, true, 32, Some(10), "32 refusals are enough in any cluster"),
             (1_000, 4, true, 31, None, "a few members may still have the rumor"),
             (1_000, 3, true, 255, None, "three reports are too few"),
             (1_000, 9, false, 255, None, "the origin may still have the rumor"),
         ];
-        for (others, reporting, has_origin, requests, expected, reason) in cases {
+        for (others, reporting, has_origin, refusals, expected, reason) in cases {
             let mut reports = LossReports::default();
             for sender in 0..reporting {
                 // Each member reports twice, which must count once.
                 reports.add(sender, 10 + u64::from(sender), has_origin && sender == 0);
                 reports.add(sender, 20, false);
             }
-            assert_eq!(reports.verdict(others, requests), expected, "{reason}");
+            assert_eq!(reports.verdict(others, refusals), expected, "{reason}");
         }
     }
 }

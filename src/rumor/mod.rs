@@ -49,7 +49,7 @@ pub use part::{LOOPS_MAX, Part};
 pub(crate) use peer_loops::PeerLoops;
 pub(crate) use push_queue::PushQueue;
 pub(crate) use ranks::{DEGREE_MAX, Ranks};
-pub(crate) use requests::{RumorRequests, Waits};
+pub(crate) use requests::{Cause, RumorRequests, Waits};
 pub use rule::Rule;
 pub use rumor_ref::RumorRef;
 pub(crate) use store::{NewRumor, Room, RumorStore};

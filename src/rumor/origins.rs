@@ -76,7 +76,7 @@ impl Origin {
     #[must_use]
     #[inline(always)]
     pub const fn lacks_none(&self) -> bool {
-        !self.window.has_gap() && self.gap.is_none() && self.requests.count() == 0
+        !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
     }
 
     /// Notes that a new rumor of this origin arrives at `now`, and is retained. See [`StreamLinks::note_rumor`] for

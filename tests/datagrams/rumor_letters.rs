@@ -412,6 +412,20 @@ fn rumors_that_may_predate_the_join_are_given_up_silently() {
 }
 
 #[test]
+fn missing_rumors_of_a_restarted_member_are_reported() {
+    let mut desk = Desk::new(limits());
+    let mut restarted = profile(CAST[2]);
+    let actor = Actor { boot: BootId::from_u64(77), ..CAST[2] };
+    (restarted.boot, restarted.claim.boot) = (actor.boot, actor.boot.short());
+    restarted.claim.incarnation = Incarnation::new(2, 0);
+    desk.hand(actor, &[Record::Profile(restarted)]);
+    let heard_of = Digest { origin: id(1).origin, boot: id(1).boot, complete: 0, ahead: 5, kept: 0, seen: 0 };
+    desk.hand(CAST[1], &[Record::Digest(heard_of)]);
+    desk.pass_with(35, &[CAST[1], actor]);
+    assert_eq!(desk.told(), [Lost(1, 5)]);
+}
+
+#[test]
 fn claims_about_own_rumors_are_ignored() {
     let mut desk = Desk::new(limits());
     let [anna, berta, ..] = CAST;

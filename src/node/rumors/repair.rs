@@ -12,8 +12,8 @@ use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
-use crate::rumor::{Gap, LossReports, Origin, RumorRequests, SequenceWindow, Waits};
-use crate::time::Instant;
+use crate::rumor::{Cause, Gap, LossReports, Origin, RumorRequests, SequenceWindow, Waits};
+use crate::time::{Instant, Span};
 use crate::wire::{Digest, RawDigest};
 
 use crate::node::rumors::deliver::report_lost;
@@ -107,14 +107,14 @@ impl Rumors {
         self.skip_earlier_rumors(cx, origin, skipped_to);
         self.note_if_before_join(cx, members, origin, lacking_to);
         let record = self.origins.get_mut(origin);
+        let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
         if lacking_to > record.window.complete() {
             // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
             // that sends this value may still have the missing rumors.
             if digest.kept < u16::MAX {
                 self.note_loss_report(cx, members, sender, origin, lacking_to);
             }
-        } else if digest.complete > record.window.complete() {
-            // The sender can supply the missing rumors.
+        } else if has_first_missing {
             record.loss_reports = LossReports::default();
         }
         self.note_origin_change(cx, members, origin);
@@ -123,9 +123,11 @@ impl Rumors {
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
         let can_help = suppliable_after(digest, complete) & !has_arrived != 0;
         if record.requests.expects_answer(now, sender.slot) {
-            // An answer ends with a digest if the member lacks some rumors. This digest may still show rumors that the
-            // member has evicted, so it must not cause another request to the same member.
-            self.note_refusal(cx, members, origin, sender.slot);
+            // An answer has a digest for each group of 64 rumors of which the member lacks any. The field `seen` may
+            // show rumors that the member has evicted, so the digest must not cause another request to this member.
+            if !has_first_missing {
+                self.note_refusal(cx, members, origin, sender.slot);
+            }
         } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.is_member(&sender) {
             let message = Message::RumorWants { origin };
             if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
@@ -133,7 +135,7 @@ impl Rumors {
                 return;
             }
             cx.counters.rumors_asked += 1;
-            let due = self.note_request(cx, members, origin, sender.slot);
+            let due = self.note_request(cx, members, origin, sender.slot, Cause::Offer);
             self.check_origin_by(cx, origin, due);
         }
     }
@@ -155,10 +157,11 @@ impl Rumors {
     ///
     /// The answer is no in these cases:
     /// - A rumor has arrived that the origin published after this node joined.
-    /// - The member table holds this instance of the origin, or has held a member of this name that is now forgotten.
+    /// - The origin may have been a member together with this node: see [`Self::may_have_been_member`].
     /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
     ///   yet.
-    /// - This node noticed the gap so long after it joined that no member sent digests from before the join any more.
+    /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
+    ///   digests of origins that left before the join.
     fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
         let now = cx.now;
         let settle = members.settle_time();
@@ -166,12 +169,11 @@ impl Rumors {
         let record = self.origins.get(origin);
         let Some(gap) = record.gap else { return false };
         let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
-        let is_first_missing = record.window.complete() == 0;
-        let has_none = is_first_missing && record.window.arrived_after(self.origins.bits(origin), 0) == 0;
+        // `add_origin` has set the time of the last arrival to this distant past.
+        let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = now.since(gap.since) >= settle;
-        let was_member = || self.is_in_member_table(members, record) || members.forgotten.get(record.id).is_some();
-        all_are_old && joined_lately && missing_for_long && !was_member()
+        all_are_old && joined_lately && missing_for_long && !self.may_have_been_member(members, record)
     }
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
@@ -198,10 +200,17 @@ impl Rumors {
 
     /// Notes that a request for the missing rumors of an origin was sent to the member at `slot`. Returns the time at
     /// which the next request is due.
-    fn note_request(&mut self, cx: &Context, members: &Members, origin: u32, slot: Option<u32>) -> Instant {
+    fn note_request(
+        &mut self,
+        cx: &Context,
+        members: &Members,
+        origin: u32,
+        slot: Option<u32>,
+        cause: Cause,
+    ) -> Instant {
         let record = self.origins.get_mut(origin);
         let up_to = record.window.complete() + RUNS_MAX as u64 * u64::from(u64::BITS);
-        record.requests.note_request(cx.now, slot, up_to, waits_for(cx, members, slot));
+        record.requests.note_request(cx.now, slot, up_to, cause, waits_for(cx, members, slot));
         record.requests.due()
     }
 
@@ -214,7 +223,7 @@ impl Rumors {
     }
 
     /// Notes that a member cannot supply any rumor of an origin up to a sequence number. Once enough members have
-    /// reported this, and enough others were asked, the missing rumors are given up.
+    /// reported this, and enough requests were refused, the missing rumors are given up.
     ///
     /// Members that joined after the publication report the same. So two more conditions must hold: the rumors have
     /// been missing for a while, and the origin itself has reported this, has died or has left. If the conditions never
@@ -235,7 +244,7 @@ impl Rumors {
         }
         let record = self.origins.get_mut(origin);
         record.loss_reports.add(slot, up_to, origin_lacks_them);
-        if let Some(up_to) = record.loss_reports.verdict(members.roster.up_len(), record.requests.count()) {
+        if let Some(up_to) = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals()) {
             self.give_up(cx, members, origin, up_to);
         }
     }
@@ -290,7 +299,7 @@ impl Rumors {
             let (after, mut due) = (record.window.complete(), now + interval);
             if record.gap.is_none_or(|gap| gap.after != after) {
                 record.gap = Some(Gap { since: now, after, highest: record.window.highest() });
-                if record.requests.begin_again(now, after, due) {
+                if record.requests.note_new_gap(now, after, due) {
                     due = now;
                 }
             }
@@ -399,8 +408,7 @@ impl Rumors {
             }
             cx.counters.rumors_asked += 1;
         }
-        self.origins.get_mut(origin).requests.next_turn();
-        self.note_request(cx, members, origin, slot)
+        self.note_request(cx, members, origin, slot, Cause::Timer)
     }
 
     /// Whether this instance of an origin is up. The origin can be this node itself.
@@ -408,10 +416,17 @@ impl Rumors {
         is_instance_up(cx, members, record.id, record.boot)
     }
 
-    /// Whether the member table holds this instance of an origin, up or not.
-    fn is_in_member_table(&self, members: &Members, record: &Origin) -> bool {
-        let member = members.table.find(record.id).map(|slot| members.table.get(slot));
-        member.is_some_and(|member| member.boot.tag() == record.boot)
+    /// Whether the member table may have held this instance of an origin. This is so if it still holds the instance, or
+    /// has forgotten a member of this name. It is also so if the entry of this name has changed since this node joined,
+    /// because a restart may have replaced the instance.
+    fn may_have_been_member(&self, members: &Members, record: &Origin) -> bool {
+        let member =
+            members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT).map(|slot| members.table.get(slot));
+        // A change settles one spreading time after this node has learned of it. A restart that it learns of during the
+        // first spreading time may have taken place before the join.
+        let has_changed = |at| self.joined_at.is_some_and(|joined_at| at > joined_at + members.settle_time() * 2);
+        member.is_some_and(|member| member.boot.tag() == record.boot || has_changed(member.settles_or_down_at))
+            || members.forgotten.get(record.id).is_some()
     }
 }
 
@@ -425,7 +440,7 @@ pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: 
     member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
 }
 
-/// Returns the bounds of the wait after a request to the member at `slot`.
+/// Returns the times that decide the wait after a request to the member at `slot`.
 ///
 /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
 /// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
@@ -434,7 +449,12 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
     let interval = cx.params.gossip_interval;
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
-    Waits { first, longest: interval * LONGEST_WAIT_INTERVALS }
+    // The round trip to a member of another zone is rarely measured, because this node does not probe it.
+    let round_trip = slot.map_or(Span::ZERO, |slot| {
+        let prior = if members.is_far(slot) { cx.params.ack_ceiling } else { Span::ZERO };
+        members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
+    });
+    Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
 }
 
 /// Returns which of the 64 rumors after `base` the sender of a digest can supply, as a bitmap. The lowest bit stands

@@ -14,8 +14,8 @@ impl Rumors {
     /// needed until the origin or the membership changes.
     ///
     /// Once no new rumor has arrived for a while, the origin is settled. It then counts in the fingerprint for as long
-    /// as it is up or its last rumors can still be supplied. When none of its rumors is retained any more, it is
-    /// forgotten, except for its last sequence number.
+    /// as it is up or its last rumors can still be supplied. It is forgotten, except for its last sequence number,
+    /// once it is down, its last rumor is twice as old as the retention time, and none of its rumors is retained.
     pub(super) fn check_complete_origin(
         &mut self,
         cx: &mut Context,
