@@ -21,7 +21,7 @@
 //!     CONDITION: all-see N up | A sees B STATE (or nothing) | all-see B STATE
 //!         | agree (all nodes know the same members) | quiet (they also see exactly the running nodes as up)
 //! clock   members A   events A (new ones)   notices A   counters A NAME,NAME   health A   phase A
-//! shared A KEY (the value of a key that all nodes may write)
+//! shared A KEY (the value of a key that all nodes may write)   keys A (the other keys that A holds)
 //! network (numbers of datagrams sent, lost and so on)   trace (a hash of all datagrams)
 //! disquiet (members that are seen in a wrong state, and missing rumors and keys)
 //! ```
@@ -90,7 +90,9 @@ impl Interpreter {
                 let missing = world.observer.missing(world);
                 Ok(disquiet(world).iter().chain(&missing).map(ToString::to_string).collect())
             }
-            "members" | "events" | "notices" | "counters" | "health" | "phase" | "shared" => self.show(verb, rest),
+            "members" | "events" | "notices" | "counters" | "health" | "phase" | "shared" | "keys" => {
+                self.show(verb, rest)
+            }
             _ => Err("no such command".to_owned()),
         };
         let broken = self.world.as_ref().and_then(|world| world.observer.found().first());
@@ -398,6 +400,7 @@ impl Interpreter {
         match verb {
             "members" => Ok(print::members(node)),
             "shared" => Ok(vec![print::shared(node, rest.get(1).ok_or("which key?")?)]),
+            "keys" => Ok(print::keys(node)),
             "health" => Ok(vec![node.health().to_string()]),
             "phase" => Ok(vec![format!("{:?}", node.phase()).to_lowercase()]),
             _ => print::counters(node.counters(), rest.get(1).ok_or("which counters?")?),

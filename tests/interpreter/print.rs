@@ -143,3 +143,16 @@ pub fn shared(node: &Node, key: &str) -> String {
         }
     }
 }
+
+/// Returns the keys that a node holds and that only their owners write, each with the generation that has written it.
+pub fn keys(node: &Node) -> Vec<String> {
+    let (mut lines, mut from) = (Vec::new(), 0);
+    while let Some((slot, view)) = node.next_state_from(Instant::ZERO, from) {
+        if !view.shared {
+            lines.push(format!("{} of generation {}", view.key.escape_ascii(), view.life));
+        }
+        from = slot + 1;
+    }
+    lines.sort();
+    if lines.is_empty() { vec!["nothing".to_owned()] } else { lines }
+}
