@@ -60,7 +60,7 @@ fn several_sizes_share_one_document() {
     let sizes = doc["sizes"].as_array().expect("a list");
     assert_eq!(sizes.iter().map(|one| number(one, "/nodes")).collect::<Vec<_>>(), [5.0, 20.0]);
     let svg = std::fs::read_to_string(&picture).expect("a picture");
-    assert!(svg.starts_with("<svg ") && svg.contains("theory, p99") && svg.contains("all know, mean"), "{svg}");
+    assert!(svg.starts_with("<svg ") && svg.contains("theory, p99") && svg.contains("measured, mean"), "{svg}");
 }
 
 #[test]
