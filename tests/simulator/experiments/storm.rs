@@ -33,7 +33,7 @@ fn evicted_rumors_are_found_at_the_few_members_that_have_them() {
     assert_eq!(storm.delivered + storm.lost, 3 * 60 * 59 * 50, "seeds 1 to 3: {storm:?}");
     assert!(storm.lost * 1_000 < storm.delivered, "seeds 1 to 3: {} are lost", storm.lost);
     let rounds = storm.over_ms.max / setup.base.config.gossip_interval.as_millis() as f64;
-    assert!(rounds <= 50.0, "seeds 1 to 3: the last rumor took {rounds} gossip intervals");
+    assert!(rounds <= 30.0, "seeds 1 to 3: the last rumor took {rounds} gossip intervals");
     // Requests and refusals must not chase each other. They add a few percent to the 690 kB of the rumors.
     assert!(storm.bytes_per_node.max < 760e3, "seeds 1 to 3: {:?}", storm.bytes_per_node);
 }
