@@ -37,7 +37,7 @@ impl Rumors {
     /// receives its rumors from the sequence number `begin_after + 1` on. If the origin was in the table before and was
     /// forgotten, this node continues after the rumors that had arrived by then.
     ///
-    /// Returns `None` if there is no free slot, and counts and reports the refusal.
+    /// Returns `None` if there is no free slot, and counts and reports that the table is full.
     pub(super) fn add_origin(
         &mut self,
         cx: &mut Context,
