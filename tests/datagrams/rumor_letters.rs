@@ -413,16 +413,26 @@ fn rumors_that_may_predate_the_join_are_given_up_silently() {
 
 #[test]
 fn missing_rumors_of_a_restarted_member_are_reported() {
-    let mut desk = Desk::new(limits());
-    let mut restarted = profile(CAST[2]);
-    let actor = Actor { boot: BootId::from_u64(77), ..CAST[2] };
-    (restarted.boot, restarted.claim.boot) = (actor.boot, actor.boot.short());
-    restarted.claim.incarnation = Incarnation::new(2, 0);
-    desk.hand(actor, &[Record::Profile(restarted)]);
-    let heard_of = Digest { origin: id(1).origin, boot: id(1).boot, complete: 0, ahead: 5, kept: 0, seen: 0 };
-    desk.hand(CAST[1], &[Record::Digest(heard_of)]);
-    desk.pass_with(35, &[CAST[1], actor]);
-    assert_eq!(desk.told(), [Lost(1, 5)]);
+    let (replaced, earlier) = (CAST[2].boot.tag(), 66);
+    for (boot, restarts, expected, reason) in [
+        (replaced, 1, vec![Lost(1, 5)], "this instance has been a member together with this node"),
+        (replaced, 70, vec![Lost(1, 5)], "later restarts do not change that"),
+        (earlier, 1, vec![], "this instance had ended before this node joined"),
+        (100 + 69, 70, vec![Lost(1, 5)], "there were too many instances to remember this one"),
+    ] {
+        let mut desk = Desk::new(limits());
+        let (mut restarted, mut actor) = (profile(CAST[2]), CAST[2]);
+        for restart in 1..=restarts {
+            actor.boot = BootId::from_u64(u64::from(100 + restart));
+            (restarted.boot, restarted.claim.boot) = (actor.boot, actor.boot.short());
+            restarted.claim.incarnation = Incarnation::new(1 + restart, 0);
+            desk.hand(actor, &[Record::Profile(restarted.clone())]);
+        }
+        let heard_of = Digest { origin: actor.id(), boot, complete: 0, ahead: 5, kept: 0, seen: 0 };
+        desk.hand(CAST[1], &[Record::Digest(heard_of)]);
+        desk.pass_with(35, &[CAST[1], actor]);
+        assert_eq!(desk.told(), expected, "{reason}");
+    }
 }
 
 #[test]

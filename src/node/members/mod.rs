@@ -73,8 +73,8 @@ use crate::bounded::SlotSet;
 use crate::config::Params;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::membership::{
-    CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, Paths, ProbePhase,
-    Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
+    CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, PastInstances, Paths,
+    ProbePhase, Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
 };
 use crate::node::changes::Changes;
 use crate::node::members::updates::ClusterTiming;
@@ -140,6 +140,7 @@ pub(in crate::node) struct Members {
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
+    pub past_instances: PastInstances,
     pub zones: Zones,
 }
 
@@ -221,6 +222,7 @@ impl Members {
             gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
             fingerprint: Fingerprint::new(members),
             forgotten: ForgottenMembers::new(limits.book as usize),
+            past_instances: PastInstances::default(),
             join,
             unopened: Unopened::default(),
             reachability: reachability::ReachabilityChecks::new(now),

@@ -139,6 +139,7 @@ impl Members {
         self.update_zone(cx, slot, false);
         self.changes.note(MembershipChange::Forgotten(id));
         self.arm_forget(cx);
+        self.past_instances.remember(self.table.get(slot).boot);
         self.table.remove(slot);
         if let Some(sealer) = &mut cx.sealer {
             sealer.on_slot_freed(slot);

@@ -280,6 +280,8 @@ impl Members {
             member.has_acked = before.has_acked;
             member.heard_at = before.heard_at;
             self.table.contact_mut(slot).rtt = rtt;
+        } else {
+            self.past_instances.remember(before.boot);
         }
         self.note_changed(slot);
         self.complete_entry(cx, slot, profile);

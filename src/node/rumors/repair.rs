@@ -157,7 +157,7 @@ impl Rumors {
     ///
     /// The answer is no in these cases:
     /// - A rumor has arrived that the origin published after this node joined.
-    /// - The origin may have been a member together with this node: see [`Self::may_have_been_member`].
+    /// - The origin may have been a member together with this node: see [`may_have_been_member`].
     /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
     ///   yet.
     /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
@@ -173,7 +173,7 @@ impl Rumors {
         let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = now.since(gap.since) >= settle;
-        all_are_old && joined_lately && missing_for_long && !self.may_have_been_member(members, record)
+        all_are_old && joined_lately && missing_for_long && !may_have_been_member(members, record)
     }
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
@@ -415,19 +415,18 @@ impl Rumors {
     pub(super) fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
         is_instance_up(cx, members, record.id, record.boot)
     }
+}
 
-    /// Whether the member table may have held this instance of an origin. This is so if it still holds the instance, or
-    /// has forgotten a member of this name. It is also so if the entry of this name has changed since this node joined,
-    /// because a restart may have replaced the instance.
-    fn may_have_been_member(&self, members: &Members, record: &Origin) -> bool {
-        let member =
-            members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT).map(|slot| members.table.get(slot));
-        // A change settles one spreading time after this node has learned of it. A restart that it learns of during the
-        // first spreading time may have taken place before the join.
-        let has_changed = |at| self.joined_at.is_some_and(|joined_at| at > joined_at + members.settle_time() * 2);
-        member.is_some_and(|member| member.boot.tag() == record.boot || has_changed(member.settles_or_down_at))
-            || members.forgotten.get(record.id).is_some()
-    }
+/// Whether the member table holds this instance of an origin, or may have held it.
+///
+/// If too many instances have left the table to remember them all, every instance of a known member counts. It is
+/// better to report rumors from before the join as lost than to lose later ones silently.
+fn may_have_been_member(members: &Members, record: &Origin) -> bool {
+    let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
+    let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();
+    slot.is_some_and(|slot| members.table.get(slot).boot.tag() == record.boot)
+        || members.past_instances.contains(record.boot)
+        || members.past_instances.is_full() && is_known()
 }
 
 /// Whether the member `id` is up, and the lower half of its boot id is `boot`.
