@@ -36,7 +36,7 @@ const ADVANCE_MAX: Span = Span::secs(1);
 /// a new rumor or a write to both bridges, and for the answers by which two nodes find and repair a difference. Without
 /// this minimum, a share of some bytes a second would only permit single datagrams with long pauses between them.
 /// Repairs would never be completed, and the zones would never agree.
-const BURST_BYTES: u64 = 4_800;
+pub(super) const BURST_BYTES: u64 = 4_800;
 /// Three times the length of a ping and its ack with all headers, because pings may use a third as much of a link as
 /// data.
 const PING_BYTES: u64 = 480;
@@ -175,7 +175,12 @@ impl Zones {
     /// Returns the zone of a member, or `None` if the member is in no zone.
     #[must_use]
     pub fn get(&self, slot: u32) -> Option<&Zone> {
-        self.known.get(usize::from(self.index(slot).checked_sub(1)?))
+        self.known.get(self.position(slot)?)
+    }
+
+    /// Returns the index of a member's zone in [`Zones::all`], or `None` if the member is in no zone.
+    pub(super) fn position(&self, slot: u32) -> Option<usize> {
+        self.index(slot).checked_sub(1).map(usize::from)
     }
 
     /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
@@ -356,6 +361,12 @@ impl Zones {
         self.get(slot).is_some_and(|zone| zone.bridges.1.contains(&slot))
     }
 
+    /// Whether a member is far, and the link to its zone has a limited bandwidth.
+    #[must_use]
+    pub fn is_limited(&self, slot: u32) -> bool {
+        self.is_far(slot) && self.get(slot).is_some_and(|zone| zone.link.bytes_per_second > 0)
+    }
+
     /// Whether the budget of the link to a member's zone permits another datagram.
     #[must_use]
     pub fn has_budget(&self, now: Instant, slot: u32) -> bool {
@@ -378,7 +389,7 @@ impl Zones {
     }
 
     /// Returns how long `bytes` bytes occupy this node's share of the link to a zone; zero if the link has no limit.
-    fn time_on_link(&self, zone: &Zone, bytes: u64) -> Span {
+    pub(super) fn time_on_link(&self, zone: &Zone, bytes: u64) -> Span {
         let sharers = u64::from(self.own_len().max(1));
         // A quarter of the link is left for probes, and for the headers of IP and UDP.
         match u64::from(zone.link.bytes_per_second) * 3 / 4 {

@@ -48,13 +48,15 @@ impl Node {
     /// If a bridge (a member that forwards this node's writes in another zone) did not answer, selects the bridges to
     /// that zone again. Sends them this node's last writes, and a digest of this node's own rumors.
     pub(super) fn replace_lost_bridges(&mut self) {
-        let bridges = self.members.bridges_after_a_loss(&self.cx);
+        let mut bridges = self.members.bridges_after_a_loss(&self.cx);
         if bridges.is_empty() || !self.cx.is_member() {
             return;
         }
         for slot in bridges.iter().copied() {
             self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
         }
+        // On a busy link, the bridge was probably silent because of the load, and more copies would only add to it.
+        bridges.retain(|slot| self.members.zones.is_idle(self.cx.now, *slot));
         if let Some((want, complete)) = self.states.own_writes_after(&self.cx, &self.members) {
             let after = want.after.min(complete.saturating_sub(LAST_WRITES));
             self.send_writes(&bridges, StateWant { after, ..want });

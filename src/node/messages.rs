@@ -217,7 +217,7 @@ impl Message {
     /// Whether the message can wait, because it belongs to a comparison or a gossip round that is repeated anyway. Such
     /// a message is sent to another zone only while the link to that zone is idle.
     pub(super) const fn can_wait(&self) -> bool {
-        matches!(self, Self::PingForUpdates | Self::Sums | Self::RumorSync | Self::StateSums | Self::Gossip { .. })
+        matches!(self, Self::PingForUpdates | Self::Sums | Self::StateSums | Self::Gossip { .. })
     }
 
     /// Whether updates, rumors and state may be piggybacked on the message.

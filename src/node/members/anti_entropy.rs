@@ -8,7 +8,7 @@
 use zerocopy::little_endian::U64;
 
 use crate::id::{BootId, NodeId};
-use crate::membership::{FingerprintKind, FingerprintPair};
+use crate::membership::{FingerprintKind, FingerprintPair, RepairKind};
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::members::updates::UpdateSource;
@@ -182,6 +182,7 @@ impl Members {
         if now.since(since) < settle
             || now < self.repair.not_before
             || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)
+            || !self.draw_turn(cx, slot, RepairKind::Members)
             || !cx.budgets.repair.spend(now, 1)
         {
             return;

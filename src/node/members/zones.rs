@@ -8,7 +8,7 @@ use arrayvec::ArrayVec;
 
 use crate::id::{Name, NodeId};
 use crate::membership::ring::first_from;
-use crate::membership::{BRIDGES, LOCAL_SLOT, Regrouped, Roster, Table, ZONES_MAX, Zone, ZoneLink, Zones};
+use crate::membership::{BRIDGES, LOCAL_SLOT, Regrouped, RepairKind, Roster, Table, ZONES_MAX, Zone, ZoneLink, Zones};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -129,6 +129,11 @@ impl Members {
     /// Whether a member is far: it is in another zone, whose members probe it.
     pub(in crate::node) fn is_far(&self, slot: u32) -> bool {
         self.zones.is_far(slot)
+    }
+
+    /// Draws whether this node may begin a repair with a member now. Only a slow link to the member's zone prevents it.
+    pub(in crate::node) fn draw_turn(&self, cx: &mut Context, slot: u32, kind: RepairKind) -> bool {
+        cx.repair_turns.draw(cx.now, &mut cx.rng, &self.zones, slot, kind)
     }
 
     /// Returns this node's bridges to all other zones: the members to which it sends new updates, rumors and state. The

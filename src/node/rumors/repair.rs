@@ -3,7 +3,7 @@
 
 use crate::RumorStart;
 use crate::id::NodeId;
-use crate::membership::{Capacity, LOCAL_SLOT};
+use crate::membership::{Capacity, LOCAL_SLOT, RepairKind};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -396,6 +396,8 @@ impl Rumors {
         // request goes to the zone of the origin.
         let far_origin = members.table.find(id).filter(|slot| requests.turn() % 2 == 1 && members.is_far(*slot));
         let selected = origin_slot.or_else(|| members.random_in_zone_of(&mut cx.rng, far_origin?));
+        let request = RepairKind::RumorRequest(record.window.highest() - record.window.complete());
+        let selected = selected.filter(|slot| members.draw_turn(cx, *slot, request));
         if selected.is_none() && drawn.is_none() {
             let mut sampled = [0; 1];
             let found = members.roster.sample(&mut cx.rng, &mut sampled, |_| true);

@@ -4,12 +4,15 @@
 //! fingerprint in each header that it has missed some rumors. It then requests the digests of all origins from the
 //! sender, in the order of their ids. Each answer is one datagram of digests (a page). A node that has just joined does
 //! the same.
+//!
+//! Over a link of limited bandwidth, a peer may stop answering after a few pages. So such a walk begins at a random id
+//! and wraps around. Otherwise the origins with high ids would never be compared.
 
 use arrayvec::ArrayVec;
 
 use crate::error::DropReason;
 use crate::id::{BootId, NodeId};
-use crate::membership::{FingerprintKind, FingerprintPair};
+use crate::membership::{FingerprintKind, FingerprintPair, RepairKind};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -36,12 +39,24 @@ pub(super) struct RumorWalk {
     boot: BootId,
     /// Identifies the walk in requests and answers.
     nonce: u32,
+    /// The origin id with which the first page of digests begins.
+    start: NodeId,
     /// The origin id with which the next page of digests begins.
     from: NodeId,
     /// The number of requests for the next page so far.
     tries: u8,
     /// Whether the pages so far have shown a new origin or a missing rumor.
     has_found_news: bool,
+}
+
+impl RumorWalk {
+    /// Returns the origin id with which the page after the present one begins, or `None` if the walk has covered all
+    /// ids. `last` is the last id that the present page covers.
+    fn after(&self, last: NodeId) -> Option<NodeId> {
+        let next = last.as_u64().wrapping_add(1);
+        let covered = |id: u64| id.wrapping_sub(self.start.as_u64());
+        (covered(next) > covered(self.from.as_u64())).then_some(NodeId::from_u64(next))
+    }
 }
 
 /// Decides when this node may request the digests of all origins again (a walk), because its fingerprint differs from a
@@ -84,7 +99,9 @@ impl Rumors {
             return;
         }
         let prints = FingerprintPair::from_16_bits(self.root(), header.rumors, header.counter);
-        if cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints) {
+        if cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
+            && members.draw_turn(cx, slot, RepairKind::RumorWalk)
+        {
             cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
             self.begin_rumor_walk(cx, members, slot);
         }
@@ -96,8 +113,8 @@ impl Rumors {
         let boot = members.table.get(slot).boot;
         let nonce = cx.rng.next_u32();
         cx.counters.rumor_walks += 1;
-        let from = NodeId::from_u64(0);
-        self.walk = Some(RumorWalk { peer: slot, boot, nonce, from, tries: 0, has_found_news: false });
+        let start = NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 });
+        self.walk = Some(RumorWalk { peer: slot, boot, nonce, start, from: start, tries: 0, has_found_news: false });
         self.request_page(cx, members);
     }
 
@@ -107,7 +124,7 @@ impl Rumors {
         let now = cx.now;
         let Some(walk) = &mut self.walk else { return };
         walk.tries += 1;
-        let (peer, boot, tries, is_first) = (walk.peer, walk.boot, walk.tries, walk.from.as_u64() == 0);
+        let (peer, boot, tries, is_first) = (walk.peer, walk.boot, walk.tries, walk.from == walk.start);
         let there = members.table.at(peer).is_some_and(|member| member.boot == boot && member.state.is_up());
         // If this node has just joined, the peer may have just joined too. Such a peer does not answer, so only one
         // request is sent to each member until one answers.
@@ -228,16 +245,38 @@ impl Rumors {
         let before = (self.origins.len(), cx.counters.rumors_asked);
         self.on_rumor_digests(cx, members, sender, page.digests);
         let has_found_news = before != (self.origins.len(), cx.counters.rumors_asked);
-        let next = page.last().as_u64().checked_add(1);
         let Some(walk) = &mut self.walk else { return };
         walk.has_found_news |= has_found_news;
-        match next {
+        match walk.after(page.last()) {
             Some(next) => {
-                debug_assert!(walk.from.as_u64() < next, "each page brings the walk closer to its end");
-                (walk.from, walk.tries) = (NodeId::from_u64(next), 0);
+                (walk.from, walk.tries) = (next, 0);
                 self.request_page(cx, members);
             }
             None => self.end_walk(cx, members, true),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_walk_ends_when_it_has_covered_all_ids() {
+        for (start, from, last, expected) in [
+            (0, 0, 9, Some(10)),
+            (0, 10, u64::MAX, None),
+            (0, 0, u64::MAX, None),
+            (50, 50, u64::MAX, Some(0)),
+            (50, 0, 48, Some(49)),
+            (50, 49, 49, None),
+            (50, 0, 70, None),
+            (50, 0, u64::MAX, None),
+        ] {
+            let [start, from, last] = [start, from, last].map(NodeId::from_u64);
+            let boot = BootId::from_u64(1);
+            let walk = RumorWalk { peer: 1, boot, nonce: 0, start, from, tries: 1, has_found_news: false };
+            assert_eq!(walk.after(last), expected.map(NodeId::from_u64), "{walk:?} up to {last:?}");
         }
     }
 }

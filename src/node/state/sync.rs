@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 
 use crate::event::Event;
 use crate::id::NodeId;
-use crate::membership::{FingerprintKind, FingerprintPair};
+use crate::membership::{FingerprintKind, FingerprintPair, RepairKind};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -130,7 +130,7 @@ impl States {
         if is_ack {
             return;
         }
-        if !cx.budgets.repair.spend(now, 1) {
+        if !members.draw_turn(cx, slot, RepairKind::State) || !cx.budgets.repair.spend(now, 1) {
             return;
         }
         cx.differences.note_comparison(now, FingerprintKind::State, peer, prints, settle / 2);

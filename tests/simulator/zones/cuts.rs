@@ -1,9 +1,9 @@
 //! Tests zones that lose each other, and the failure of the members between them.
 
-use bruit::sim::{Death, Fate, HostId};
-use bruit::{Class, Instant, Span, ZoneLink, ZoneLinks};
+use bruit::sim::{Death, HostId};
+use bruit::{Class, Span, ZoneLinks};
 
-use super::support::{Cluster, ZONES, agree, all_have, cluster, link, publish, write};
+use super::support::{Cluster, ZONES, agree, cluster, link, publish, write};
 
 const EACH: u32 = if cfg!(debug_assertions) { 20 } else { 100 };
 
@@ -78,77 +78,4 @@ fn deaths_are_noticed_after_a_long_pause() {
         |world: &Cluster| world.node(paused).and_then(|node| node.member(id)).is_some_and(|it| it.state.is_up());
     assert!(is_up(&world));
     assert!(world.run_until(Span::secs(60), |world| !is_up(world)).is_some());
-}
-
-/// Lets the link between two zones carry only so many bytes a second in each direction. Datagrams wait in a queue, which
-/// holds as much as the link carries in a second. Further ones are lost.
-fn slow_down(world: &mut Cluster, bytes_per_second: u64) {
-    let zones = world.observer.zones.clone();
-    let mut free_at = [Instant::ZERO; 2];
-    world.meddle(Some(Box::new(move |passing| {
-        let Some(to) = passing.to.map(|to| zones[to.index()]) else { return Fate::Pass };
-        let begin = free_at[to].max(passing.at);
-        if zones[passing.from.index()] == to {
-            Fate::Pass
-        } else if begin.since(passing.at) > Span::secs(1) {
-            Fate::Drop
-        } else {
-            let bytes = passing.bytes.len() as u64 + 28;
-            free_at[to] = begin + Span::nanos(bytes * 1_000_000_000 / bytes_per_second);
-            Fate::Delay(free_at[to].since(passing.at))
-        }
-    })));
-}
-
-/// Returns the most bytes that were sent in one direction in any `seconds` seconds from `begin` on, for each second.
-fn most_in(world: &Cluster, begin: usize, seconds: usize) -> u64 {
-    let sent = |window: &[[u64; 3]], to: usize| window.iter().map(|bytes| bytes[to]).sum::<u64>() / seconds as u64;
-    let windows = world.observer.crossed[begin..].windows(seconds);
-    windows.map(|window| sent(window, 0).max(sent(window, 1))).max().expect("it ran for long enough")
-}
-
-#[test]
-fn slow_links_are_not_flooded() {
-    let mut slow = ZoneLink::default();
-    slow.bytes_per_second = 8_000;
-    let (mut world, hosts) = cluster(3, 2, EACH, link(100, 10), &ZoneLinks::default().with_every(slow));
-    slow_down(&mut world, 8_000);
-    let begin = world.observer.crossed.len();
-    let minutes = if cfg!(debug_assertions) { 1 } else { 60 };
-    let mut latest = Span::ZERO;
-    for minute in 0..minutes {
-        let host = hosts[minute * 13 % hosts.len()];
-        let id = publish(&mut world, host, Class::Normal);
-        let value = [minute as u8];
-        write(&mut world, host, b"key", &value, Class::Normal);
-        let has_all = |world: &Cluster| {
-            let got = world.observer.delivered.get(&id).map_or(0, Vec::len);
-            got == hosts.len() - 1 && all_have(world, b"key", &value)
-        };
-        let took = world.run_until(Span::secs(59), has_all).expect("what is new reaches the other zone");
-        latest = latest.max(took);
-        world.run_for(Span::secs(59).saturating_sub(took));
-    }
-    assert!(latest < Span::secs(2), "{latest:?}");
-    let most = most_in(&world, begin, 10);
-    assert!(most < 8_000, "{most} bytes a second");
-    assert_eq!(world.observer.deaths, []);
-
-    // Many members repair their data at the same time. Each of them may send some datagrams at once, so for a while more
-    // is sent than the link would carry.
-    world.meddle(None);
-    // These 20 kB take 2.5 s on the link if each byte crosses once.
-    let keys: Vec<String> = (0..40).map(|n| format!("bulk{n}")).collect();
-    keys.iter().for_each(|key| write(&mut world, hosts[0], key.as_bytes(), &[7; 500], Class::Normal));
-    let has_all = |world: &Cluster| keys.iter().all(|key| all_have(world, key.as_bytes(), &[7; 500]));
-    let took = world.run_until(Span::secs(60), has_all);
-    assert!(took.is_some_and(|took| took < Span::secs(30)), "{took:?}");
-    world.run_for(Span::secs(60));
-    assert!(has_all(&world), "no member has dropped any of them again");
-    let most = most_in(&world, begin, 60);
-    assert!(most < 10_000, "{most} bytes a second");
-    let both =
-        world.observer.crossed[begin..].windows(60).map(|window| window.iter().flatten().sum::<u64>() / 60).max();
-    assert!(both < Some(2 * 8_000), "{both:?} bytes a second in both directions together");
-    assert_eq!(world.observer.deaths, []);
 }

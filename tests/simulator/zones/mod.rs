@@ -1,5 +1,6 @@
 //! Tests clusters in several zones: what travels between the zones, and what happens if they lose each other.
 
 mod cuts;
+mod slow_links;
 mod support;
 mod traffic;

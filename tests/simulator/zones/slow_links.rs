@@ -1,0 +1,118 @@
+//! Tests two zones whose link carries only 8,000 bytes a second.
+
+use bruit::sim::{Fate, HostId};
+use bruit::{Class, Instant, Publication, Span, Topic, ZoneLink, ZoneLinks};
+
+use super::support::{Cluster, all_have, cluster, link, publish, write};
+
+const EACH: u32 = if cfg!(debug_assertions) { 20 } else { 100 };
+const BYTES_PER_SECOND: u32 = 8_000;
+/// A burst has this many rumors or writes of [`VALUE`]. Their 20 kB take 2.5 s on the link if each byte crosses once.
+const BURST: usize = 40;
+const VALUE: &[u8] = &[7; 500];
+
+/// Returns two zones whose nodes know the limit of the link, and the index of the present second in `Watch::crossed`.
+/// The hosts at even indices are in one zone.
+fn slow_cluster(seed: u64) -> (Cluster, Vec<HostId>, usize) {
+    let mut slow = ZoneLink::default();
+    slow.bytes_per_second = BYTES_PER_SECOND;
+    let (mut world, hosts) = cluster(seed, 2, EACH, link(100, 10), &ZoneLinks::default().with_every(slow));
+    slow_down(&mut world, BYTES_PER_SECOND.into());
+    let begin = (world.now().as_nanos() / 1_000_000_000) as usize;
+    (world, hosts, begin)
+}
+
+/// Lets the link between two zones carry only so many bytes a second in each direction. Datagrams wait in a queue, which
+/// holds as much as the link carries in a second. Further ones are lost.
+fn slow_down(world: &mut Cluster, bytes_per_second: u64) {
+    let zones = world.observer.zones.clone();
+    let mut free_at = [Instant::ZERO; 2];
+    world.meddle(Some(Box::new(move |passing| {
+        let Some(to) = passing.to.map(|to| zones[to.index()]) else { return Fate::Pass };
+        let begin = free_at[to].max(passing.at);
+        if zones[passing.from.index()] == to {
+            Fate::Pass
+        } else if begin.since(passing.at) > Span::secs(1) {
+            Fate::Drop
+        } else {
+            let bytes = passing.bytes.len() as u64 + 28;
+            free_at[to] = begin + Span::nanos(bytes * 1_000_000_000 / bytes_per_second);
+            Fate::Delay(free_at[to].since(passing.at))
+        }
+    })));
+}
+
+/// Returns the most bytes that were sent in one direction in any `seconds` seconds from `begin` on, for each second.
+fn most_in(world: &Cluster, begin: usize, seconds: usize) -> u64 {
+    let sent = |window: &[[u64; 3]], to: usize| window.iter().map(|bytes| bytes[to]).sum::<u64>() / seconds as u64;
+    let windows = world.observer.crossed[begin..].windows(seconds);
+    windows.map(|window| sent(window, 0).max(sent(window, 1))).max().expect("it ran for long enough")
+}
+
+/// Runs until a burst has arrived everywhere, and checks that the nodes have sent less than the link carries in any minute.
+fn check_burst(world: &mut Cluster, begin: usize, has_arrived: impl Fn(&Cluster) -> bool, case: &str) {
+    assert!(world.run_until(Span::secs(60), &has_arrived).is_some(), "{case}: something is missing");
+    world.run_for(Span::secs(60));
+    assert!(has_arrived(world), "{case}: a member has dropped something again");
+    let most = most_in(world, begin, 60);
+    assert!(most < BYTES_PER_SECOND.into(), "{case}: {most} bytes a second");
+    assert_eq!(world.observer.deaths, [], "{case}");
+}
+
+/// Returns pairs of a seed and the number of members that share the rumors or writes of a burst.
+fn bursts() -> impl Iterator<Item = (u64, usize)> {
+    let seeds = if cfg!(debug_assertions) { 1 } else { 3 };
+    (0..seeds).flat_map(|seed| [1, BURST.min(EACH as usize)].map(|senders| (seed, senders)))
+}
+
+#[test]
+fn slow_links_are_not_flooded() {
+    let (mut world, hosts, begin) = slow_cluster(3);
+    let minutes = if cfg!(debug_assertions) { 1 } else { 60 };
+    let mut latest = Span::ZERO;
+    for minute in 0..minutes {
+        let host = hosts[minute * 13 % hosts.len()];
+        let id = publish(&mut world, host, Class::Normal);
+        let value = [minute as u8];
+        write(&mut world, host, b"key", &value, Class::Normal);
+        let has_all = |world: &Cluster| {
+            let got = world.observer.delivered.get(&id).map_or(0, Vec::len);
+            got == hosts.len() - 1 && all_have(world, b"key", &value)
+        };
+        let took = world.run_until(Span::secs(59), has_all).expect("what is new reaches the other zone");
+        latest = latest.max(took);
+        world.run_for(Span::secs(59).saturating_sub(took));
+    }
+    assert!(latest < Span::secs(2), "{latest:?}");
+    let most = most_in(&world, begin, 10);
+    assert!(most < BYTES_PER_SECOND.into(), "{most} bytes a second");
+    assert_eq!(world.observer.deaths, []);
+}
+
+#[test]
+fn a_burst_of_writes_crosses_a_slow_link() {
+    for (seed, writers) in bursts() {
+        let (mut world, hosts, begin) = slow_cluster(seed);
+        let keys: Vec<String> = (0..BURST).map(|n| format!("bulk{n}")).collect();
+        for (n, key) in keys.iter().enumerate() {
+            write(&mut world, hosts[n % writers * 2], key.as_bytes(), VALUE, Class::Normal);
+        }
+        let has_arrived = |world: &Cluster| keys.iter().all(|key| all_have(world, key.as_bytes(), VALUE));
+        check_burst(&mut world, begin, has_arrived, &format!("seed {seed}, {writers} writers"));
+    }
+}
+
+/// The digests of 40 publishers take more than one page of a walk.
+#[test]
+fn a_burst_of_rumors_crosses_a_slow_link() {
+    for (seed, publishers) in bursts() {
+        let (mut world, hosts, begin) = slow_cluster(seed);
+        let publication = Publication { topic: Topic::new("test"), class: Class::Normal, payload: VALUE };
+        let ids: Vec<_> =
+            (0..BURST).map(|n| world.publish(hosts[n % publishers * 2], publication).expect("taken")).collect();
+        let has_arrived = |world: &Cluster| {
+            ids.iter().all(|id| world.observer.delivered.get(id).is_some_and(|at| at.len() == hosts.len() - 1))
+        };
+        check_burst(&mut world, begin, has_arrived, &format!("seed {seed}, {publishers} publishers"));
+    }
+}
