@@ -2,8 +2,8 @@
 //! member was forgotten.
 //!
 //! A node that has just joined needs this when it misses rumors of an instance that is not in its table. If the
-//! instance has been there, the rumors are lost. Otherwise they were probably published before the join. The question
-//! does not arise later, so the list is short, and no entry is ever replaced.
+//! instance has been there, the rumors are lost. Otherwise they were probably published before the join. The list is
+//! only consulted shortly after the join, so it is short, and no entry is ever replaced.
 
 use arrayvec::ArrayVec;
 

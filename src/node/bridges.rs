@@ -1,8 +1,8 @@
 //! Sends this node's own writes to the other zones. (`rumors/eager_push.rs` does the same for its rumors.)
 //!
 //! In every other zone, two members get these writes: this node's bridges. The bridges spread them in their own zone.
-//! If a bridge does not answer, this node selects another one, and sends it the latest writes and a digest of its own
-//! rumors.
+//! If a bridge does not answer, this node selects another one, and sends it a digest of its own rumors. It also sends
+//! the latest writes, if its share of the link permits that.
 
 use crate::node::Node;
 use crate::node::messages::Message;
@@ -46,7 +46,8 @@ impl Node {
     }
 
     /// If a bridge (a member that forwards this node's writes in another zone) did not answer, selects the bridges to
-    /// that zone again. Sends them this node's last writes, and a digest of this node's own rumors.
+    /// that zone again. Sends them a digest of this node's own rumors. Sends them this node's last writes too, unless
+    /// this node exceeds its share of the link.
     pub(super) fn replace_lost_bridges(&mut self) {
         let mut bridges = self.members.bridges_after_a_loss(&self.cx);
         if bridges.is_empty() || !self.cx.is_member() {
@@ -55,7 +56,8 @@ impl Node {
         for slot in bridges.iter().copied() {
             self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
         }
-        // On a busy link, the bridge was probably silent because of the load, and more copies would only add to it.
+        // A bridge behind a slow link is often silent because the link is full, and more copies would add to the load.
+        // If the bridge has died, the other bridge or a comparison delivers the writes.
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now, *slot));
         if let Some((want, complete)) = self.states.own_writes_after(&self.cx, &self.members) {
             let after = want.after.min(complete.saturating_sub(LAST_WRITES));

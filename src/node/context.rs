@@ -12,7 +12,7 @@ use crate::error::DropReason;
 use crate::event::Event;
 use crate::id::{BootId, ClusterKey, Name, NodeId};
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
-use crate::membership::{Differences, Overspent, RepairTurns, StrangerBudget};
+use crate::membership::{Differences, Overspent, RepairLottery, StrangerBudget};
 use crate::node::division::Division;
 use crate::node::eager_peers::EagerPeers;
 use crate::node::events::Events;
@@ -55,7 +55,7 @@ pub(super) struct Context {
     pub seal_drops: SealDrops,
     /// The peers whose members, rumors or replicated state differed from this node's at the last comparison.
     pub differences: Differences,
-    pub repair_turns: RepairTurns,
+    pub repair_lottery: RepairLottery,
     pub counters: Counters,
     pub refused: Refused,
     pub budgets: Budgets,
@@ -184,7 +184,7 @@ impl Context {
             timers: Deadlines::new(timer_keys.count()),
             timer_keys,
             differences: Differences::new(),
-            repair_turns: RepairTurns::new(),
+            repair_lottery: RepairLottery::new(),
             eager: EagerPeers::new(),
             budgets: Budgets::new(&params, secret),
             requests: MemberRequests::default(),

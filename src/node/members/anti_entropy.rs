@@ -182,7 +182,7 @@ impl Members {
         if now.since(since) < settle
             || now < self.repair.not_before
             || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)
-            || !self.draw_turn(cx, slot, RepairKind::Members)
+            || !self.may_begin_repair(cx, slot, RepairKind::Members)
             || !cx.budgets.repair.spend(now, 1)
         {
             return;

@@ -131,9 +131,9 @@ impl Members {
         self.zones.is_far(slot)
     }
 
-    /// Draws whether this node may begin a repair with a member now. Only a slow link to the member's zone prevents it.
-    pub(in crate::node) fn draw_turn(&self, cx: &mut Context, slot: u32, kind: RepairKind) -> bool {
-        cx.repair_turns.draw(cx.now, &mut cx.rng, &self.zones, slot, kind)
+    /// Returns whether this node may begin a repair with a member now. On a slow link, this is decided at random.
+    pub(in crate::node) fn may_begin_repair(&self, cx: &mut Context, slot: u32, kind: RepairKind) -> bool {
+        cx.repair_lottery.draw(cx.now, &mut cx.rng, &self.zones, slot, kind)
     }
 
     /// Returns this node's bridges to all other zones: the members to which it sends new updates, rumors and state. The

@@ -367,7 +367,8 @@ impl Rumors {
     /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone, every second
     /// request goes to that zone: to the origin or to a random member. All other requests go to a random member among
     /// those that this node probes itself. This member is drawn once for all origins that are due now (`drawn`), so
-    /// that one datagram requests the rumors of many origins.
+    /// that one datagram requests the rumors of many origins. It also gets the requests for another zone if a slow link
+    /// does not permit them now.
     fn request_missing(
         &mut self,
         cx: &mut Context,
@@ -397,7 +398,7 @@ impl Rumors {
         let far_origin = members.table.find(id).filter(|slot| requests.turn() % 2 == 1 && members.is_far(*slot));
         let selected = origin_slot.or_else(|| members.random_in_zone_of(&mut cx.rng, far_origin?));
         let request = RepairKind::RumorRequest(record.window.highest() - record.window.complete());
-        let selected = selected.filter(|slot| members.draw_turn(cx, *slot, request));
+        let selected = selected.filter(|slot| members.may_begin_repair(cx, *slot, request));
         if selected.is_none() && drawn.is_none() {
             let mut sampled = [0; 1];
             let found = members.roster.sample(&mut cx.rng, &mut sampled, |_| true);
@@ -421,8 +422,8 @@ impl Rumors {
 
 /// Whether the member table holds this instance of an origin, or may have held it.
 ///
-/// If too many instances have left the table to remember them all, every instance of a known member counts. It is
-/// better to report rumors from before the join as lost than to lose later ones silently.
+/// If too many instances have left the table to remember them all, every instance of a known member is assumed to have
+/// been in it. It is better to report rumors from before the join as lost than to lose later ones silently.
 fn may_have_been_member(members: &Members, record: &Origin) -> bool {
     let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
     let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();

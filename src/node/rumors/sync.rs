@@ -5,8 +5,8 @@
 //! sender, in the order of their ids. Each answer is one datagram of digests (a page). A node that has just joined does
 //! the same.
 //!
-//! Over a link of limited bandwidth, a peer may stop answering after a few pages. So such a walk begins at a random id
-//! and wraps around. Otherwise the origins with high ids would never be compared.
+//! Over a link of limited bandwidth, a peer may stop answering after a few pages. So a walk over such a link begins at a
+//! random id and wraps around. Otherwise the origins with high ids would never be compared.
 
 use arrayvec::ArrayVec;
 
@@ -100,7 +100,7 @@ impl Rumors {
         }
         let prints = FingerprintPair::from_16_bits(self.root(), header.rumors, header.counter);
         if cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
-            && members.draw_turn(cx, slot, RepairKind::RumorWalk)
+            && members.may_begin_repair(cx, slot, RepairKind::RumorWalk)
         {
             cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
             self.begin_rumor_walk(cx, members, slot);

@@ -130,7 +130,7 @@ impl States {
         if is_ack {
             return;
         }
-        if !members.draw_turn(cx, slot, RepairKind::State) || !cx.budgets.repair.spend(now, 1) {
+        if !members.may_begin_repair(cx, slot, RepairKind::State) || !cx.budgets.repair.spend(now, 1) {
             return;
         }
         cx.differences.note_comparison(now, FingerprintKind::State, peer, prints, settle / 2);

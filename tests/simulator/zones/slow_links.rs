@@ -1,11 +1,12 @@
 //! Tests two zones whose link carries only 8,000 bytes a second.
 
-use bruit::sim::{Fate, HostId};
+use bruit::sim::{Death, Fate, HostId};
 use bruit::{Class, Instant, Publication, Span, Topic, ZoneLink, ZoneLinks};
 
 use super::support::{Cluster, all_have, cluster, link, publish, write};
 
 const EACH: u32 = if cfg!(debug_assertions) { 20 } else { 100 };
+const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 3 };
 const BYTES_PER_SECOND: u32 = 8_000;
 /// A burst has this many rumors or writes of [`VALUE`]. Their 20 kB take 2.5 s on the link if each byte crosses once.
 const BURST: usize = 40;
@@ -42,7 +43,7 @@ fn slow_down(world: &mut Cluster, bytes_per_second: u64) {
     })));
 }
 
-/// Returns the most bytes that were sent in one direction in any `seconds` seconds from `begin` on, for each second.
+/// Returns the highest rate in one direction over any `seconds` seconds from `begin` on, in bytes per second.
 fn most_in(world: &Cluster, begin: usize, seconds: usize) -> u64 {
     let sent = |window: &[[u64; 3]], to: usize| window.iter().map(|bytes| bytes[to]).sum::<u64>() / seconds as u64;
     let windows = world.observer.crossed[begin..].windows(seconds);
@@ -61,8 +62,7 @@ fn check_burst(world: &mut Cluster, begin: usize, has_arrived: impl Fn(&Cluster)
 
 /// Returns pairs of a seed and the number of members that share the rumors or writes of a burst.
 fn bursts() -> impl Iterator<Item = (u64, usize)> {
-    let seeds = if cfg!(debug_assertions) { 1 } else { 3 };
-    (0..seeds).flat_map(|seed| [1, BURST.min(EACH as usize)].map(|senders| (seed, senders)))
+    (0..SEEDS).flat_map(|seed| [1, BURST.min(EACH as usize)].map(|senders| (seed, senders)))
 }
 
 #[test]
@@ -114,5 +114,26 @@ fn a_burst_of_rumors_crosses_a_slow_link() {
             ids.iter().all(|id| world.observer.delivered.get(id).is_some_and(|at| at.len() == hosts.len() - 1))
         };
         check_burst(&mut world, begin, has_arrived, &format!("seed {seed}, {publishers} publishers"));
+    }
+}
+
+/// Only a repair can bring these data to the other zone, so the lottery must not hold it back for long.
+#[test]
+fn data_cross_a_slow_link_although_both_bridges_have_died() {
+    for seed in 0..SEEDS {
+        let (mut world, hosts, _) = slow_cluster(seed);
+        let bridges: Vec<_> = world.node(hosts[0]).expect("it runs").zones().flat_map(|zone| zone.bridges).collect();
+        let dying: Vec<HostId> =
+            hosts.iter().copied().filter(|host| bridges.contains(&Some(world.id(*host)))).collect();
+        assert_eq!(dying.len(), 2);
+        dying.iter().for_each(|host| world.crash(*host, Death::Silent));
+        let id = publish(&mut world, hosts[0], Class::Normal);
+        write(&mut world, hosts[0], b"key", VALUE, Class::Normal);
+        let has_arrived = |world: &Cluster| {
+            let got = world.observer.delivered.get(&id).map_or(0, Vec::len);
+            got == hosts.len() - 1 - dying.len() && all_have(world, b"key", VALUE)
+        };
+        let took = world.run_until(Span::secs(20), has_arrived);
+        assert!(took.is_some(), "seed {seed}: two contact intervals were not enough");
     }
 }

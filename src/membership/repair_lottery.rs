@@ -1,12 +1,13 @@
-//! Lets the nodes of a zone take turns at repairs over a link of limited bandwidth.
+//! Limits how many repairs the nodes of a zone begin over a link of limited bandwidth.
 //!
 //! If a whole zone lacks some data, all its nodes notice this at about the same time. Each could fetch the same data
 //! from another member of the other zone, and no sender would exceed its burst. Together they would flood the link,
 //! although one copy is enough for the zone.
 //!
-//! So a node draws lots before it begins such a repair. Its chance is the time since its last draw, divided by the time
-//! that the repair occupies its share of the link. All nodes together then begin as many repairs as the link can carry,
-//! however many nodes there are and however often they try.
+//! So a node draws lots before it begins such a repair. Its chance is its *credit*, divided by the time that the repair
+//! occupies its share of the link. The credit is the time since its last draw, up to a maximum. For each kind of
+//! repair, the zone then begins roughly as many as the link can carry. A repair that takes less time than the maximum
+//! credit needs no draw.
 
 use super::zones::{BURST_BYTES, ZONES_MAX, Zones};
 use crate::rng::Rng;
@@ -15,11 +16,11 @@ use crate::wire::MIN_MAX_DATAGRAM;
 
 /// The expected length of one datagram of a repair.
 const DATAGRAM_BYTES: u64 = MIN_MAX_DATAGRAM as u64;
-/// A request for rumors counts at most this much time since the last draw. All nodes of a zone may make their first
-/// request at once, and the answers then occupy the link for this long.
+/// The maximum credit for a request for rumors. All nodes of a zone may make their first
+/// draw at once, and the answers then occupy the link for this long.
 const REQUEST_CREDIT_MAX: Span = Span::secs(1);
 
-/// A repair that a node wants to begin. Each kind has its own turns, so that none can starve another.
+/// A repair that a node wants to begin. Each kind has its own credit, so that none can starve another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairKind {
     /// A comparison of the member tables.
@@ -34,9 +35,9 @@ pub enum RepairKind {
 
 /// The times of this node's last draws, for each zone and each kind of repair.
 #[derive(Debug)]
-pub struct RepairTurns([[Option<Instant>; 4]; ZONES_MAX]);
+pub struct RepairLottery([[Option<Instant>; 4]; ZONES_MAX]);
 
-impl RepairTurns {
+impl RepairLottery {
     /// Creates the record of a node that has not drawn yet.
     #[must_use]
     pub const fn new() -> Self {
@@ -44,12 +45,12 @@ impl RepairTurns {
     }
 
     /// Returns whether this node may begin a repair with the member at `slot` now. It always may if the link to the
-    /// member has no limit. A comparison also waits until this node is within its share of the link.
+    /// member has no limit. It may not begin a comparison or a walk while it exceeds its share of the link.
     #[inline(never)]
     pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: u32, kind: RepairKind) -> bool {
         let Some(at) = zones.position(slot).filter(|_| zones.is_limited(slot)) else { return true };
         let zone = &zones.all()[at];
-        // Comparisons follow the contacts with the zone, which are spread over an interval.
+        // The maximum credit for a comparison is the average time between two of this node's contacts with the zone.
         let comparison = (DATAGRAM_BYTES + BURST_BYTES, zone.link.interval / zone.link.fanout.max(1));
         let (column, (bytes, credit_max)) = match kind {
             RepairKind::Members => (0, comparison),
@@ -94,8 +95,8 @@ mod tests {
         let mut rng = Rng::from_seed(5);
         let tries = (1_000_000 / pause.as_millis()) as u32;
         let repairs_of_one = |_| {
-            let mut turns = RepairTurns::new();
-            (0..tries).filter(|n| turns.draw(Instant::ZERO + pause * *n, &mut rng, zones, slot, kind)).count()
+            let mut lottery = RepairLottery::new();
+            (0..tries).filter(|n| lottery.draw(Instant::ZERO + pause * *n, &mut rng, zones, slot, kind)).count()
         };
         (0..EACH).map(repairs_of_one).sum()
     }
