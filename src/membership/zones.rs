@@ -11,6 +11,7 @@
 
 use arrayvec::ArrayVec;
 
+use super::member::Rtt;
 use super::table::LOCAL_SLOT;
 use crate::bounded::boxed_slice;
 use crate::id::Name;
@@ -89,6 +90,8 @@ pub struct Zone {
     up_count: u32,
     /// The time at which the last datagram from any member of the zone arrived.
     pub heard_at: Instant,
+    /// The round-trip time to the members of the zone, if they are far.
+    pub rtt: Rtt,
     /// The number of pings to members of the zone since the last datagram from there. None of them was answered.
     pub failures: u8,
     /// The time from which this node may ping the zone again at once if a ping gets no answer, although the link is slow.
@@ -128,7 +131,7 @@ pub struct Zones {
     own: u8,
     /// Whether this node's own zone is large, so that the node reaches other large zones only through bridges.
     uses_bridges: bool,
-    /// The members that did not answer this node, each with the time at which this was noticed.
+    /// The members that did not answer this node, each with the time of the ping.
     silent: ArrayVec<(u32, Instant), SILENT_MAX>,
     /// This number grows whenever the node may have to choose other bridges, the members that forward its data in other
     /// zones.
@@ -307,6 +310,7 @@ impl Zones {
             traffic: ZoneTraffic::default(),
             up_count: 0,
             heard_at: now,
+            rtt: Rtt::UNKNOWN,
             failures: 0,
             retry_from: Instant::ZERO,
             unreachable_since: None,
@@ -318,15 +322,21 @@ impl Zones {
         self.known.len() as u8
     }
 
-    /// Notes that a member did not answer. Until a datagram from it arrives, at most for [`SILENT_FOR`], it is chosen
-    /// as a bridge only if there is no other member.
-    pub fn note_silent(&mut self, now: Instant, slot: u32) {
-        self.silent.retain(|(silent, at)| *silent != slot && *at + SILENT_FOR > now);
+    /// Notes that a member did not answer a ping. Until a datagram from it arrives, at most for [`SILENT_FOR`], it is
+    /// chosen as a bridge only if there is no other member.
+    pub fn note_silent(&mut self, slot: u32, pinged_at: Instant) {
+        self.silent.retain(|(silent, at)| *silent != slot && *at + SILENT_FOR > pinged_at);
         if self.silent.is_full() {
             self.silent.remove(0);
         }
-        self.silent.push((slot, now));
+        self.silent.push((slot, pinged_at));
         self.version = self.version.wrapping_add(1);
+    }
+
+    /// Returns the time of the last ping that a member did not answer in time, and forgets it.
+    pub fn take_unanswered_ping(&mut self, slot: u32) -> Option<Instant> {
+        let at = self.silent.iter().position(|(silent, _)| *silent == slot)?;
+        Some(self.silent.remove(at).1)
     }
 
     /// Whether a member is a good bridge, because it has not recently failed to answer. `heard_at` is the time at which
@@ -514,7 +524,7 @@ mod tests {
     fn silent_members_are_no_bridges() {
         let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
         assert!(zones.is_responsive(NOW, 4, NOW));
-        zones.note_silent(NOW + Span::secs(1), 4);
+        zones.note_silent(4, NOW + Span::secs(1));
         let later = NOW + Span::secs(2);
         assert!(!zones.is_responsive(later, 4, NOW) && zones.is_responsive(later, 5, NOW));
         assert!(zones.is_responsive(later, 4, later), "a datagram has arrived since");

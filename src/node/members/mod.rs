@@ -28,6 +28,7 @@
 //! - `fingerprint`: keeps the fingerprint of the membership.
 //! - `anti_entropy`: finds and repairs differences between member tables.
 //! - `introductions`: exchanges profiles with nodes that do not know each other.
+//! - `far_round_trips`: measures the round-trip time to each other zone.
 //! - `reconnect`: tries dead members, forgotten members and seeds again.
 //! - `path_mtu`: finds the longest datagram that reaches a member.
 //! - `write_messages`: writes the content of the membership messages that have no file of their own.
@@ -37,6 +38,7 @@ mod admission;
 mod announcements;
 mod anti_entropy;
 mod copies;
+mod far_round_trips;
 mod fingerprint;
 mod indirect_probes;
 mod introductions;

@@ -21,7 +21,7 @@ impl Members {
     /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
     pub(in crate::node) fn ack_timeout(&self, cx: &Context, slot: u32) -> Span {
         let p = &cx.params;
-        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling)
+        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.far_timeout(slot))
     }
 }
 
@@ -77,11 +77,11 @@ impl Members {
     fn send_indirect_probes(&mut self, cx: &mut Context, index: u32) {
         let now = cx.now;
         let Some(probe) = self.probes.get(index) else { return };
-        let (target, timeout) = (probe.target, probe.timeout);
+        let (target, timeout, began_at) = (probe.target, probe.timeout, probe.began_at);
         if self.is_far(target) && !probe.accuses_far && self.table.get(target).state == State::Alive {
             // The target is in another zone, and the members of that zone accuse it if it is dead.
             self.end_probe(cx, index);
-            self.note_far_silence(cx, target);
+            self.note_far_silence(cx, target, began_at);
             return;
         }
         if !self.table.get(target).state.is_up() {
@@ -236,7 +236,7 @@ impl Members {
     fn on_probe_ack(&mut self, cx: &mut Context, slot: u32, index: u32, step: ProbeStep, nonce: u32) {
         let now = cx.now;
         let Some(probe) = self.probes.get(index).filter(|_| self.probes.nonce(index, step) == Some(nonce)) else {
-            cx.counters.late_answers += 1;
+            self.on_late_ack(cx, slot);
             return;
         };
         // If a second group of helpers was asked, the second and the third ping were sent again with the same nonces.
@@ -262,6 +262,7 @@ impl Members {
         } else {
             let rtt = sent_at.map(|sent_at| now.since(sent_at));
             rtt.into_iter().for_each(|rtt| cx.histograms.probe_rtt.record(rtt));
+            rtt.into_iter().for_each(|rtt| self.note_far_round_trip(target, rtt));
             self.note_ack(cx, target, rtt);
         }
         cx.counters.probes_answered += 1;

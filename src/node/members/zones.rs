@@ -251,10 +251,10 @@ impl Members {
 
     /// Notes that a member of another zone has not answered a ping. Pings another member of the zone at once. If the link
     /// is slow, does so only once in an interval, and otherwise after a pause. After [`FAILURES_MAX`] such pings, the zone counts as unreachable.
-    pub(in crate::node) fn note_far_silence(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::node) fn note_far_silence(&mut self, cx: &mut Context, slot: u32, pinged_at: Instant) {
         let now = cx.now;
         let is_bridge = self.zones.is_bridge(slot);
-        self.zones.note_silent(now, slot);
+        self.zones.note_silent(slot, pinged_at);
         let Some(zone) = self.zones.get_mut(slot) else { return };
         zone.failures = zone.failures.saturating_add(1);
         if zone.unreachable_since.is_some() {

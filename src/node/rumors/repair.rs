@@ -451,10 +451,9 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
     let interval = cx.params.gossip_interval;
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
-    // The round trip to a member of another zone is rarely measured, because this node does not probe it.
     let round_trip = slot.map_or(Span::ZERO, |slot| {
-        let prior = if members.is_far(slot) { cx.params.ack_ceiling } else { Span::ZERO };
-        members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
+        let measured = members.table.contact(slot).rtt.timeout(Span::ZERO, Span::ZERO, cx.params.ack_ceiling);
+        measured.max(members.far_timeout(slot))
     });
     Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
 }

@@ -64,7 +64,7 @@ pub(super) struct Comparison {
     /// The number of waits in succession that ended without an answer.
     timeouts: u8,
     /// The number of listings that the peer has sent since it last sent an entry that was missing here. Each time that
-    /// this node sends its pages again also counts as a listing.
+    /// this node sends its pages again also counts as a listing, and so do sums that a far peer has not answered.
     fruitless_listings: u8,
 }
 
@@ -149,7 +149,8 @@ impl States {
     pub(super) fn answer_timeout(&self, cx: &Context, members: &Members, peer: u32) -> Span {
         let interval = cx.params.gossip_interval;
         let rtt = members.table.contact(peer).rtt;
-        rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling) + interval / GRAIN_PART
+        let timeout = rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling);
+        timeout.max(members.far_timeout(peer)) + interval / GRAIN_PART
     }
 
     /// Waits for the next datagram of the peer for this long.
@@ -314,6 +315,12 @@ impl States {
         let again = Comparison { timeouts: comparison.timeouts + 1, ..comparison };
         let goes_on = again.timeouts < TIMEOUTS_MAX;
         match comparison.step {
+            // A peer with equal sums does not answer. That is likely if it is far, because its fingerprint was old when
+            // it arrived. A ping shows with fewer bytes whether a difference remains.
+            Step::SumsSent if members.is_far(comparison.peer) => {
+                let fruitless_listings = comparison.fruitless_listings + 1;
+                self.ping_for_result(cx, members, Comparison { fruitless_listings, ..comparison });
+            }
             Step::SumsSent if goes_on && cx.budgets.repair.spend(now, 1) => self.send_sums(cx, members, again),
             // `fetch` repeats its requests until the missing versions have arrived, or no member can supply them.
             Step::Exchanging if self.fetching.is_under_way() => self.await_answer(cx, members, comparison),

@@ -112,3 +112,38 @@ fn quiet_zones_exchange_little() {
     assert!(between.abs_diff(expected) < expected / 10, "{between}, expected {expected}");
     assert!(inside > between * 4, "{inside} inside, {between} between");
 }
+
+/// The default profile waits 200 ms for the first ack of a member, and at most 500 ms for later ones.
+#[test]
+fn long_round_trips_cause_no_more_pings() {
+    let (mut world, hosts) = cluster(7, 2, 20, link(40, 0), &ZoneLinks::default());
+    // The route changes while the nodes run.
+    for latency_ms in [110, 300, 900, 40] {
+        for [from, to] in [["eu", "us"], ["us", "eu"]] {
+            world.network.set_zones(from, to, link(latency_ms, 0));
+        }
+        world.run_for(Span::secs(30));
+        let before = world.observer.datagrams[1];
+        world.run_for(Span::secs(100));
+        let (between, expected) = (world.observer.datagrams[1] - before, hosts.len() as u64 * 2 * 10);
+        assert!(between.abs_diff(expected) < expected / 10, "{latency_ms} ms: {between}, expected {expected}");
+    }
+    assert_eq!(world.observer.deaths, []);
+}
+
+#[test]
+fn long_round_trips_cause_few_needless_repairs() {
+    let bytes_at = |latency_ms| {
+        let (mut world, hosts) = cluster(8, 2, 20, link(latency_ms, 0), &ZoneLinks::default());
+        world.run_for(Span::secs(20));
+        let begin = world.observer.crossed.len();
+        for nth in 0..50 {
+            write(&mut world, hosts[nth % 5 * 2], format!("key{nth}").as_bytes(), &[7; 100], Class::Normal);
+            world.run_for(Span::secs(2));
+        }
+        assert!(all_have(&world, b"key49", &[7; 100]), "{latency_ms} ms");
+        world.observer.crossed[begin..].iter().flatten().sum::<u64>()
+    };
+    let [short, long, longer] = [40, 110, 300].map(bytes_at);
+    assert!(long.max(longer) < short * 3 / 2, "{short}, {long} and {longer} bytes");
+}

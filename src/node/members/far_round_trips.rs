@@ -1,0 +1,48 @@
+//! Measures the round-trip time to each other zone.
+//!
+//! A node rarely pings the same far member twice, so it knows the round-trip time of few of them. The waits in the
+//! configuration are meant for the node's own zone, and can be shorter than a round trip to another one. So all members
+//! of a zone share one estimate, which also learns from acks that have come too late.
+
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::time::Span;
+
+/// The longest wait for an answer that the round-trip time to a zone can cause.
+const WAIT_MAX: Span = Span::secs(4);
+
+impl Members {
+    /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
+    /// round trip to its zone has been measured.
+    #[inline]
+    pub(in crate::node) fn far_timeout(&self, slot: u32) -> Span {
+        if self.is_far(slot) { self.timeout_of_zone(slot) } else { Span::ZERO }
+    }
+
+    fn timeout_of_zone(&self, slot: u32) -> Span {
+        let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
+        // No helper repeats the ping to a far member. So a steady link gets a margin too, although its deviation is low.
+        let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
+        zone.rtt.timeout(floor, Span::ZERO, WAIT_MAX)
+    }
+
+    /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
+    #[inline]
+    pub(super) fn note_far_round_trip(&mut self, slot: u32, rtt: Span) {
+        if self.is_far(slot) {
+            self.zones.get_mut(slot).into_iter().for_each(|zone| zone.rtt.add_sample(rtt));
+        }
+    }
+
+    /// Handles an ack that belongs to no probe in flight. If this node has given up a ping to this far member, the wait
+    /// was too short.
+    #[cold]
+    pub(super) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
+        cx.counters.late_answers += 1;
+        if let Some(pinged_at) = self.zones.take_unanswered_ping(slot) {
+            // The member may have been paused, so one ack must not raise the estimate for its whole zone by much.
+            let rtt = cx.now.since(pinged_at).min(self.ack_timeout(cx, slot) * 2);
+            self.note_far_round_trip(slot, rtt);
+        }
+    }
+}
