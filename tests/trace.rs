@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "35c9cd4e1ea5cf44";
+const RECORDED: &str = "bb2a2b7115a4dfc3";
 
 #[test]
 fn recorded_trace_is_reproduced() {

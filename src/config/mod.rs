@@ -147,7 +147,8 @@ pub struct Config {
     pub ack_prior: Duration,
     /// The longest wait for an ack. Default: 500 ms (LAN), 3 s (WAN), 200 ms (local), as in memberlist, where the wait
     /// is fixed. With a higher value, peers on slow or jittery links are accused less often, and later. A node that may
-    /// be unhealthy itself waits longer, see [`Config::health_max`].
+    /// be unhealthy itself waits longer, see [`Config::health_max`]. The wait for a member of another zone can be longer
+    /// too: it follows the round-trip time to that zone, up to 4 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
     pub ack_ceiling: Duration,
     /// A process that pauses for no longer than this is not declared dead. Default: 1 s (LAN), 4 s (WAN), 300 ms

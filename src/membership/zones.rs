@@ -333,7 +333,7 @@ impl Zones {
         self.version = self.version.wrapping_add(1);
     }
 
-    /// Returns the time of the last ping that a member did not answer in time, and forgets it.
+    /// Removes and returns the time of a member's last unanswered ping. The member may then be a bridge again.
     pub fn take_unanswered_ping(&mut self, slot: u32) -> Option<Instant> {
         let at = self.silent.iter().position(|(silent, _)| *silent == slot)?;
         Some(self.silent.remove(at).1)

@@ -21,7 +21,7 @@ impl Members {
 
     fn timeout_of_zone(&self, slot: u32) -> Span {
         let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
-        // No helper repeats the ping to a far member. So a steady link gets a margin too, although its deviation is low.
+        // A ping to a far member is not repeated, so wait a quarter longer even if the round-trip time hardly varies.
         let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
         zone.rtt.timeout(floor, Span::ZERO, WAIT_MAX)
     }
@@ -29,20 +29,23 @@ impl Members {
     /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
     #[inline]
     pub(super) fn note_far_round_trip(&mut self, slot: u32, rtt: Span) {
-        if self.is_far(slot) {
-            self.zones.get_mut(slot).into_iter().for_each(|zone| zone.rtt.add_sample(rtt));
+        if !self.is_far(slot) {
+            return;
+        }
+        if let Some(zone) = self.zones.get_mut(slot) {
+            zone.rtt.add_sample(rtt);
         }
     }
 
-    /// Handles an ack that belongs to no probe in flight. If this node has given up a ping to this far member, the wait
-    /// was too short.
+    /// Handles an ack that belongs to no probe in flight. If this node has just given up a ping to this far member, the
+    /// wait was too short.
     #[cold]
     pub(super) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
         cx.counters.late_answers += 1;
-        if let Some(pinged_at) = self.zones.take_unanswered_ping(slot) {
-            // The member may have been paused, so one ack must not raise the estimate for its whole zone by much.
-            let rtt = cx.now.since(pinged_at).min(self.ack_timeout(cx, slot) * 2);
-            self.note_far_round_trip(slot, rtt);
+        let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now.since(pinged_at));
+        if let Some(rtt) = rtt.filter(|rtt| *rtt <= WAIT_MAX) {
+            // Limit the sample, because the member may have been paused.
+            self.note_far_round_trip(slot, rtt.min(self.ack_timeout(cx, slot) * 2));
         }
     }
 }

@@ -241,7 +241,7 @@ impl Members {
         };
         // If a second group of helpers was asked, the second and the third ping were sent again with the same nonces.
         // Then an ack does not show which ping it answers, and gives no round-trip time.
-        let target = probe.target;
+        let (target, timeout) = (probe.target, probe.timeout);
         let sent_at = match step {
             ProbeStep::Direct(0) => Some(probe.began_at),
             ProbeStep::Direct(nth) if !probe.asked_second_group => Some(probe.later_pings_at[usize::from(nth > 1)]),
@@ -261,8 +261,13 @@ impl Members {
             self.table.get_mut(target).heard_at = now;
         } else {
             let rtt = sent_at.map(|sent_at| now.since(sent_at));
-            rtt.into_iter().for_each(|rtt| cx.histograms.probe_rtt.record(rtt));
-            rtt.into_iter().for_each(|rtt| self.note_far_round_trip(target, rtt));
+            if let Some(rtt) = rtt {
+                cx.histograms.probe_rtt.record(rtt);
+                // If the timeout has passed and the probe is still in flight, this node was paused.
+                if rtt <= timeout {
+                    self.note_far_round_trip(target, rtt);
+                }
+            }
             self.note_ack(cx, target, rtt);
         }
         cx.counters.probes_answered += 1;
@@ -275,8 +280,8 @@ impl Members {
     pub(in crate::node) fn note_ack(&mut self, cx: &mut Context, slot: u32, rtt: Option<Span>) {
         let member = self.table.get_mut(slot);
         member.note_ack();
-        // No node waits longer than `ack_ceiling` for an ack. If an ack takes longer, one of the two nodes was probably
-        // paused, so the measured time is not a round-trip time.
+        // No node waits longer than `ack_ceiling` for the ack of a near member. If an ack takes longer, one of the two
+        // nodes was probably paused, so the measured time is not a round-trip time.
         if let Some(rtt) = rtt.filter(|rtt| *rtt <= cx.params.ack_ceiling) {
             self.table.contact_mut(slot).rtt.add_sample(rtt);
         }

@@ -181,8 +181,7 @@ impl Members {
         let wait = if suspicion.closed_port_reports >= 2 && self.live_accuser_count(cx, slot) >= 2 {
             // Two hosts have received ICMP messages that no process listens at the suspect's port. So the suspect is
             // almost certainly dead, and gets only one ack timeout to refute the suspicion.
-            let p = &cx.params;
-            self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling)
+            self.ack_timeout(cx, slot)
         } else {
             // If only other members have accused the suspect, it is their task to declare it dead. This node does so
             // only after the longest timeout, in case the accusers die before they have done it.

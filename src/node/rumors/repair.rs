@@ -452,8 +452,12 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
     let round_trip = slot.map_or(Span::ZERO, |slot| {
-        let measured = members.table.contact(slot).rtt.timeout(Span::ZERO, Span::ZERO, cx.params.ack_ceiling);
-        measured.max(members.far_timeout(slot))
+        // An event loop that handles only rumors sends no pings, and never learns the round-trip time to a zone.
+        let prior = match members.far_timeout(slot) {
+            Span::ZERO if members.is_far(slot) => cx.params.ack_ceiling,
+            of_zone => of_zone,
+        };
+        members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
     });
     Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
 }

@@ -317,7 +317,7 @@ impl States {
         self.fetching.request = Some(request);
         cx.counters.state_fetches += 1;
         cx.push(members.outgoing(request.supplier, MissingState.into()));
-        let wait = self.datagram_timeout(cx, members, &request);
+        let wait = self.datagram_timeout(cx, members, &request).max(members.far_timeout(request.supplier));
         let longest = wait.max(cx.params.gossip_interval / 8);
         cx.arm(Timer::StateFetch, now + (wait * (1 << fruitless.min(8))).min(longest));
     }

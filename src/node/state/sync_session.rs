@@ -63,8 +63,8 @@ pub(super) struct Comparison {
     step: Step,
     /// The number of waits in succession that ended without an answer.
     timeouts: u8,
-    /// The number of listings that the peer has sent since it last sent an entry that was missing here. Each time that
-    /// this node sends its pages again also counts as a listing, and so do sums that a far peer has not answered.
+    /// The number of listings that the peer has sent since it last sent an entry that was missing here. Resent pages
+    /// and unanswered sums to a far peer each count as one listing.
     fruitless_listings: u8,
 }
 
@@ -315,8 +315,8 @@ impl States {
         let again = Comparison { timeouts: comparison.timeouts + 1, ..comparison };
         let goes_on = again.timeouts < TIMEOUTS_MAX;
         match comparison.step {
-            // A peer with equal sums does not answer. That is likely if it is far, because its fingerprint was old when
-            // it arrived. A ping shows with fewer bytes whether a difference remains.
+            // A peer does not answer if its sums are equal. This is common for far peers, whose fingerprints are
+            // outdated on arrival. A ping shows with fewer bytes whether a difference remains.
             Step::SumsSent if members.is_far(comparison.peer) => {
                 let fruitless_listings = comparison.fruitless_listings + 1;
                 self.ping_for_result(cx, members, Comparison { fruitless_listings, ..comparison });

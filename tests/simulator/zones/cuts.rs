@@ -79,3 +79,22 @@ fn deaths_are_noticed_after_a_long_pause() {
     assert!(is_up(&world));
     assert!(world.run_until(Span::secs(60), |world| !is_up(world)).is_some());
 }
+
+#[test]
+fn a_pause_does_not_count_as_a_long_round_trip() {
+    let (mut world, hosts) = cluster(5, 2, 10, link(40, 0), &ZoneLinks::default());
+    let [eu, us] = [0, 1].map(|zone| hosts.iter().copied().skip(zone).step_by(2).collect::<Vec<_>>());
+    world.run_for(Span::secs(60));
+    // The rumor causes pings to the bridges, whose acks arrive during the pause.
+    publish(&mut world, eu[0], Class::Urgent);
+    world.run_for(Span::millis(10));
+    world.pause(eu[0]);
+    world.run_for(Span::millis(900));
+    world.resume(eu[0]);
+    world.run_for(Span::secs(2));
+    world.network.partition(&[&eu, &us]);
+    publish(&mut world, eu[0], Class::Urgent);
+    let has_noticed = |world: &Cluster| world.node(eu[0]).is_some_and(|node| node.zones().any(|z| z.unreachable > 0));
+    let took = world.run_until(Span::secs(60), has_noticed);
+    assert!(took.is_some_and(|took| took < Span::secs(4)), "ten pings to the other zone took {took:?}");
+}
