@@ -1,6 +1,6 @@
 //! Stores the socket address of a member in 18 bytes instead of the 32 of a [`SocketAddr`].
 
-use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// An IPv6 address and a port. An IPv4 address is stored as an IPv4-mapped one (RFC 4291 §2.5.5.2).
 ///
@@ -32,7 +32,10 @@ impl From<SocketAddr> for Address {
 
 impl From<Address> for SocketAddr {
     fn from(addr: Address) -> Self {
-        Self::new(Ipv6Addr::from(addr.ip).to_canonical(), u16::from_ne_bytes(addr.port))
+        // `Ipv6Addr::to_canonical` does the same, but compares the bytes one by one.
+        let (bits, port) = (u128::from_be_bytes(addr.ip), u16::from_ne_bytes(addr.port));
+        let ip = if bits >> 32 == 0xffff { Ipv4Addr::from(bits as u32).into() } else { Ipv6Addr::from(addr.ip).into() };
+        Self::new(ip, port)
     }
 }
 
