@@ -173,7 +173,7 @@ fn origins_and_rumors_cost_little_memory() {
     let base = Limits { origins: 100, rumors: 1_000, ..Limits::default() };
     // The maximum number of bytes for each publisher of rumors. This includes 40 bytes for two former publishers: the
     // node remembers their last sequence numbers, so that it does not deliver their rumors again.
-    for (window, most) in [(64, 358.0), (4_096, 862.0)] {
+    for (window, most) in [(64, 362.0), (4_096, 866.0)] {
         let limits = |origins| Limits { origins, rumor_window: window, ..base.clone() };
         let origin = (bytes(&limits(1_000)) - bytes(&limits(500))) as f64 / 500.0;
         println!("{origin:.1} bytes for an origin with a window of {window}");

@@ -67,26 +67,6 @@ impl Deadlines {
         }
     }
 
-    /// Does the same as [`Deadlines::set_earlier`] for each of the `keys`. Returns whether any deadline has changed.
-    #[inline(always)]
-    pub fn set_all_earlier(&mut self, keys: impl Iterator<Item = u32>, at: Instant) -> bool {
-        let mut has_changed = false;
-        for key in keys {
-            let position = match self.positions[key as usize].checked_sub(1) {
-                Some(position) if self.heap[position as usize].0 <= at => continue,
-                Some(position) => position as usize,
-                None => {
-                    self.heap.push((at, key));
-                    self.heap.len() - 1
-                }
-            };
-            let position = self.sift_up(position, (at, key));
-            self.set_entry(position, (at, key));
-            has_changed = true;
-        }
-        has_changed
-    }
-
     /// Removes the deadline of `key`, if it has one.
     pub fn cancel(&mut self, key: u32) {
         let Some(position) = self.positions[key as usize].checked_sub(1) else { return };

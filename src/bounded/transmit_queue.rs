@@ -103,21 +103,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
         debug_assert_eq!(self.status(slot), Some((class, sends)));
     }
 
-    /// Queues an item as not sent yet. If it waits already and was not sent yet, it keeps its position.
-    #[inline(always)]
-    pub fn put_unsent(&mut self, slot: u32, class: usize) {
-        match self.lists.list_of(slot) {
-            None => {
-                self.lists.append(list(class, 0), slot);
-                self.waiting[class] += 1;
-                self.levels[class] |= 1;
-            }
-            Some(present) if present == list(class, 0) => {}
-            Some(_) => self.put(slot, class, 0),
-        }
-    }
-
-    /// Does the same as [`TransmitQueue::put_unsent`] for each of the `slots`.
+    /// Queues items as not sent yet. An item that waits already and was not sent yet keeps its position.
     #[inline(always)]
     pub fn put_all_unsent(&mut self, mut slots: impl Iterator<Item = u32>, class: usize) {
         loop {

@@ -181,6 +181,9 @@ counters! {
     rumors_new,
     /// Rumors received although they had already arrived, or had been reported as lost.
     rumors_known,
+    /// Datagrams that were discarded without a look at their checksum, because they held only rumors that had already
+    /// arrived. These rumors count in `rumors_known`.
+    duplicates_discarded,
     /// Rumors delivered to the program that embeds the node.
     rumors_delivered,
     /// Rumors that will never be delivered and were reported as lost.

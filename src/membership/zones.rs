@@ -432,11 +432,17 @@ impl Zones {
     /// Counts a datagram from a member. If the member's zone was unreachable until now, returns the time at which the
     /// previous datagram from that zone arrived.
     pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> Option<Instant> {
+        let zone = self.count_received(slot, len)?;
+        (zone.heard_at, zone.failures) = (now, 0);
+        zone.unreachable_since.take()
+    }
+
+    /// Adds a datagram from a member to the traffic of its zone, and returns this zone.
+    pub fn count_received(&mut self, slot: u32, len: usize) -> Option<&mut Zone> {
         let zone = self.get_mut(slot)?;
         zone.traffic.received_datagrams += 1;
         zone.traffic.received_bytes += len as u64;
-        (zone.heard_at, zone.failures) = (now, 0);
-        zone.unreachable_since.take()
+        Some(zone)
     }
 }
 

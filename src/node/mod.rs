@@ -12,6 +12,7 @@
 //!
 //! Receiving and sending:
 //! - `receive`: checks a datagram and passes each section to its component.
+//! - `short_path`: does the same with fewer instructions for the two most frequent datagrams.
 //! - `messages`: the table of all messages: what each contains, and which function writes it.
 //! - `extensions`: the messages that earlier builds do not know. Each has a file of its own.
 //! - `outbox`: the messages that wait to be sent.
@@ -52,6 +53,7 @@ mod receive;
 mod rumors;
 mod sealing;
 mod setting_reports;
+mod short_path;
 mod state;
 mod timers;
 mod transmit;
@@ -361,15 +363,40 @@ impl Node {
     /// # Errors
     /// Returns a [`Refusal`] if a command cannot be carried out now. Datagrams never cause an error: invalid ones are
     /// dropped and counted.
+    #[inline]
     pub fn handle_input(&mut self, now: Instant, input: Input<'_>) -> Result<(), Refusal> {
         self.cx.now = now;
-        let result = match input {
+        let result = match &input {
             Input::Datagram { from, bytes } => {
-                self.cx.counters.datagrams_received += 1;
-                self.cx.counters.bytes_received += bytes.len() as u64;
-                if let Err(reason) = self.on_datagram(from, bytes, false) {
-                    self.cx.count_drop(reason);
-                }
+                self.on_received(from, bytes);
+                Ok(())
+            }
+            _ => self.on_input(input),
+        };
+        self.report_changes();
+        debug_assert!(self.cx.requests.is_empty(), "requests are carried out as soon as they are made");
+        result
+    }
+
+    /// Counts and processes a datagram that the driver has received.
+    #[inline]
+    fn on_received(&mut self, from: &SocketAddr, bytes: &[u8]) {
+        self.cx.counters.datagrams_received += 1;
+        self.cx.counters.bytes_received += bytes.len() as u64;
+        if !self.on_short_path(from, bytes) {
+            if let Err(reason) = self.on_datagram(*from, bytes, false) {
+                self.cx.count_drop(reason);
+            }
+        }
+    }
+
+    /// Passes an input to its component. This is a function of its own, so that a datagram does not pay for its large
+    /// stack frame.
+    #[inline(never)]
+    fn on_input(&mut self, input: Input<'_>) -> Result<(), Refusal> {
+        match input {
+            Input::Datagram { from, bytes } => {
+                self.on_received(&from, bytes);
                 Ok(())
             }
             Input::Unreachable { to } => {
@@ -405,10 +432,7 @@ impl Node {
                 self.states.watches.remove(prefix);
                 Ok(())
             }
-        };
-        self.report_changes();
-        debug_assert!(self.cx.requests.is_empty(), "requests are carried out as soon as they are made");
-        result
+        }
     }
 
     /// Writes the next datagram into `buf`, and returns its length and its destination. Returns `None` when there is
@@ -416,8 +440,22 @@ impl Node {
     ///
     /// `buf` must have at least [`Params::max_datagram`] bytes.
     #[must_use]
+    #[inline]
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut [u8]) -> Option<Transmit> {
         self.cx.now = now;
+        if self.has_nothing_to_send() { None } else { self.next_transmit(buf) }
+    }
+
+    /// Whether [`Self::next_transmit`] would do nothing. Drivers call until nothing is left, so this is often so.
+    #[inline]
+    fn has_nothing_to_send(&self) -> bool {
+        self.cx.outbox.is_empty()
+            && self.rumors.collects()
+            && !self.members.has_updates_to_push()
+            && !self.states.has_state_to_push()
+    }
+
+    fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.congested {
             self.members.push_new_updates(&mut self.cx);
             self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);

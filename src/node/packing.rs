@@ -192,11 +192,17 @@ impl Members {
         }
     }
 
+    /// Whether [`Self::push_new_updates`] has work.
+    #[inline]
+    pub(super) const fn has_updates_to_push(&self) -> bool {
+        self.unpushed.is_some()
+    }
+
     /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
     /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
     #[inline]
     pub(super) fn push_new_updates(&mut self, cx: &mut Context) {
-        if self.unpushed.is_some() {
+        if self.has_updates_to_push() {
             self.push_updates(cx);
         }
     }
@@ -367,6 +373,7 @@ impl Node {
             self.members.repeat_latest_deaths(&self.cx);
         }
         self.rumors.push_collected();
+        self.rumors.schedule_fresh_origins(&mut self.cx, &self.members);
         let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;
         let has_data = self.rumors.has_rumors_to_send() || self.states.has_state_to_send(&self.cx);
         let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.pulls_state(&self.cx));

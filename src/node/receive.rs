@@ -69,6 +69,7 @@ impl Members {
     }
 
     /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
+    #[inline(always)]
     fn note_datagram(&mut self, cx: &mut Context, slot: u32, counter: u64) {
         debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
         let now = cx.now;
@@ -99,7 +100,7 @@ impl Members {
 impl Node {
     /// Processes a datagram, or returns the reason why it was dropped. `was_passed` is set if another event loop of
     /// this node has received the datagram, and has passed it on.
-    #[inline(always)]
+    #[inline(never)]
     pub(super) fn on_datagram(&mut self, from: SocketAddr, bytes: &[u8], was_passed: bool) -> Result<(), Dropped> {
         match self.cx.phase {
             Phase::Joining | Phase::Joined | Phase::Leaving => {}
@@ -176,19 +177,15 @@ impl Node {
             return Err(DropReason::Unbound.into());
         }
         if let Some(slot) = sender.slot {
-            self.members.note_datagram(&mut self.cx, slot, counter);
-            if self.members.zones.is_any_known() {
-                self.members.note_received_from(&mut self.cx, slot, datagram.len());
-            }
-            self.members.paths.note_received(slot, sender.boot.tag(), datagram.len());
+            self.note_verified(slot, &sender, counter, datagram.len());
         }
-        self.members.join.cluster_has_state |= header.state != 0;
         if let Some(slot) = sender.slot.filter(|_| !self.cx.division.only_rumors) {
-            if self.dispatch_common(&sender, sections) {
-                self.compare_with(slot, header, false);
+            if self.dispatch_lone_section(&sender, sections) {
+                self.after_lone_section(slot, &sender, header);
                 return Ok(());
             }
         }
+        self.members.join.cluster_has_state |= header.state != 0;
         let begins_with_ack = sections.begin_with(Kind::Ack);
         let refused_before = self.cx.counters.state_refused;
         let slot = sender.slot;
@@ -206,16 +203,22 @@ impl Node {
         Ok(())
     }
 
-    /// Does the work of [`Self::dispatch`] for the two most common datagrams of members: those with only a ping, and
-    /// those with only rumors. Returns `false`, and does nothing, for any other datagram.
+    /// Notes that a verified datagram of `len` bytes has arrived from the member at `slot`.
     #[inline(always)]
-    fn dispatch_common(&mut self, sender: &Sender, sections: Sections<'_>) -> bool {
+    pub(super) fn note_verified(&mut self, slot: u32, sender: &Sender, counter: u64, len: usize) {
+        self.members.note_datagram(&mut self.cx, slot, counter);
+        if self.members.zones.is_any_known() {
+            self.members.note_received_from(&mut self.cx, slot, len);
+        }
+        self.members.paths.note_received(slot, sender.boot.tag(), len);
+    }
+
+    /// Processes a lone ping or a lone section of rumors, which is faster than [`Self::dispatch`]. Returns `false`, and
+    /// does nothing, for any other datagram. Most unsealed datagrams of this kind take the `short_path` instead.
+    #[inline(always)]
+    fn dispatch_lone_section(&mut self, sender: &Sender, sections: Sections<'_>) -> bool {
         if let Some(nonce) = sections.lone_ping() {
-            self.cx.counters.received_one(Kind::Ping);
-            self.members.reachability.note_ping(self.cx.now);
-            if let Err(reason) = self.members.on_ping(&mut self.cx, *sender, nonce) {
-                self.cx.counters.count_drop(reason);
-            }
+            self.on_ping(sender, nonce);
         } else if let Some(rumors) = sections.lone_rumors() {
             self.cx.counters.received_one(Kind::Rumors);
             self.rumors.on_rumors(&mut self.cx, &self.members, sender, rumors);
@@ -225,9 +228,26 @@ impl Node {
         } else {
             return false;
         }
+        true
+    }
+
+    /// Counts a lone ping, and answers it.
+    #[inline(always)]
+    pub(super) fn on_ping(&mut self, sender: &Sender, nonce: u32) {
+        self.cx.counters.received_one(Kind::Ping);
+        self.members.reachability.note_ping(self.cx.now);
+        if let Err(reason) = self.members.on_ping(&mut self.cx, *sender, nonce) {
+            self.cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Does the work that is left after a lone ping or a lone section of rumors from the member at `slot`.
+    #[inline(always)]
+    pub(super) fn after_lone_section(&mut self, slot: u32, sender: &Sender, header: &Header) {
+        self.members.join.cluster_has_state |= header.state != 0;
         self.states.continue_fetching(&mut self.cx, &self.members);
         self.tell_loops(sender);
-        true
+        self.compare_with(slot, header, false);
     }
 
     /// Returns the sender of a datagram and the sender's whole packet counter, of which the header may contain only a

@@ -28,6 +28,7 @@
 
 mod batch_head;
 mod forgotten_origins;
+mod fresh_origins;
 mod loss_reports;
 mod origins;
 mod part;
@@ -43,6 +44,7 @@ mod topic;
 mod window;
 
 pub(crate) use forgotten_origins::ForgottenOrigins;
+pub(crate) use fresh_origins::FreshOrigins;
 pub(crate) use loss_reports::LossReports;
 pub(crate) use origins::{Gap, Origin, Origins};
 pub use part::{LOOPS_MAX, Part};
@@ -53,7 +55,6 @@ pub(crate) use requests::{Cause, RumorRequests, Waits};
 pub use rule::Rule;
 pub use rumor_ref::RumorRef;
 pub(crate) use store::{NewRumor, Room, RumorStore};
-pub(crate) use stream_links::StreamLinks;
 pub use topic::Order;
 pub(crate) use topic::Subscriptions;
 pub(crate) use window::{Marked, SequenceWindow};

@@ -51,6 +51,8 @@ pub struct Origin {
     pub in_fingerprint: u64,
     /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
     digest_expires: Instant,
+    /// Whether new rumors have arrived for which the origin's digest and its next check are not scheduled yet.
+    pub is_fresh: bool,
     /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
     pub links: StreamLinks,
     /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
@@ -156,19 +158,12 @@ impl Origins {
         self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
     }
 
-    /// Marks a rumor as received if it has the next sequence number of a known origin that
-    /// [lacks none](Origin::lacks_none). Returns the slot of this origin. Otherwise changes nothing.
+    /// Does the same as [`Origins::find`], and also returns a mutable reference to the origin.
     #[must_use]
     #[inline(always)]
-    pub fn mark_if_next(&mut self, rumor: RumorId) -> Option<u32> {
-        let slot = self.find(rumor.origin, rumor.boot)?;
-        let origin = self.get(slot);
-        if !origin.window.is_next(rumor.sequence) {
-            return None;
-        }
-        debug_assert!(origin.lacks_none(), "the record of a gap ends with the gap");
-        self.get_mut(slot).window.mark_next();
-        Some(slot)
+    pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(u32, &mut Origin)> {
+        let slot = self.find(id, boot)?;
+        Some((slot, self.get_mut(slot)))
     }
 
     /// Returns the origin at a slot, if there is one.
@@ -238,6 +233,7 @@ impl Origins {
             digest: RawDigest::new_zeroed(),
             digest_expires: Instant::EARLIEST,
             is_used: true,
+            is_fresh: false,
             retained: 0,
             held: 0,
             last_arrival,
@@ -265,6 +261,7 @@ impl Origins {
     pub fn remove(&mut self, slot: u32) {
         let Some(origin) = self.at(slot) else { return };
         debug_assert!(origin.retained == 0 && origin.held == 0, "retained rumors refer to their origin");
+        debug_assert!(!origin.is_fresh, "no list refers to a forgotten origin");
         debug_assert_eq!(origin.in_fingerprint, 0, "a forgotten origin does not count in the fingerprint");
         let removed = key(origin.id, origin.boot);
         let list = &self.list;

@@ -44,11 +44,13 @@ struct Peer {
     slot: u32,
     /// The event loop that gets those rumors of the batch that it handles. `None` if the first event loop gets all.
     event_loop: Option<u8>,
+    /// Whether the peer is known to need every rumor of the batch.
+    needs_all: bool,
 }
 
 impl Peer {
     const fn new(slot: u32) -> Self {
-        Self { slot, event_loop: None }
+        Self { slot, event_loop: None, needs_all: false }
     }
 }
 
@@ -159,6 +161,19 @@ impl PushQueue {
         }
     }
 
+    /// Notes which of the first `count` peers need every rumor of the batch that has just begun.
+    pub fn mark_peers(&mut self, count: usize, needs_all: impl Fn(u32) -> bool) {
+        for peer in &mut self.peers[..count] {
+            peer.needs_all = needs_all(peer.slot);
+        }
+    }
+
+    /// Whether the current peer is known to need every rumor of the batch.
+    #[must_use]
+    pub fn peer_needs_all(&self) -> bool {
+        self.peers.get(self.current_peer).is_some_and(|peer| peer.needs_all)
+    }
+
     /// Lists each peer of the batch that has just begun once for each of its event loops. `loops_of` returns their
     /// number for the peer at a slot. If there is not enough room, the first event loop of the peer gets all rumors.
     pub fn address_loops(&mut self, loops_of: impl Fn(u32) -> u8) {
@@ -167,8 +182,9 @@ impl PushQueue {
             let Peer { slot, .. } = self.peers[at];
             let loops = loops_of(slot);
             if loops > 1 && usize::from(loops) <= self.peers.remaining_capacity() {
-                self.peers[at].event_loop = Some(0);
-                self.peers.extend((1..loops).map(|event_loop| Peer { slot, event_loop: Some(event_loop) }));
+                let of_loop = |event_loop| Peer { event_loop: Some(event_loop), ..Peer::new(slot) };
+                self.peers[at] = of_loop(0);
+                self.peers.extend((1..loops).map(of_loop));
             }
         }
     }

@@ -144,6 +144,12 @@ impl StreamLinks {
         self.has_other_peers
     }
 
+    /// Whether the stream is pushed to exactly the default peers of the last [`StreamLinks::update`].
+    #[must_use]
+    pub const fn are_all_default_and_eager(&self) -> bool {
+        !self.has_other_peers && self.eager == self.len
+    }
+
     /// Updates the links when the membership has changed or the stream begins. Links to peers that are down are
     /// removed. `default_peers` are the peers to which this node forwards the rumors of all other origins. This node
     /// also pushes the stream to them (eager links), until there are as many links as default peers.
@@ -220,7 +226,13 @@ impl StreamLinks {
     #[inline(always)]
     pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
-        self.eager <= 2 && self.eager_peers().all(leads_back)
+        !self.branches() && self.eager_peers().all(leads_back)
+    }
+
+    /// Whether this node pushes the stream to so many peers that [`StreamLinks::leads_only_back`] cannot hold.
+    #[must_use]
+    pub const fn branches(&self) -> bool {
+        self.eager > 2
     }
 
     /// Whether this node pushes the stream to a peer.

@@ -62,6 +62,24 @@ struct RawHeader {
     state: U16,
 }
 
+impl RawHeader {
+    /// Returns the fields. `is_bound` is the flag [`FLAG_BOUND`], and `intro` is the extension of the header.
+    #[inline(always)]
+    fn get(&self, is_bound: bool, intro: Option<(u32, u32)>) -> Header {
+        Header {
+            cluster: self.cluster.get(),
+            sender: NodeId::from_u64(self.sender.get()),
+            boot_tag: self.boot.get(),
+            intro,
+            receiver: is_bound.then(|| self.receiver.get()),
+            counter: self.counter.get(),
+            membership: self.membership.get(),
+            rumors: self.rumors.get(),
+            state: self.state.get(),
+        }
+    }
+}
+
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy)]
 #[repr(C)]
 struct RawIntro {
@@ -83,6 +101,13 @@ pub const OVERHEAD_INTRO: usize = HEADER + INTRO + CHECK;
 /// The number of bytes by which a datagram is longer if it is sealed: the tag is longer than the checksum.
 pub const OVERHEAD_SEALED: usize = TAG_LEN - CHECK;
 
+/// The length in bytes of an unsealed datagram that holds only a ping, or only its ack, and does not introduce its sender.
+pub(crate) const LONE_PING_LEN: usize = OVERHEAD + section::SECTION_HEADER + 4;
+
+/// The first bytes of the usual datagram between two members. It is not sealed, does not introduce its sender, is bound to
+/// one instance of the receiver, and is for its first event loop.
+const USUAL_START: [u8; 6] = [MAGIC, VERSION, SUITE_PLAIN, 0, FLAG_BOUND, 0];
+
 const _: () = {
     assert!(HEADER == 36 && INTRO == 8 && align_of::<RawHeader>() == 1);
     assert!(offset_of!(RawHeader, suite) == 2 && offset_of!(RawHeader, flags) == 4);
@@ -93,7 +118,7 @@ const _: () = {
     assert!(offset_of!(RawIntro, counter_high) == 4 && CHECK == size_of::<u64>());
     assert!(FLAG_INTRO & FLAG_BOUND == 0);
     // A ping and its ack take at most 104 bytes together, if no updates are piggybacked.
-    assert!(2 * (OVERHEAD + section::SECTION_HEADER + 4) <= 104);
+    assert!(2 * LONE_PING_LEN <= 104);
 };
 
 /// The header fields, which come before the sections of a datagram.
@@ -219,18 +244,25 @@ impl<'a> Datagram<'a> {
         if bytes.len() < body_at + check {
             return Err(DropReason::Short);
         }
-        let header = Header {
-            cluster: raw.cluster.get(),
-            sender: NodeId::from_u64(raw.sender.get()),
-            boot_tag: raw.boot.get(),
-            intro,
-            receiver: bound.then(|| raw.receiver.get()),
-            counter: raw.counter.get(),
-            membership: raw.membership.get(),
-            rumors: raw.rumors.get(),
-            state: raw.state.get(),
-        };
-        Ok(Self { header, bytes, body_at, sealed_by, event_loop: raw.event_loop })
+        Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
+    }
+
+    /// Returns the code of the first section's kind, if the datagram turns out to be a [usual](Self::parse_usual) one.
+    #[inline(always)]
+    pub(crate) fn first_kind_if_usual(bytes: &[u8]) -> Option<u8> {
+        bytes.get(HEADER).copied()
+    }
+
+    /// Does the same as [`Datagram::parse`] for the usual datagram between two members ([`USUAL_START`]), if it names this
+    /// cluster and this receiver. Returns `None` for any other.
+    #[inline(always)]
+    pub(crate) fn parse_usual(bytes: &'a [u8], cluster: ClusterKey, receiver: BootId) -> Option<Self> {
+        let (raw, _) = RawHeader::ref_from_prefix(bytes).ok()?;
+        let is_usual = bytes.len() >= OVERHEAD
+            && bytes.starts_with(&USUAL_START)
+            && raw.receiver.get() == receiver.short()
+            && raw.cluster.get() == cluster.tag();
+        is_usual.then(|| Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop: 0 })
     }
 
     /// Returns the length of the whole datagram in bytes.
@@ -259,9 +291,10 @@ impl<'a> Datagram<'a> {
     }
 
     /// Returns the bytes between header and checksum, **unverified**. They are for packet analyzers, which cannot
-    /// verify the checksum because they do not know the boot ids. A node reads sections only through
+    /// verify the checksum because they do not know the boot ids. Other programs should use
     /// [`Datagram::open`]. If the datagram is sealed, the bytes are encrypted.
     #[must_use]
+    #[inline]
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[self.body_at..self.bytes.len() - check_len(self.sealed_by)]
     }
@@ -282,14 +315,28 @@ impl<'a> Datagram<'a> {
         binding: &Binding,
         check_extension: impl CheckExtension,
     ) -> Result<Sections<'a>, DropReason> {
-        if self.sealed_by.is_some() {
+        if !self.has_right_checksum(binding) {
             return Err(DropReason::Corrupt);
         }
-        let (covered, check) = self.bytes.split_last_chunk::<CHECK>().ok_or(DropReason::Short)?;
-        if checksum(covered, binding.seed()) != u64::from_le_bytes(*check) {
-            return Err(DropReason::Corrupt);
+        Sections::check_all(self.body(), check_extension)
+    }
+
+    /// Whether the datagram is not sealed, and its checksum is right.
+    #[inline(always)]
+    pub(crate) fn has_right_checksum(&self, binding: &Binding) -> bool {
+        match self.bytes.split_last_chunk::<CHECK>() {
+            Some((covered, check)) if self.sealed_by.is_none() => {
+                checksum(covered, binding.seed()) == u64::from_le_bytes(*check)
+            }
+            _ => false,
         }
-        Sections::check_all(&covered[self.body_at..], check_extension)
+    }
+
+    /// Returns the sections without checking them or the checksum. Nothing in them may take effect before both are
+    /// checked.
+    #[inline(always)]
+    pub(crate) fn unverified_sections(&self) -> Sections<'a> {
+        Sections::unchecked(self.body())
     }
 }
 
@@ -358,7 +405,9 @@ pub(super) fn write(header: &Header, buf: &mut [u8]) -> usize {
 /// Appends the checksum to the datagram `buf[..len]` and returns the total length. `seed` is [`Binding::seed`].
 #[inline(always)]
 pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
-    let check = checksum(&buf[..len], seed);
+    // The compiler removes most branches of the checksum if the length is a constant.
+    const OF_PING: usize = LONE_PING_LEN - CHECK;
+    let check = if len == OF_PING { checksum(&buf[..OF_PING], seed) } else { checksum(&buf[..len], seed) };
     buf[len..len + CHECK].copy_from_slice(&check.to_le_bytes());
     len + CHECK
 }

@@ -209,9 +209,20 @@ impl<'a> Body<'a> for Rumors<'a> {
 }
 
 impl<'a> Rumors<'a> {
+    /// Whether the section consists of as many valid rumors as its header says.
+    #[inline(always)]
+    pub(crate) fn is_valid(&self) -> bool {
+        self.check()
+    }
+
     /// Whether no rumor is left.
     pub(crate) const fn is_empty(&self) -> bool {
         self.rest.is_empty()
+    }
+
+    /// Returns an upper bound of the number of rumors that are left.
+    pub(crate) const fn len_max(&self) -> usize {
+        self.count as usize
     }
 
     /// Returns the length in bytes of the rumors that are left.
@@ -224,8 +235,21 @@ impl<'a> Rumors<'a> {
         split(self.rest).map(|(rumor, _)| rumor)
     }
 
-    /// Passes rumors to `takes` until it returns `false`, and removes those that it has taken. The section must have been
-    /// checked.
+    /// Whether the next `count` rumors have the same origin. The section must have been checked.
+    #[inline(always)]
+    pub(crate) fn begins_with_one_origin(&self, count: usize) -> bool {
+        let Some((first, mut rest)) = split(self.rest) else { return false };
+        (1..count).all(|_| match split(rest) {
+            Some((rumor, after)) => {
+                rest = after;
+                rumor.raw.origin == first.raw.origin
+            }
+            None => false,
+        })
+    }
+
+    /// Passes rumors to `takes` until it returns `false`, and removes those that it has taken. If the section has not
+    /// been checked, the rumors may be invalid.
     #[inline(always)]
     pub(crate) fn take_leading(&mut self, mut takes: impl FnMut(&'a RumorView) -> bool) {
         let mut rest = self.rest;

@@ -234,6 +234,11 @@ impl<'a> Sections<'a> {
         Self::check_all(body, |_| Ok(()))
     }
 
+    /// Returns the sections in `body` without checking them.
+    pub(super) const fn unchecked(body: &'a [u8]) -> Self {
+        Self { rest: body }
+    }
+
     /// Does the same as [`Sections::check`], and checks sections of kinds above 30 as well.
     #[inline(always)]
     pub(crate) fn check_all(body: &'a [u8], check_extension: impl CheckExtension) -> Result<Self, DropReason> {

@@ -32,6 +32,7 @@ mod rumor_letters;
 #[path = "../common/seal_bytes.rs"]
 mod seal_bytes;
 mod shares;
+mod short_path;
 mod strangers;
 mod wire_golden;
 mod wire_roundtrip;

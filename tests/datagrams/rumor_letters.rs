@@ -146,7 +146,7 @@ impl Desk {
     }
 }
 
-fn opened(by: BootId, bytes: &[u8]) -> Vec<Record> {
+pub fn opened(by: BootId, bytes: &[u8]) -> Vec<Record> {
     let datagram = Datagram::parse(bytes).expect("a datagram");
     let binding = Binding {
         cluster: ClusterKey::from_label(LABEL),
@@ -477,8 +477,10 @@ fn replaced_starts_leave_the_root() {
 /// a gap. `last` has the highest number so far for each of the two origins.
 fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], len_max: u32) -> Vec<Heard> {
     let class = Class::ALL[rng.below(3) as usize];
+    // Runs of a single origin have code of their own.
+    let only = (rng.below(3) == 0).then(|| rng.below(2) as usize);
     let draw = |_| {
-        let which = rng.below(2) as usize;
+        let which = only.unwrap_or_else(|| rng.below(2) as usize);
         let (origin, last) = (CAST[1 + which], &mut last[which]);
         let sequence = match rng.below(100) {
             0 => *last + 2,
@@ -491,7 +493,7 @@ fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], len_max: u32) -> Vec<Hear
             topic: Topic::new(if rng.below(10) == 0 { "other" } else { "letters" }),
             class: if rng.below(10) == 0 { Class::Normal } else { class },
             age_us: 1_000 * rng.below(2),
-            hops: [0, 3, u8::MAX][rng.below(3) as usize],
+            hops: if rng.below(10) == 0 { u8::MAX } else { [0, 3, u8::MAX - 1][rng.below(3) as usize] },
             asks: rng.below(4) == 0,
             payload: vec![sequence as u8; rng.below(len_max) as usize],
         }

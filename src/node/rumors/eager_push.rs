@@ -10,7 +10,7 @@ use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::has_fixed_links;
 use crate::node::timers::Timer;
 use crate::node::{Node, Transmit};
-use crate::rumor::Part;
+use crate::rumor::{Origin, Part};
 use crate::time::Instant;
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
@@ -33,6 +33,8 @@ struct PushPeer {
     /// The origins whose rumors the receiving event loop of the peer handles. `None` if it gets the rumors of all
     /// origins.
     part: Option<Part>,
+    /// Whether the peer is known to need every rumor of the batch.
+    needs_all: bool,
 }
 
 impl Rumors {
@@ -72,8 +74,30 @@ impl Rumors {
                 (links.is_stream() && links.has_other_peers()).then(|| links.eager_peers()).into_iter().flatten()
             });
         }
+        self.find_peers_that_need_all(cx, members, &eager_peers);
         let loops = &self.peer_loops;
         self.push_queue.address_loops(|slot| table.at(slot).map_or(1, |member| loops.get(member.boot)));
+    }
+
+    /// Marks the peers for eager push that need every rumor of the batch that has just begun. This takes one pass over
+    /// the batch, and saves one for each of these peers.
+    fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[u32]) {
+        let Some((_, batch @ [first, _, ..])) = self.push_queue.next() else { return };
+        let Some(sender) = self.store.get(*first).sender() else { return };
+        // One bit for each origin, by the low bits of its id. A peer whose bit is clear has published none of the rumors.
+        let bit = |id: NodeId| 1_u128 << (id.as_u64() % 128);
+        let mut origins = 0;
+        for index in batch {
+            let entry = self.store.get(*index);
+            let Origin { id, links, .. } = self.origins.get(entry.origin);
+            let has_usual_peers = !links.is_stream() || links.are_all_default_and_eager();
+            if !has_usual_peers || !entry.is_from(sender) || !has_fixed_links(cx, entry.class, links.is_stream()) {
+                return;
+            }
+            origins |= bit(*id);
+        }
+        let needs_all = |slot| slot != sender && origins & bit(members.table.get(slot).id) == 0;
+        self.push_queue.mark_peers(eager_peers.len(), needs_all);
     }
 
     /// Returns what decides which rumors of the batch a peer gets.
@@ -84,7 +108,8 @@ impl Rumors {
             let loops = self.peer_loops.get(member.boot).max(event_loop + 1);
             Part::new(member.id, event_loop, loops)
         });
-        PushPeer { slot, id: member.id, is_far, is_eager: cx.eager.contains(slot), part }
+        let needs_all = self.push_queue.peer_needs_all() && !is_far;
+        PushPeer { slot, id: member.id, is_far, is_eager: needs_all || cx.eager.contains(slot), part, needs_all }
     }
 
     /// Returns the event loop of the present receiver that gets the rumors that are being forwarded.
@@ -95,7 +120,7 @@ impl Rumors {
 
     /// Whether no rumor has to be forwarded yet: there is none, or the next gossip round forwards them all.
     #[inline]
-    fn collects(&self) -> bool {
+    pub(in crate::node) fn collects(&self) -> bool {
         let queue = &self.push_queue;
         queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
     }
@@ -116,6 +141,9 @@ impl Rumors {
     /// Whether a peer needs a rumor of the batch, which contains the new rumors that are being forwarded.
     #[inline(always)]
     fn needs(&self, cx: &Context, index: u32, peer: &PushPeer) -> bool {
+        if peer.needs_all {
+            return true;
+        }
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
         let links = &origin.links;
@@ -127,7 +155,7 @@ impl Rumors {
             // origin sends its rumors to that zone itself.
             return self.is_own(cx, origin.id, origin.boot);
         }
-        if !has_fixed_links(cx, entry.class, links) {
+        if !has_fixed_links(cx, entry.class, links.is_stream()) {
             // This rumor is forwarded at once only to other zones. All other members get it in gossip rounds.
             return false;
         }
@@ -209,7 +237,8 @@ impl Rumors {
     #[inline(always)]
     fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
         let Some((count, written)) = self.push_queue.written_rumors(cx.now) else { return 0 };
-        if receiver.is_far || !batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver)) {
+        let needs_them = || batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver));
+        if receiver.is_far || !(receiver.needs_all || needs_them()) {
             return 0;
         }
         writer.push_records(Kind::Rumors, |records| {

@@ -13,14 +13,14 @@ use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 impl Rumors {
     /// Whether rumors or digests wait for gossip rounds.
     pub(in crate::node) fn has_rumors_to_send(&self) -> bool {
-        !self.gossip_queue.is_empty() || !self.digest_queue.is_empty()
+        !self.gossip_queue.is_empty() || !self.digest_queue.is_empty() || !self.fresh_origins.is_empty()
     }
 
     /// Whether any waiting rumor or digest is not yet in the datagrams that are being sent to the present peer (the
     /// burst).
     pub(in crate::node) fn has_more_rumors(&self) -> bool {
         let classes = Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some());
-        classes || self.digest_queue.least_sent(0).is_some()
+        classes || self.digest_queue.least_sent(0).is_some() || !self.fresh_origins.is_empty()
     }
 
     /// Begins a burst: one datagram, or several in succession to the same peer. No rumor or digest is in a burst twice.
@@ -52,6 +52,7 @@ impl Rumors {
         receiver: u32,
         reserved: usize,
     ) {
+        self.schedule_fresh_origins(cx, members);
         for class in [Class::Urgent, Class::Normal, Class::Bulk] {
             if self.gossip_queue.waiting(class as usize) > 0 {
                 self.write_class(cx, members, writer, receiver, class, reserved);

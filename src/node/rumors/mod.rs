@@ -3,7 +3,8 @@
 //! - `publish`: accepts the rumors of the embedder (the program that uses the node), and starts the dissemination of
 //!   new rumors.
 //! - `receive`: processes the rumors that other members send.
-//! - `runs`: processes successive new rumors together, if none of them needs special handling.
+//! - `run`: collects successive new rumors that need no special handling (a run).
+//! - `runs`: processes the rumors of a run together.
 //! - `deliver`: delivers rumors to the embedder, and evicts the oldest ones.
 //! - `eager_push`: forwards urgent rumors at once.
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
@@ -24,25 +25,28 @@ mod gossip;
 mod publish;
 mod receive;
 mod repair;
+mod run;
 mod runs;
 mod settling;
 mod start;
 mod supply;
 mod sync;
 
-use crate::bounded::{Deadlines, TransmitQueue};
+use crate::bounded::{Deadlines, Ring, TransmitQueue};
 use crate::class::Class;
 use crate::id::RumorId;
 use crate::limits::Limits;
 use crate::node::Phase;
 use crate::node::context::Context;
-use crate::rumor::{ForgottenOrigins, Origins, PeerLoops, PushQueue, RumorStore, Subscriptions};
+use crate::rumor::{ForgottenOrigins, FreshOrigins, Origins, PeerLoops, PushQueue, RumorStore, Subscriptions};
 use crate::time::Instant;
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 
 /// The maximum number of rumors that wait for an eager push. The budget for rumors permits about as many short rumors
 /// in a few gossip intervals. Further urgent rumors are sent in gossip rounds instead.
 const PUSH_QUEUE_MAX: usize = 4_096;
+/// The maximum number of entries in `Rumors::settling`. Further checks are scheduled in `Rumors::next_checks`.
+const SETTLING_MAX: usize = 256;
 /// The maximum number of rumors in the shortest burst, which is a single datagram.
 const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawRumor>();
 /// The maximum number of digests in the shortest burst, which is a single datagram.
@@ -86,6 +90,11 @@ pub(super) struct Rumors {
     joined_at: Option<Instant>,
     /// The origins whose digests are sent in gossip rounds. Each is given by its slot in `origins`.
     digest_queue: TransmitQueue<1>,
+    /// The origins whose new rumors still need a digest and a check.
+    fresh_origins: FreshOrigins,
+    /// The slots of the origins that were fresh, each with the time at which it was queued here. Each is checked a settle
+    /// time later. These checks are due in the order of the queue, which makes them cheaper than those of `next_checks`.
+    settling: Ring<(Instant, u32)>,
 }
 
 impl Rumors {
@@ -98,6 +107,8 @@ impl Rumors {
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
             digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),
+            fresh_origins: FreshOrigins::new(origins),
+            settling: Ring::new(origins.min(SETTLING_MAX)),
             push_queue: PushQueue::new(rumors.min(PUSH_QUEUE_MAX)),
             next_checks: Deadlines::new(origins),
             push_now: false,
@@ -122,8 +133,10 @@ impl Rumors {
             + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)
+            + FreshOrigins::memory_bytes(origins)
             + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
             + Deadlines::memory_bytes(origins)
+            + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })
     }
 
     /// Returns the fingerprint for the header of each datagram. It is equal at two nodes that have received the same

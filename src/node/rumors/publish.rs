@@ -9,7 +9,7 @@ use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
 use crate::node::{Node, Phase, Publication};
-use crate::rumor::{NewRumor, Order, Origin, RumorRef, SequenceWindow, StreamLinks};
+use crate::rumor::{NewRumor, Order, Origin, RumorRef, SequenceWindow};
 use crate::time::{Instant, Span};
 use crate::wire::RawSequence;
 
@@ -22,17 +22,16 @@ pub(super) fn payload_max(limits: &Limits) -> usize {
     limits.rumor_payload.min(limits.rumor_bytes) as usize
 }
 
-/// Whether the rumors of an origin are forwarded to certain peers, and not to random ones in gossip rounds. `links` are
-/// the links for its rumors.
+/// Whether the rumors of an origin are forwarded to certain peers, and not to random ones in gossip rounds.
 ///
 /// If an origin publishes steadily (a stream), its normal rumors are forwarded like urgent ones, so that few copies are
 /// sent. But the origin collects them for a gossip interval. This is not done if the configuration has a rule for
 /// rumors in gossip rounds that depends on feedback.
 #[inline]
-pub(super) fn has_fixed_links(cx: &Context, class: Class, links: &StreamLinks) -> bool {
+pub(super) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
     match class {
         Class::Urgent => true,
-        Class::Normal => links.is_stream() && !cx.params.rumor_rule.feedback,
+        Class::Normal => is_stream && !cx.params.rumor_rule.feedback,
         Class::Bulk => false,
     }
 }
@@ -54,7 +53,7 @@ impl Route {
     pub(super) fn of(cx: &Context, members: &Members, origin: &Origin, class: Class, sender: Option<u32>) -> Self {
         let links = &origin.links;
         let is_origin = |slot: u32| members.table.get(slot).id == origin.id;
-        if !has_fixed_links(cx, class, links) {
+        if !has_fixed_links(cx, class, links.is_stream()) {
             Self::GossipRounds
         } else if links.is_stream()
             && links.is_up_to_date(cx.eager.version())

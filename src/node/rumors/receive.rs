@@ -47,6 +47,15 @@ pub(super) fn stream_pause_max(cx: &Context) -> Span {
     cx.params.gossip_interval * STREAM_PAUSE_INTERVALS
 }
 
+impl Members {
+    /// Estimates the time that a datagram of a member takes to this node, as half of the round-trip time. The ages of
+    /// the rumors in the datagram do not include this time. Returns `None` if the round-trip time is not known.
+    #[inline(always)]
+    pub(in crate::node) fn travel_time(&self, slot: u32) -> Option<Span> {
+        self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
+    }
+}
+
 impl Rumors {
     /// Processes the rumors in a received datagram.
     #[inline]
@@ -60,17 +69,29 @@ impl Rumors {
         if !cx.is_member() {
             return;
         }
+        let travel_time = sender.slot.and_then(|slot| members.travel_time(slot));
+        let duplicates = self.skip_leading_duplicates(cx, &mut rumors, travel_time.unwrap_or_default());
+        self.on_rumors_after(cx, members, sender, (duplicates, rumors), travel_time);
+    }
+
+    /// Processes the rumors that [`Self::skip_leading_duplicates`] has left, and counts the `duplicates` that it has
+    /// skipped. `travel_time` is that of [`Members::travel_time`].
+    #[inline(always)]
+    pub(in crate::node) fn on_rumors_after(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        (duplicates, mut rumors): (u64, RumorSection<'_>),
+        travel_time: Option<Span>,
+    ) {
         debug_assert!(self.next_checks.first().is_none() || cx.is_armed(Timer::Rumors), "no deadline is missed");
-        // The age in the datagram does not include the time that the datagram took to this node. That time is estimated
-        // as half of the round-trip time, or zero if the round-trip time is not known.
-        let round_trip = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
-        if round_trip.is_none() {
+        cx.counters.rumors_known += duplicates;
+        if travel_time.is_none() {
             cx.unmeasured = sender.slot;
         }
-        let travel_time = round_trip.unwrap_or(Span::ZERO) / 2;
-        self.skip_leading_duplicates(cx, &mut rumors, travel_time);
         if !rumors.is_empty() {
-            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
+            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time.unwrap_or_default());
         }
     }
 
@@ -101,7 +122,7 @@ impl Rumors {
             if rumors.is_empty() {
                 break;
             }
-            self.skip_leading_duplicates(cx, rumors, travel_time);
+            cx.counters.rumors_known += self.skip_leading_duplicates(cx, rumors, travel_time);
         }
         if cx.counters.rumors_new > new_before {
             cx.arm_gossip_round();
@@ -113,14 +134,20 @@ impl Rumors {
         }
     }
 
-    /// Removes and counts the duplicates at the start of a section that need no feedback and no change to a queue.
+    /// Removes the duplicates at the start of a section that need no feedback and no change to a queue, and returns their
+    /// number. The section need not have been checked.
     ///
     /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
     /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
     #[inline(never)]
-    fn skip_leading_duplicates(&self, cx: &mut Context, rumors: &mut RumorSection<'_>, travel_time: Span) {
+    pub(in crate::node) fn skip_leading_duplicates(
+        &self,
+        cx: &Context,
+        rumors: &mut RumorSection<'_>,
+        travel_time: Span,
+    ) -> u64 {
         if self.starting || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
-            return;
+            return 0;
         }
         let len_max = payload_max(&cx.params.limits);
         let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
@@ -133,7 +160,7 @@ impl Rumors {
             skipped += 1;
             true
         });
-        cx.counters.rumors_known += skipped;
+        skipped
     }
 
     /// Processes one rumor that is not in a run.
@@ -340,7 +367,8 @@ impl Rumors {
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
     }
 
-    /// Updates the state of an origin after a new rumor of it has been retained.
+    /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
+    /// round follows.
     #[inline(always)]
     pub(super) fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now, rumor.origin);
@@ -348,15 +376,9 @@ impl Rumors {
         let record = self.origins.get_mut(origin);
         record.note_rumor(now, rumor.published_at, pause_max, rumor.sender.map(|slot| (slot, rumor.hops)));
         let lacks_none = record.lacks_none();
-        if record.in_fingerprint != 0 {
-            self.set_in_fingerprint(now, origin, 0);
-        }
-        if cx.params.rumor_digests {
-            self.digest_queue.put_unsent(origin, 0);
-        }
-        if lacks_none {
-            self.check_origin_by(cx, origin, now + members.settle_time());
-        } else {
+        let amount = self.fresh_origins.add(origin, record);
+        self.subtract_from_fingerprint(now, amount);
+        if !lacks_none {
             self.note_origin_change(cx, members, origin);
         }
     }
@@ -370,7 +392,7 @@ impl Rumors {
     #[inline(never)]
     fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
         let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now;
-        has_fixed_links(cx, class, &self.origins.get(origin).links)
+        has_fixed_links(cx, class, self.origins.get(origin).links.is_stream())
             || !self.store.find(origin, sequence).is_some_and(arrived_later)
     }
 

@@ -314,7 +314,6 @@ impl Rumors {
 
     /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one.
     /// So the heap of deadlines does not change with each rumor of an origin that publishes steadily.
-    #[inline(always)]
     pub(super) fn check_origin_by(&mut self, cx: &mut Context, origin: u32, due: Instant) {
         if self.next_checks.get(origin).is_none_or(|at| due < at) {
             self.next_checks.set(origin, due);
@@ -325,12 +324,16 @@ impl Rumors {
     /// Looks for missing rumors of the origins whose next check is due.
     pub(in crate::node) fn on_rumors_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now;
+        // A check may forget an origin, which must not be listed then.
+        self.schedule_fresh_origins(cx, members);
+        self.check_settling(cx, members, CHECKS_AT_ONCE);
         let mut drawn = None;
         for _ in 0..CHECKS_AT_ONCE {
             let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
             self.check_origin(cx, members, origin, &mut drawn);
         }
-        if let Some((due, _)) = self.next_checks.first() {
+        let next_check = self.next_checks.first().map(|(due, _)| due);
+        if let Some(due) = [next_check, self.next_settling(members)].into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
             // datagrams.
             let together = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;

@@ -10,6 +10,44 @@ use crate::rumor::Origin;
 use crate::time::Instant;
 
 impl Rumors {
+    /// Queues the digests of the fresh origins, and schedules the checks that put them into the fingerprint again.
+    pub(in crate::node) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
+        if self.fresh_origins.is_empty() {
+            return;
+        }
+        if cx.params.rumor_digests {
+            self.digest_queue.put_all_unsent(self.fresh_origins.slots().iter().copied(), 0);
+        }
+        let (now, due) = (cx.now, cx.now + members.settle_time());
+        self.fresh_origins.clear(&mut self.origins, |slot| {
+            if !self.settling.push((now, slot)) {
+                self.next_checks.set_earlier(slot, due);
+            }
+        });
+        cx.arm_earlier(Timer::Rumors, due);
+    }
+
+    /// Returns the time at which [`Self::check_settling`] has work.
+    pub(super) fn next_settling(&self, members: &Members) -> Option<Instant> {
+        self.settling.nth(0).map(|(queued_at, _)| queued_at + members.settle_time())
+    }
+
+    /// Checks at most `count` of the origins that were fresh a settle time ago.
+    pub(super) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
+        let queued_by = cx.now - members.settle_time();
+        for _ in 0..count {
+            let Some((queued_at, origin)) = self.settling.nth(0).filter(|(at, _)| *at <= queued_by) else { return };
+            self.settling.pop();
+            // A gap and a later rumor each have a check of their own.
+            let is_quiet = |record: &Origin| record.gap.is_none() && record.last_arrival <= queued_at;
+            if self.origins.at(origin).is_some_and(is_quiet) {
+                if let Some(next) = self.check_complete_origin(cx, members, origin) {
+                    self.next_checks.set(origin, next);
+                }
+            }
+        }
+    }
+
     /// Checks an origin of which no rumor is missing. Returns the time of the next check, or `None` if no check is
     /// needed until the origin or the membership changes.
     ///
@@ -63,6 +101,14 @@ impl Rumors {
             |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
         while cx.events.len() == 0 && is_old(self) {
             self.evict_rumor(cx, members);
+        }
+    }
+
+    /// Subtracts an amount that [`FreshOrigins::add`](crate::rumor::FreshOrigins::add) has returned from the fingerprint.
+    #[inline(always)]
+    pub(super) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
+        if amount != 0 {
+            (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);
         }
     }
 

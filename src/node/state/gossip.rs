@@ -396,6 +396,12 @@ impl States {
         StateEntry { draft: self.store.draft(slot), age_ms }
     }
 
+    /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
+    #[inline]
+    pub(in crate::node) const fn has_state_to_push(&self) -> bool {
+        self.urgent_push.is_some() || self.serving.is_any_open() || self.own_writes.unsent
+    }
+
     /// Pushes new urgent changes. Then, if nothing else waits to be sent, continues with the pages that members have
     /// requested.
     pub(in crate::node) fn push_urgent_state_and_pages(&mut self, cx: &mut Context, members: &Members) {

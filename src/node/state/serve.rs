@@ -104,6 +104,11 @@ impl Serving {
         self.transfers.iter().position(|transfer| transfer.boot == sender.boot)
     }
 
+    /// Whether any transfer is not finished.
+    pub(super) const fn is_any_open(&self) -> bool {
+        self.open_count > 0
+    }
+
     fn update_open_count(&mut self) {
         self.open_count = self.transfers.iter().filter(|transfer| transfer.is_open()).count() as u32;
     }
@@ -248,7 +253,7 @@ impl States {
     /// Queues the next datagram of requested pages, if nothing else waits to be sent. A node that has left sends none.
     pub(super) fn serve_next(&mut self, cx: &mut Context) {
         let now = cx.now;
-        if self.serving.open_count == 0 || !cx.outbox.is_empty() || cx.phase == Phase::Left {
+        if !self.serving.is_any_open() || !cx.outbox.is_empty() || cx.phase == Phase::Left {
             return;
         }
         // Try again after a pause, even if nothing can be sent now.

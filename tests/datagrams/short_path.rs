@@ -1,0 +1,220 @@
+//! Tests the short path, on which a node receives lone pings and lone sections of rumors.
+
+use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
+use bruit::{
+    Class, Config, Counters, DropReason, Event, Input, Instant, Node, Order, Profile, Rng, RumorId, Span, Topic,
+};
+
+use crate::anna;
+use crate::cast::CAST;
+use crate::envelope::Envelope;
+use crate::record::{Heard, Record};
+use crate::reseal::reseal;
+
+/// A node, and the one other member of its cluster, whose datagrams the test writes.
+struct Pair {
+    node: Node,
+    now: Instant,
+    counter: u64,
+}
+
+impl Pair {
+    /// Returns a pair whose node has been a member for so long that it expects no earlier rumors.
+    fn new() -> Self {
+        let mut pair = Self { node: anna::with_one_member(), now: anna::NOW, counter: 2 };
+        pair.input(Input::Subscribe { topic: None, order: Order::Arrival });
+        for _ in 0..200 {
+            pair.pass(Span::millis(100));
+            pair.receive(&[]);
+        }
+        pair.outcome();
+        pair
+    }
+
+    fn input(&mut self, input: Input<'_>) {
+        self.node.handle_input(self.now, input).expect("the input is accepted");
+    }
+
+    /// Lets time pass, and answers the node's pings. Returns what the node has sent.
+    fn pass(&mut self, span: Span) -> Vec<Vec<u8>> {
+        let (end, mut sent) = (self.now + span, Vec::new());
+        while let Some(due) = self.node.poll_timeout().filter(|due| *due <= end) {
+            self.now = self.now.max(due);
+            self.input(Input::Tick);
+            for bytes in self.sent() {
+                let records = crate::rumor_letters::opened(CAST[1].boot, &bytes);
+                if let Some(&Record::Ping { nonce }) = records.first() {
+                    self.receive(&[Record::Ack { nonce }]);
+                }
+                sent.push(bytes);
+            }
+        }
+        self.now = end;
+        sent
+    }
+
+    fn envelope(&self) -> Envelope {
+        Envelope { counter: self.counter, ..anna::from(CAST[1]) }
+    }
+
+    /// Writes the next datagram of the member.
+    fn write(&mut self, records: &[Record]) -> Vec<u8> {
+        self.counter += 1;
+        self.envelope().seal(records, MIN_MAX_DATAGRAM).0
+    }
+
+    fn receive(&mut self, records: &[Record]) {
+        let bytes = self.write(records);
+        self.receive_bytes(&bytes);
+    }
+
+    fn receive_bytes(&mut self, bytes: &[u8]) {
+        self.input(Input::Datagram { from: CAST[1].addr, bytes });
+    }
+
+    fn sent(&mut self) -> Vec<Vec<u8>> {
+        let mut buf = [0; MIN_MAX_DATAGRAM];
+        core::iter::from_fn(|| self.node.poll_transmit(self.now, &mut buf).map(|sent| buf[..sent.len].to_vec()))
+            .collect()
+    }
+
+    /// Returns the datagrams and the events that the node has ready, and its next deadline.
+    fn outcome(&mut self) -> (Vec<Vec<u8>>, Vec<Event>, Option<Instant>) {
+        (self.sent(), core::iter::from_fn(|| self.node.poll_event()).collect(), self.node.poll_timeout())
+    }
+
+    fn discarded(&self) -> u64 {
+        self.node.counters().duplicates_discarded
+    }
+}
+
+fn heard(sequence: u64) -> Heard {
+    let id = RumorId { origin: CAST[1].id(), boot: CAST[1].boot.tag(), sequence };
+    let (topic, class) = (Topic::new("news"), Class::Urgent);
+    Heard { id, topic, class, age_us: 10, hops: 0, asks: false, payload: vec![sequence as u8; 5] }
+}
+
+fn rumors(sequences: impl IntoIterator<Item = u64>) -> Vec<Record> {
+    sequences.into_iter().map(|sequence| Record::Rumor(heard(sequence))).collect()
+}
+
+/// Gives two nodes the same drawn datagrams, and compares what they do. The second node gets them as if another event loop
+/// had passed them on, so they never take the short path. Returns the counters of the first node.
+fn compare_paths(seed: u64) -> Counters {
+    let mut rng = Rng::from_seed(seed);
+    let [mut short, mut long] = [(); 2].map(|()| Pair::new());
+    for step in 0..40 {
+        let next = short.node.counters().rumors_new + 1;
+        let first = next.saturating_sub(u64::from(rng.below(3))).max(1);
+        let records = match rng.below(2) {
+            0 => vec![Record::Ping { nonce: step }],
+            _ => rumors(first..=next + u64::from(rng.below(5))),
+        };
+        let mut bytes = short.write(&records);
+        long.counter = short.counter;
+        // Half of the datagrams are damaged, and half of these have a right checksum all the same.
+        if rng.below(2) == 0 {
+            let at = rng.below(bytes.len() as u32) as usize;
+            bytes[at] ^= 1 << rng.below(8);
+            if rng.below(2) == 0 {
+                reseal(&mut bytes, &short.envelope());
+            }
+        }
+        let discarded = short.discarded();
+        short.receive_bytes(&bytes);
+        if short.discarded() == discarded {
+            long.node.on_passed_datagram(long.now, CAST[1].addr, &bytes);
+        }
+        // The reference does not get a discarded datagram, so this also shows that such a datagram changes nothing.
+        assert_eq!(short.outcome(), long.outcome(), "seed {seed}, step {step}");
+        let drops =
+            |pair: &Pair| Vec::from_iter(DropReason::ALL.iter().map(|reason| pair.node.counters().dropped(*reason)));
+        assert_eq!(drops(&short), drops(&long), "seed {seed}, step {step}");
+        let pause = Span::millis(u64::from(rng.below(40)));
+        assert_eq!(short.pass(pause), long.pass(pause), "seed {seed}, step {step}");
+    }
+    short.node.counters().clone()
+}
+
+#[test]
+fn both_paths_have_the_same_effect() {
+    let mut counters = Counters::default();
+    for seed in 0..100 {
+        counters += &compare_paths(seed);
+    }
+    assert!(counters.duplicates_discarded > 10, "{counters:?}");
+    assert!(counters.rumors_new > 1_000 && counters.sent(Kind::Ack) > 1_000, "{counters:?}");
+    assert!(counters.dropped(DropReason::Corrupt) > 100 && counters.dropped(DropReason::BadRecord) > 0, "{counters:?}");
+}
+
+#[test]
+fn duplicates_are_discarded_and_counted() {
+    let mut pair = Pair::new();
+    pair.receive(&rumors(1..=3));
+    pair.outcome();
+    pair.receive(&rumors(1..=3));
+    let counters = pair.node.counters();
+    assert_eq!((pair.discarded(), counters.rumors_known, counters.received(Kind::Rumors)), (1, 3, 2));
+}
+
+#[test]
+fn only_useless_datagrams_are_discarded() {
+    let asking = Record::Rumor(Heard { asks: true, ..heard(2) });
+    let cases = [
+        ("one rumor is new", rumors(2..=4)),
+        ("the sender asks for feedback", vec![Record::Rumor(heard(1)), asking]),
+        ("there is another section", vec![Record::Rumor(heard(1)), Record::Ping { nonce: 1 }]),
+    ];
+    for (reason, records) in cases {
+        let mut pair = Pair::new();
+        pair.receive(&rumors(1..=3));
+        pair.receive(&records);
+        assert_eq!(pair.discarded(), 0, "{reason}");
+    }
+}
+
+/// So the member is still heard, its fingerprints are still compared, and a link that damages datagrams still shows.
+#[test]
+fn a_member_that_sends_only_duplicates_is_verified_once_a_gossip_interval() {
+    let mut pair = Pair::new();
+    pair.receive(&rumors(1..=3));
+    let mut damaged = pair.write(&rumors(1..=3));
+    *damaged.last_mut().expect("a checksum") ^= 1;
+    let corrupt = |pair: &Pair| pair.node.counters().dropped(DropReason::Corrupt);
+
+    pair.now += Span::from(Config::new(Profile::Local).gossip_interval).saturating_sub(Span::nanos(1));
+    pair.receive_bytes(&damaged);
+    assert_eq!((pair.discarded(), corrupt(&pair)), (1, 0));
+    pair.now += Span::nanos(1);
+    pair.receive_bytes(&damaged);
+    assert_eq!((pair.discarded(), corrupt(&pair)), (1, 1));
+    pair.receive(&rumors(1..=3));
+    assert_eq!(pair.discarded(), 1, "a damaged datagram does not begin a new interval");
+    pair.receive(&rumors(1..=3));
+    assert_eq!(pair.discarded(), 2);
+}
+
+#[test]
+fn no_damaged_bit_of_a_duplicate_has_an_effect() {
+    let [mut pair, mut reference] = [(); 2].map(|()| Pair::new());
+    let [duplicates, _] = [&mut pair, &mut reference].map(|pair| {
+        pair.receive(&rumors(1..=3));
+        pair.outcome();
+        pair.write(&rumors(1..=3))
+    });
+    // Damage to the first bytes makes the datagram look like one of a stranger, which the node may answer.
+    const COUNTER_AT: usize = 24;
+    for bit in 8 * COUNTER_AT..8 * duplicates.len() {
+        let mut damaged = duplicates.clone();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        let before = pair.discarded() + pair.node.counters().dropped(DropReason::Corrupt);
+        pair.receive_bytes(&damaged);
+        assert_eq!(pair.discarded() + pair.node.counters().dropped(DropReason::Corrupt), before + 1, "bit {bit}");
+    }
+    assert!(pair.discarded() > 0);
+    let [with_damage, without] = [&mut pair, &mut reference].map(|pair| {
+        pair.receive(&rumors(4..=5));
+        (pair.outcome(), pair.pass(Span::secs(5)))
+    });
+    assert_eq!(with_damage, without);
+}
