@@ -161,10 +161,10 @@ impl PushQueue {
         }
     }
 
-    /// Notes which of the first `count` peers need every rumor of the batch that has just begun.
-    pub fn mark_peers(&mut self, count: usize, needs_all: impl Fn(u32) -> bool) {
-        for peer in &mut self.peers[..count] {
-            peer.needs_all = needs_all(peer.slot);
+    /// Notes that the peer at a slot needs every rumor of the batch that has just begun.
+    pub fn note_needs_all(&mut self, slot: u32) {
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.slot == slot) {
+            peer.needs_all = true;
         }
     }
 

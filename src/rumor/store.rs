@@ -86,12 +86,6 @@ impl RetainedRumor {
         now.since(self.published_at)
     }
 
-    /// Returns the slot of the member from which this node received the rumor first, if it came from a member.
-    #[must_use]
-    pub fn sender(&self) -> Option<u32> {
-        (self.sender != NONE).then_some(self.sender)
-    }
-
     /// Whether this node received the rumor first from the member at this slot.
     #[must_use]
     pub const fn is_from(&self, slot: u32) -> bool {

@@ -1,6 +1,8 @@
 //! Forwards urgent rumors at once, within the budgets. This node's own rumors of all classes are also sent to other
 //! zones at once.
 
+use arrayvec::ArrayVec;
+
 use crate::id::{NodeId, RumorId};
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
@@ -10,7 +12,7 @@ use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::has_fixed_links;
 use crate::node::timers::Timer;
 use crate::node::{Node, Transmit};
-use crate::rumor::{Origin, Part};
+use crate::rumor::{DEGREE_MAX, Origin, Part};
 use crate::time::Instant;
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
@@ -82,22 +84,24 @@ impl Rumors {
     /// Marks the peers for eager push that need every rumor of the batch that has just begun. This takes one pass over
     /// the batch, and saves one for each of these peers.
     fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[u32]) {
-        let Some((_, batch @ [first, _, ..])) = self.push_queue.next() else { return };
-        let Some(sender) = self.store.get(*first).sender() else { return };
-        // One bit for each origin, by the low bits of its id. A peer whose bit is clear has published none of the rumors.
-        let bit = |id: NodeId| 1_u128 << (id.as_u64() % 128);
-        let mut origins = 0;
+        let Some((_, batch @ [_, _, ..])) = self.push_queue.next() else { return };
+        let mut peers: ArrayVec<(u32, NodeId), DEGREE_MAX> =
+            eager_peers.iter().map(|slot| (*slot, members.table.get(*slot).id)).collect();
         for index in batch {
             let entry = self.store.get(*index);
             let Origin { id, links, .. } = self.origins.get(entry.origin);
-            let has_usual_peers = !links.is_stream() || links.are_all_default_and_eager();
-            if !has_usual_peers || !entry.is_from(sender) || !has_fixed_links(cx, entry.class, links.is_stream()) {
+            let has_default_peers = !links.is_stream() || links.are_all_default_and_eager();
+            if !has_default_peers || !has_fixed_links(cx, entry.class, links.is_stream()) {
                 return;
             }
-            origins |= bit(*id);
+            // The sender and the origin of a rumor have it already.
+            while let Some(at) = peers.iter().position(|(slot, peer)| entry.is_from(*slot) || peer == id) {
+                peers.swap_remove(at);
+            }
         }
-        let needs_all = |slot| slot != sender && origins & bit(members.table.get(slot).id) == 0;
-        self.push_queue.mark_peers(eager_peers.len(), needs_all);
+        for (slot, _) in peers {
+            self.push_queue.note_needs_all(slot);
+        }
     }
 
     /// Returns what decides which rumors of the batch a peer gets.
