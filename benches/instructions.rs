@@ -29,25 +29,25 @@ use support::read::read;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 109_872;
+    pub const PING_AND_ACK: u64 = 92_335;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 96_176;
+    pub const KNOWN_CLAIMS: u64 = 96_636;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
-    pub const NEW_CLAIMS: u64 = 631_475;
+    pub const NEW_CLAIMS: u64 = 630_790;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_122_400;
+    pub const SUSPICIONS: u64 = 1_106_280;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 134_068;
+    pub const FULL_ACKS: u64 = 134_077;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 535_677;
+    pub const QUIET_MINUTE: u64 = 526_582;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 19_211;
+    pub const KNOWN_RUMORS: u64 = 8_600;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 62_455;
+    pub const NEW_RUMORS: u64 = 51_727;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
-    pub const COPIES: u64 = 124_986;
+    pub const COPIES: u64 = 121_700;
     /// 2 seconds in which digests of 100 origins are gossiped.
-    pub const DIGESTS: u64 = 261_201;
+    pub const DIGESTS: u64 = 248_514;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 276;
     /// A datagram with 48 claims, without a node.
