@@ -446,7 +446,7 @@ impl Node {
         if self.has_nothing_to_send() { None } else { self.next_transmit(buf) }
     }
 
-    /// Whether [`Self::next_transmit`] would do nothing. Drivers call until nothing is left, so this is often so.
+    /// Whether [`Self::next_transmit`] would do nothing. Drivers poll until they get `None`, so this case is frequent.
     #[inline]
     fn has_nothing_to_send(&self) -> bool {
         self.cx.outbox.is_empty()

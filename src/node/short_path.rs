@@ -43,7 +43,7 @@ impl Node {
         let all = datagram.unverified_sections().lone_rumors()?;
         let (travel_time, mut rest) = (self.members.travel_time(slot), all);
         let duplicates = self.rumors.skip_leading_duplicates(&self.cx, &mut rest, travel_time.unwrap_or_default());
-        if rest.is_empty() && self.is_in_contact_with(slot) {
+        if rest.is_empty() && duplicates > 0 && self.is_in_contact_with(slot) {
             self.count_discarded(slot, duplicates, datagram.len());
             return Some(());
         }
@@ -83,8 +83,8 @@ impl Node {
         datagram.has_right_checksum(&binding).then_some((sender, counter))
     }
 
-    /// Whether a verified datagram of a member has arrived within the last gossip interval, and no probe waits for the
-    /// member. The header of another datagram then tells this node nothing that it needs.
+    /// Whether a member was heard within the last gossip interval, directly or through a helper, and is not being probed.
+    /// The header of its next datagram can then be skipped, because a later one will be compared.
     #[inline(always)]
     fn is_in_contact_with(&self, slot: u32) -> bool {
         let member = self.members.table.get(slot);

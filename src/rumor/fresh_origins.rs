@@ -1,7 +1,8 @@
-//! Lists the origins whose new rumors still need a digest and a check.
+//! Lists the fresh origins: those with new rumors whose digest is not queued yet.
 //!
-//! Neither is needed before the next gossip round. So a node schedules them after it has forwarded the rumors, and only
-//! once for all rumors that an origin has published since the last round.
+//! A new rumor only marks its origin as fresh. Later the node queues the digest, and schedules the check whether the
+//! origin has settled. It does so in the next gossip round, or earlier if a datagram has room for digests or the timer
+//! for rumors fires. So urgent rumors are forwarded first, and many rumors of one origin share this work.
 
 use super::origins::{Origin, Origins};
 use crate::bounded::boxed_slice;
@@ -45,7 +46,7 @@ impl FreshOrigins {
     #[inline(always)]
     pub fn add(&mut self, slot: u32, origin: &mut Origin) -> u64 {
         if origin.is_fresh {
-            debug_assert_eq!(origin.in_fingerprint, 0, "the list is emptied before any origin is checked");
+            debug_assert_eq!(origin.in_fingerprint, 0, "a fresh origin does not count in the fingerprint");
             return 0;
         }
         origin.is_fresh = true;

@@ -247,7 +247,8 @@ impl<'a> Datagram<'a> {
         Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
     }
 
-    /// Returns the code of the first section's kind, if the datagram turns out to be a [usual](Self::parse_usual) one.
+    /// Returns the byte after the fixed header, unchecked. In a [usual](Self::parse_usual) datagram, it is the code of the
+    /// first section's kind.
     #[inline(always)]
     pub(crate) fn first_kind_if_usual(bytes: &[u8]) -> Option<u8> {
         bytes.get(HEADER).copied()
@@ -291,7 +292,7 @@ impl<'a> Datagram<'a> {
     }
 
     /// Returns the bytes between header and checksum, **unverified**. They are for packet analyzers, which cannot
-    /// verify the checksum because they do not know the boot ids. Other programs should use
+    /// verify the checksum because they do not know the boot ids. Everything but an analyzer should use
     /// [`Datagram::open`]. If the datagram is sealed, the bytes are encrypted.
     #[must_use]
     #[inline]

@@ -108,7 +108,8 @@ pub struct RawRumor {
     class: u8,
 }
 
-/// A rumor in a section that has been checked. Unlike [`Rumor`], it reads each field only when it is needed.
+/// A rumor in a section. Its values may be invalid until the section is checked. Unlike [`Rumor`], it reads each field
+/// only when it is needed.
 #[derive(FromBytes, KnownLayout, Immutable, Unaligned, Debug)]
 #[repr(C)]
 pub(crate) struct RumorView {

@@ -2,14 +2,15 @@
 
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{
-    Class, Config, Counters, DropReason, Event, Input, Instant, Node, Order, Profile, Rng, RumorId, Span, Topic,
+    Class, Config, Counters, DropReason, Event, Input, Instant, Node, Order, Phase, Profile, Rng, RumorId, Span, Topic,
 };
 
 use crate::anna;
 use crate::cast::CAST;
 use crate::envelope::Envelope;
 use crate::record::{Heard, Record};
-use crate::reseal::reseal;
+use crate::reseal::{CHECK, reseal};
+use crate::rumor_letters::opened;
 
 /// A node, and the one other member of its cluster, whose datagrams the test writes.
 struct Pair {
@@ -42,7 +43,7 @@ impl Pair {
             self.now = self.now.max(due);
             self.input(Input::Tick);
             for bytes in self.sent() {
-                let records = crate::rumor_letters::opened(CAST[1].boot, &bytes);
+                let records = opened(CAST[1].boot, &bytes);
                 if let Some(&Record::Ping { nonce }) = records.first() {
                     self.receive(&[Record::Ack { nonce }]);
                 }
@@ -217,4 +218,31 @@ fn no_damaged_bit_of_a_duplicate_has_an_effect() {
         (pair.outcome(), pair.pass(Span::secs(5)))
     });
     assert_eq!(with_damage, without);
+}
+
+#[test]
+fn a_section_without_rumors_is_no_duplicate() {
+    let mut pair = Pair::new();
+    let mut bytes = pair.write(&[]);
+    let sections_at = bytes.len() - CHECK;
+    bytes.splice(sections_at..sections_at, [Kind::Rumors.code(), 1, 0, 0]);
+    reseal(&mut bytes, &pair.envelope());
+    pair.receive_bytes(&bytes);
+    assert_eq!((pair.discarded(), pair.node.counters().dropped(DropReason::BadRecord)), (0, 1));
+}
+
+/// The ack that waits in the outbox has room for the digest of the new rumor, which is not queued yet.
+#[test]
+fn a_rumor_just_before_the_end_of_a_leave_arms_no_timer() {
+    let mut pair = Pair::new();
+    pair.input(Input::Leave);
+    let sent: Vec<Record> = pair.sent().iter().flat_map(|bytes| opened(CAST[1].boot, bytes)).collect();
+    let nonce =
+        sent.iter().find_map(|record| if let Record::Leave { nonce, .. } = record { Some(*nonce) } else { None });
+    pair.receive(&rumors([1]));
+    pair.receive(&[Record::Ping { nonce: 1 }]);
+    pair.receive(&[Record::Ack { nonce: nonce.expect("a farewell") }]);
+    assert_eq!((pair.node.phase(), pair.node.counters().rumors_new), (Phase::Left, 1));
+    let (sent, _, deadline) = pair.outcome();
+    assert_eq!((sent.len(), deadline), (1, None));
 }

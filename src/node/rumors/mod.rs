@@ -90,10 +90,10 @@ pub(super) struct Rumors {
     joined_at: Option<Instant>,
     /// The origins whose digests are sent in gossip rounds. Each is given by its slot in `origins`.
     digest_queue: TransmitQueue<1>,
-    /// The origins whose new rumors still need a digest and a check.
+    /// The origins with new rumors whose digests are not queued yet.
     fresh_origins: FreshOrigins,
-    /// The slots of the origins that were fresh, each with the time at which it was queued here. Each is checked a settle
-    /// time later. These checks are due in the order of the queue, which makes them cheaper than those of `next_checks`.
+    /// The slots of the origins that wait to settle, with the time at which each was queued. All wait equally long, so a
+    /// queue is enough. It is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, u32)>,
 }
 

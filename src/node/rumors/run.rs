@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
     }
 
     /// Whether there is room for a rumor, and its class, length, age and hops need no special handling. An empty payload
-    /// does, because it takes a byte in the store.
+    /// is excluded: it takes one byte in the store, which the run would not count.
     #[inline(always)]
     fn admits(&self, rumor: &RumorView) -> bool {
         self.rumors.len() < RUN_MAX
@@ -158,7 +158,8 @@ impl<'a> Run<'a> {
     #[inline(always)]
     fn note_origin(&mut self, fresh: &mut FreshOrigins, slot: u32, origin: &mut Origin) {
         self.leaves_fingerprint = self.leaves_fingerprint.wrapping_add(fresh.add(slot, origin));
-        // Links branch only if the origin was a stream before the run. Urgent rumors of other origins have fixed links too.
+        // The route is surely `FixedLinks` in two cases: for a stream with more than two eager links, and for an urgent
+        // rumor of an origin that is no stream.
         if !origin.links.branches() && (origin.links.is_stream() || self.class != Class::Urgent) {
             self.has_other_routes = true;
         }

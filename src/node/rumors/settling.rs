@@ -2,6 +2,7 @@
 //! is forgotten some time after it has died or left.
 
 use crate::id::NodeId;
+use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
@@ -12,7 +13,8 @@ use crate::time::Instant;
 impl Rumors {
     /// Queues the digests of the fresh origins, and schedules the checks that put them into the fingerprint again.
     pub(in crate::node) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
-        if self.fresh_origins.is_empty() {
+        // A node that has left may still write an ack that was queued before, but must not arm a timer.
+        if self.fresh_origins.is_empty() || cx.phase == Phase::Left {
             return;
         }
         if cx.params.rumor_digests {
@@ -38,7 +40,7 @@ impl Rumors {
         for _ in 0..count {
             let Some((queued_at, origin)) = self.settling.nth(0).filter(|(at, _)| *at <= queued_by) else { return };
             self.settling.pop();
-            // A gap and a later rumor each have a check of their own.
+            // Skip an origin that has a gap or a newer rumor: another check is scheduled for it.
             let is_quiet = |record: &Origin| record.gap.is_none() && record.last_arrival <= queued_at;
             if self.origins.at(origin).is_some_and(is_quiet) {
                 if let Some(next) = self.check_complete_origin(cx, members, origin) {
