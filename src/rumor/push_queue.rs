@@ -52,6 +52,10 @@ impl Peer {
     const fn new(slot: u32) -> Self {
         Self { slot, event_loop: None, needs_all: false }
     }
+
+    const fn of_loop(slot: u32, event_loop: u8) -> Self {
+        Self { event_loop: Some(event_loop), ..Self::new(slot) }
+    }
 }
 
 impl PushQueue {
@@ -182,9 +186,8 @@ impl PushQueue {
             let Peer { slot, .. } = self.peers[at];
             let loops = loops_of(slot);
             if loops > 1 && usize::from(loops) <= self.peers.remaining_capacity() {
-                let of_loop = |event_loop| Peer { event_loop: Some(event_loop), ..Peer::new(slot) };
-                self.peers[at] = of_loop(0);
-                self.peers.extend((1..loops).map(of_loop));
+                self.peers[at] = Peer::of_loop(slot, 0);
+                self.peers.extend((1..loops).map(|event_loop| Peer::of_loop(slot, event_loop)));
             }
         }
     }
