@@ -31,13 +31,13 @@ mod counts {
     /// 100 pings in, and an ack out for each.
     pub const PING_AND_ACK: u64 = 92_335;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 96_636;
+    pub const KNOWN_CLAIMS: u64 = 96_176;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
     pub const NEW_CLAIMS: u64 = 630_790;
     /// 20 datagrams with 48 claims that accuse living members.
     pub const SUSPICIONS: u64 = 1_106_280;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 134_077;
+    pub const FULL_ACKS: u64 = 134_068;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
     pub const QUIET_MINUTE: u64 = 526_582;
     /// 10 datagrams with 11 rumors that the node has received before.
