@@ -4,7 +4,7 @@
 //! `receive` would, or changes nothing and leaves the datagram to `receive`. So it never has to find the reason for a drop.
 //!
 //! It differs from `receive` in one case. If all rumors of a datagram are duplicates, it may discard the datagram
-//! without verifying the checksum, which would take longer than finding the duplicates. Such a datagram changes only
+//! without verifying the checksum, which takes about as long as finding the duplicates. Such a datagram changes only
 //! counters, so it does not matter whether it is damaged (rule R20 in `docs/rules.md`).
 
 use core::net::SocketAddr;
@@ -25,6 +25,8 @@ impl Node {
         }
     }
 
+    /// Processes a datagram if it holds only a ping.
+    ///
     /// The length of the datagram is a constant here, so the compiler removes most branches of the checksum.
     #[inline(never)]
     fn on_lone_ping(&mut self, from: &SocketAddr, bytes: &[u8; LONE_PING_LEN]) -> Option<()> {
@@ -37,6 +39,7 @@ impl Node {
         Some(())
     }
 
+    /// Processes or discards a datagram if it holds only rumors.
     #[inline(never)]
     fn on_lone_rumors(&mut self, from: &SocketAddr, bytes: &[u8]) -> Option<()> {
         let (datagram, slot) = self.datagram_of_member(bytes)?;

@@ -313,7 +313,6 @@ impl Rumors {
     }
 
     /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one.
-    /// So the heap of deadlines does not change with each rumor of an origin that publishes steadily.
     pub(super) fn check_origin_by(&mut self, cx: &mut Context, origin: u32, due: Instant) {
         if self.next_checks.get(origin).is_none_or(|at| due < at) {
             self.next_checks.set(origin, due);
