@@ -17,7 +17,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use bruit::wire::{Binding, Kind};
-use bruit::{Counters, Input, Order, Rng, Span, Transmit};
+use bruit::{Class, Counters, Input, Order, Publication, Rng, Span, Topic, Transmit};
 use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
@@ -46,6 +46,10 @@ mod counts {
     pub const NEW_RUMORS: u64 = 51_727;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 121_700;
+    /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
+    pub const LONE_RUMORS: u64 = 99_622;
+    /// 20 urgent rumors published, and 4 copies of each out at once.
+    pub const PUBLICATIONS: u64 = 82_519;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
     /// A datagram with one ping, without a node.
@@ -146,6 +150,11 @@ fn waiting_acks() -> Box<Work> {
 
 /// Makes a node that subscribes to all rumors and knows 100 origins, and writes new rumors of these.
 fn subscriber() -> (Cluster, Batch) {
+    subscriber_with(10, RUMORS_IN_FULL)
+}
+
+/// Does the same as [`subscriber`] with `count` datagrams of `together` new rumors.
+fn subscriber_with(count: usize, together: usize) -> (Cluster, Batch) {
     let mut cluster = Cluster::quiet(1_000);
     cluster.input(Input::Subscribe { topic: None, order: Order::Arrival });
     let mut next = 0;
@@ -155,13 +164,23 @@ fn subscriber() -> (Cluster, Batch) {
     }
     // Let time pass, so that the node's budgets for sending fill up again.
     cluster.step(Span::secs(1));
-    let batch = cluster.rumors(10, 100, 1, &mut next);
+    let batch = cluster.rumors_in_groups(count, together, (100, 1), &mut next);
     (cluster, batch)
 }
 
 fn new_rumors() -> Box<Work> {
     let (cluster, batch) = subscriber();
     Work::new(cluster, batch, |counters| counters.rumors_new, 10 * RUMORS_IN_FULL)
+}
+
+fn lone_rumors() -> Box<Work> {
+    let (cluster, batch) = subscriber_with(20, 1);
+    Work::new(cluster, batch, |counters| counters.sent(Kind::Rumors), 4 * 20)
+}
+
+fn publisher() -> Box<Work> {
+    let (cluster, _) = subscriber_with(0, 1);
+    Work::new(cluster, Batch::default(), |counters| counters.sent(Kind::Rumors), 4 * 20)
 }
 
 fn known_rumors() -> Box<Work> {
@@ -195,11 +214,24 @@ fn receive(mut work: Box<Work>) -> Box<Work> {
 
 #[library_benchmark]
 #[bench::ping_and_ack(setup = pings, config = near(counts::PING_AND_ACK), teardown = check)]
+#[bench::lone_rumors(setup = lone_rumors, config = near(counts::LONE_RUMORS), teardown = check)]
 fn answer(mut work: Box<Work>) -> Box<Work> {
     let Work { cluster, batch, .. } = &mut *work;
     let mut buf = [0; DATAGRAM];
     for input in batch.inputs() {
         cluster.input(black_box(input));
+        while black_box(cluster.node.poll_transmit(cluster.now, &mut buf)).is_some() {}
+    }
+    work
+}
+
+#[library_benchmark]
+#[bench::publications(setup = publisher, config = near(counts::PUBLICATIONS), teardown = check)]
+fn publish(mut work: Box<Work>) -> Box<Work> {
+    let (cluster, mut buf) = (&mut work.cluster, [0; DATAGRAM]);
+    let publication = Publication { topic: Topic::from_u64(1), class: Class::Urgent, payload: &[0x5a; 64] };
+    for _ in 0..20 {
+        cluster.input(black_box(Input::Publish(publication)));
         while black_box(cluster.node.poll_transmit(cluster.now, &mut buf)).is_some() {}
     }
     work
@@ -304,5 +336,5 @@ fn decode((bytes, binding): (Vec<u8>, Binding)) -> (Vec<u8>, usize) {
     (bytes, records)
 }
 
-library_benchmark_group!(name = paths, benchmarks = [answer, receive, send, live, decode]);
+library_benchmark_group!(name = paths, benchmarks = [answer, publish, receive, send, live, decode]);
 main!(library_benchmark_groups = paths);

@@ -101,6 +101,7 @@ mod config;
 mod error;
 mod event;
 mod excerpt;
+mod hint;
 #[cfg(feature = "serde")]
 mod human_duration;
 mod id;

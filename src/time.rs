@@ -37,7 +37,9 @@ impl Instant {
     /// Returns the time that has passed since `earlier`, or zero if `earlier` is later than this instant.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Span {
-        Span(if self.0 > earlier.0 { self.0.abs_diff(earlier.0) } else { 0 })
+        // In this form, the compiler needs no branch.
+        let later = if self.0 > earlier.0 { self.0 } else { earlier.0 };
+        Span(later.wrapping_sub(earlier.0) as u64)
     }
 }
 

@@ -4,7 +4,7 @@ use std::io::ErrorKind::{Interrupted, WouldBlock};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant as Clock};
 
-use bruit::{BootId, Class, Event, Identity, Input, Instant, Name, Node, Order, Publication};
+use bruit::{BootId, Class, Event, Identity, Input, Instant, Name, Node, Order, Publication, Topic};
 use mio::net::UdpSocket;
 use mio::{Events, Interest, Poll, Token};
 
@@ -90,6 +90,7 @@ pub fn bruit(spins: bool) -> Game {
 /// An application that drives a node, as `examples/own_loop.rs` shows it.
 struct Application {
     node: Node,
+    topic: Topic,
     port: Port,
     started: Clock,
     buf: Vec<u8>,
@@ -106,7 +107,7 @@ impl Application {
         let boot = BootId::from_u64(seed);
         let identity = Identity { name, cluster: "hop", addr: port.addr(), boot, zone: "", tags: &[] };
         let node = Node::new(params, &identity, seed, Instant::ZERO).expect("a valid identity");
-        let mut application = Self { node, port, started: Clock::now(), buf, datagram, arrived: None };
+        let mut application = Self { node, topic: topic(), port, started: Clock::now(), buf, datagram, arrived: None };
         application.step(Input::Subscribe { topic: Some(topic()), order: Order::Arrival });
         application.step(Input::Join(seeds));
         application
@@ -134,7 +135,7 @@ impl Application {
 
 impl Player for Application {
     fn send(&mut self, number: u64) {
-        self.step(Input::Publish(Publication { topic: topic(), class: Class::Urgent, payload: &message(number) }));
+        self.step(Input::Publish(Publication { topic: self.topic, class: Class::Urgent, payload: &message(number) }));
     }
 
     fn receive(&mut self) -> Option<u64> {

@@ -365,9 +365,20 @@ impl Cluster {
     /// Writes `count` full datagrams of urgent rumors of 64 bytes. `origins` peers take turns, and each publishes `row`
     /// rumors in succession. `next` is the number of rumors written so far, and this call increases it.
     pub fn rumors(&mut self, count: usize, origins: usize, row: u64, next: &mut u64) -> Batch {
+        self.rumors_in_groups(count, RUMORS_IN_FULL, (origins, row), next)
+    }
+
+    /// Does the same as [`Self::rumors`] with `together` rumors in each datagram.
+    pub fn rumors_in_groups(
+        &mut self,
+        count: usize,
+        together: usize,
+        (origins, row): (usize, u64),
+        next: &mut u64,
+    ) -> Batch {
         let mut batch = Batch::default();
         for _ in 0..count {
-            let numbers = *next..*next + RUMORS_IN_FULL as u64;
+            let numbers = *next..*next + together as u64;
             let from = (*next as usize / RUMORS_IN_FULL + 7) % self.peers.len();
             *next = numbers.end;
             let len = self.write(from, false, |peers, writer| {

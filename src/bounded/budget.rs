@@ -37,9 +37,16 @@ impl TokenBucket {
     pub fn spend(&mut self, now: Instant, tokens: u32) -> bool {
         let paid = self.covers(now, tokens);
         if paid {
-            self.full_at = now + self.refill_time(now, tokens);
+            self.take(now, tokens);
         }
         paid
+    }
+
+    /// Takes `tokens` that the bucket is known to [hold](Self::covers).
+    #[inline(always)]
+    pub fn take(&mut self, now: Instant, tokens: u32) {
+        debug_assert!(self.covers(now, tokens));
+        self.full_at = now + self.refill_time(now, tokens);
     }
 
     /// Returns the time that the bucket would need to become full again if `tokens` were taken now.

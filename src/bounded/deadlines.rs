@@ -1,6 +1,7 @@
 //! Timers in a binary heap: each key has at most one deadline.
 
 use super::boxed_slice;
+use crate::hint::cold_path;
 use crate::time::Instant;
 
 /// The deadlines of the keys `0..capacity`. If `n` keys have a deadline, it takes O(log n) steps to set or cancel one,
@@ -63,6 +64,7 @@ impl Deadlines {
     #[inline]
     pub fn set_earlier(&mut self, key: u32, at: Instant) {
         if self.get(key).is_none_or(|due| at < due) {
+            cold_path();
             self.set(key, at);
         }
     }

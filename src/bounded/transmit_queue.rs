@@ -134,10 +134,15 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     }
 
     /// Begins a new burst: one datagram, or several to one receiver. Each item can be sent once in a burst.
+    #[inline(always)]
     pub fn begin_burst(&mut self) {
-        if self.burst_len == 0 {
-            return;
+        if self.burst_len > 0 {
+            self.forget_burst();
         }
+    }
+
+    #[cold]
+    fn forget_burst(&mut self) {
         match self.burst.get(..self.burst_len as usize).filter(|sent| sent.len() < self.in_burst.len()) {
             Some(sent) => sent.iter().for_each(|slot| self.in_burst[*slot as usize / 64] = 0),
             None => self.in_burst.fill(0),

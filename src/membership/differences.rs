@@ -185,6 +185,7 @@ impl Differences {
         }
     }
 
+    #[cold]
     #[inline(never)]
     fn forget_peer(&mut self, kind: FingerprintKind, peer: (u32, BootId)) {
         if let Some(at) = self.find(kind, peer) {

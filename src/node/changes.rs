@@ -58,6 +58,7 @@ impl Node {
         }
     }
 
+    #[cold]
     #[inline(never)]
     fn report_all_changes(&mut self) {
         let now = self.cx.now;

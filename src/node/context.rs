@@ -215,12 +215,14 @@ impl Context {
     }
 
     /// Sets a timer, unless it is set for an earlier time already.
+    #[inline(always)]
     pub(super) fn arm_earlier(&mut self, timer: Timer, at: Instant) {
         if self.division.needs(timer) {
             self.timers.set_earlier(self.timer_keys.key(timer), at);
         }
     }
 
+    #[inline(always)]
     pub(super) fn is_armed(&self, timer: Timer) -> bool {
         self.timers.get(self.timer_keys.key(timer)).is_some()
     }

@@ -95,6 +95,7 @@ const fn is_about_rumors(message: &Message) -> bool {
         message,
         Message::Gossip { .. }
             | Message::Rumors
+            | Message::LoneRumor { .. }
             | Message::RumorWants { .. }
             | Message::RumorSupply { .. }
             | Message::RumorFeedback { .. }
@@ -197,6 +198,7 @@ impl Node {
     }
 
     #[cold]
+    #[inline(never)]
     fn tell_loops_sometimes(&mut self, sender: &Sender) {
         let count = self.cx.division.part.count();
         if sender.slot.is_some() && self.cx.rng.below(TELL_ONE_IN) == 0 {

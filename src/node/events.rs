@@ -2,6 +2,7 @@
 
 use crate::bounded::Ring;
 use crate::event::Event;
+use crate::hint::cold_path;
 use crate::measure::Counters;
 use crate::rumor::RumorRef;
 
@@ -32,6 +33,7 @@ impl Events {
     #[inline(always)]
     pub(super) fn emit_rumor(&mut self, rumor: RumorRef, counters: &mut Counters) {
         if self.lost > 0 || !self.ring.push_with(|| Event::Rumor(rumor)) {
+            cold_path();
             self.lost += 1;
             counters.events_lost += 1;
         }

@@ -53,6 +53,7 @@ impl Context {
 impl Node {
     /// Reports the sender of a section that contained something that cannot be true.
     #[cold]
+    #[inline(never)]
     pub(super) fn report_implausible(&mut self, sender: &Sender) {
         let now = self.cx.now;
         let Some(what) = self.cx.implausible.found.take() else { return };

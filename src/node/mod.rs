@@ -76,6 +76,7 @@ use crate::config::Params;
 use crate::error::{ConfigError, Refusal};
 use crate::event::Event;
 use crate::excerpt::debug_with_excerpt;
+use crate::hint::cold_path;
 use crate::id::Topic;
 use crate::id::{BootId, ClusterKey, Incarnation, Name, NodeId};
 use crate::membership::{CookieIssuer, LOCAL_SLOT, TagsError, encode_tags, protocols};
@@ -371,6 +372,7 @@ impl Node {
                 self.on_received(from, bytes);
                 Ok(())
             }
+            Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, publication),
             _ => self.on_input(input),
         };
         self.report_changes();
@@ -457,10 +459,9 @@ impl Node {
 
     fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.congested {
-            self.members.push_new_updates(&mut self.cx);
-            self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);
-            if self.states.own_writes.unsent {
-                self.send_writes_to_bridges();
+            if self.members.has_updates_to_push() || self.states.has_state_to_push() {
+                cold_path();
+                self.push_updates_and_state();
             }
             if let Some(transmit) = self.push_rumors(buf) {
                 return Some(transmit);
@@ -473,6 +474,16 @@ impl Node {
             }
         }
         None
+    }
+
+    /// Queues the datagrams for new updates and state that do not wait for a gossip round.
+    #[inline(never)]
+    fn push_updates_and_state(&mut self) {
+        self.members.push_new_updates(&mut self.cx);
+        self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);
+        if self.states.own_writes.unsent {
+            self.send_writes_to_bridges();
+        }
     }
 
     /// Returns the next unread event.

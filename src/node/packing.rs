@@ -60,9 +60,15 @@ impl Context {
     /// Returns the time of the next gossip round: one interval from now. If `gossip_phase` is set, the rounds have
     /// fixed times instead, and this is the next of them.
     pub(super) fn next_round(&self) -> Instant {
-        let now = self.now;
-        let interval = self.params.gossip_interval;
-        let Some(phase) = self.params.gossip_phase else { return now + interval };
+        match self.params.gossip_phase {
+            None => self.now + self.params.gossip_interval,
+            Some(phase) => self.next_fixed_round(phase),
+        }
+    }
+
+    #[cold]
+    fn next_fixed_round(&self, phase: Span) -> Instant {
+        let (now, interval) = (self.now, self.params.gossip_interval);
         let first = self.me.started_at + phase;
         let ago = now.since(first).as_nanos();
         let next = first + Span::nanos((ago / interval.as_nanos() + 1) * interval.as_nanos());
@@ -275,7 +281,8 @@ impl Node {
         // Two kinds of messages get only updates. New rumors are pushed in many datagrams at once, and everything else
         // can wait for a gossip round. Feedback about known rumors goes to the member that has just sent them, and that
         // member has most of the rumors and state that this node could add.
-        let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
+        let only_updates =
+            matches!(message, Message::Rumors | Message::LoneRumor { .. } | Message::RumorFeedback { .. });
         // Members of other zones get rumors and state only through bridges, the members that exchange data between
         // zones.
         let is_near = !self.members.is_far(receiver);

@@ -4,6 +4,7 @@
 use core::net::SocketAddr;
 
 use crate::error::DropReason;
+use crate::hint::cold_path;
 use crate::id::{BootId, NodeId};
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
@@ -79,6 +80,7 @@ impl Members {
         self.heard_anybody_at = now;
         member.counter = member.counter.max(counter);
         if member.state == State::Dead && silent_for > cx.params.ack_prior {
+            cold_path();
             // The member is alive although it was declared dead. The ping contains this claim, so that the member can
             // refute it.
             self.probe(cx, slot);
@@ -107,10 +109,12 @@ impl Node {
             Phase::Idle | Phase::Left => return Err(DropReason::NotRunning.into()),
         }
         if bytes.len() > MAX_MAX_DATAGRAM {
+            cold_path();
             return Err(DropReason::Long.into());
         }
         let datagram = Datagram::parse_for(bytes, self.cx.division.part.count())?;
         if !was_passed && self.cx.is_for_another_loop(&datagram) {
+            cold_path();
             return Ok(());
         }
         let header = &datagram.header;
@@ -174,6 +178,7 @@ impl Node {
             opened => opened?,
         };
         if receiver.is_none() && sections.into_iter().any(|s| !s.introduces(header.sender)) {
+            cold_path();
             return Err(DropReason::Unbound.into());
         }
         if let Some(slot) = sender.slot {
@@ -208,6 +213,7 @@ impl Node {
     pub(super) fn note_verified(&mut self, slot: u32, sender: &Sender, counter: u64, len: usize) {
         self.members.note_datagram(&mut self.cx, slot, counter);
         if self.members.zones.is_any_known() {
+            cold_path();
             self.members.note_received_from(&mut self.cx, slot, len);
         }
         self.members.paths.note_received(slot, sender.boot.tag(), len);

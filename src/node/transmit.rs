@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use crate::hint::cold_path;
 use crate::id::BootId;
 use crate::membership::Zones;
 use crate::membership::nonce::{self, Nonce};
@@ -90,14 +91,19 @@ impl Node {
         self.write_with(outgoing, outgoing.message, buf)
     }
 
-    /// Does the same as [`Self::write_datagram`] for new rumors. Most datagrams of a busy cluster are of this kind.
+    /// Does the same as [`Self::write_datagram`] for a message with new rumors, and takes its bytes from their budget.
+    /// The caller must have checked that the budgets cover a whole datagram. Most datagrams of a busy cluster are of this kind.
+    #[inline(always)]
     pub(super) fn write_rumor_datagram(
         &mut self,
         to: SocketAddr,
         receiver: Receiver,
+        message: Message,
         buf: &mut [u8],
     ) -> Option<Transmit> {
-        self.write_with(&Outgoing { to, receiver, message: Message::Rumors }, Message::Rumors, buf)
+        let transmit = self.write_with(&Outgoing { to, receiver, message }, message, buf)?;
+        self.cx.budgets.rumor_bytes.take(self.cx.now, transmit.len as u32);
+        Some(transmit)
     }
 
     /// Writes `message` as a datagram to the receiver of `outgoing`.
@@ -116,6 +122,7 @@ impl Node {
         }
         let (slot, boot) = self.members.resolve(outgoing.receiver);
         if !self.is_permitted(message, slot) {
+            cold_path();
             self.cx.counters.budget_held += 1;
             self.members.withdraw_padded_ping(outgoing);
             return None;
@@ -141,6 +148,7 @@ impl Node {
             self.members.request_longer_datagrams(&mut self.cx, slot, writer.needed());
         }
         if writer.is_empty() {
+            cold_path();
             return None;
         }
         self.cx.me.counter = counter;
@@ -155,10 +163,14 @@ impl Node {
     }
 
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their answers
-    /// are always permitted.
+    /// are always permitted. For a lone rumor, the limits were checked before.
     #[inline(always)]
     fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
         if message.is_immediate() {
+            return true;
+        }
+        if let Message::LoneRumor { .. } = message {
+            self.cx.budgets.datagrams.take(self.cx.now, 1);
             return true;
         }
         let (now, zones) = (self.cx.now, &self.members.zones);
@@ -193,8 +205,8 @@ impl Node {
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
         debug_assert!(!matches!(message, Message::PaddedPing { .. }) || len == room, "its ack proves a length");
-        if !is_immediate && !self.cx.budgets.bytes.spend(now, len as u32) {
-            self.cx.counters.budget_held += 1;
+        if !is_immediate {
+            self.cx.budgets.bytes.take(now, len as u32);
         }
         self.cx.counters.datagrams_sent += 1;
         self.cx.counters.bytes_sent += len as u64;
@@ -202,6 +214,7 @@ impl Node {
         if let Some(slot) = slot {
             self.recent_receivers.note(self.cx.me.counter, slot);
             if self.members.zones.is_any_known() {
+                cold_path();
                 self.members.zones.note_sent(now, slot, len, !is_immediate);
             }
             self.members.note_fill(&mut self.cx, slot, message, (len, room));

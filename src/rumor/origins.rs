@@ -90,6 +90,11 @@ impl Origin {
         (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
     }
 
+    /// Notes a rumor that has arrived while this node does not know yet where the rumors of this origin begin for it.
+    pub fn note_rumor_while_starting(&mut self, sequence: u64) {
+        self.maybe_before_join = self.maybe_before_join.max(sequence - 1);
+    }
+
     /// Notes that a rumor of this origin is no longer retained.
     #[inline(always)]
     pub fn note_eviction(&mut self, sequence: u64) {

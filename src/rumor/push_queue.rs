@@ -11,6 +11,7 @@ use super::batch_head::BatchHead;
 use super::ranks::DEGREE_MAX;
 use super::stream_links::LINKS_MAX;
 use crate::bounded::boxed_slice;
+use crate::hint::cold_path;
 use crate::time::Instant;
 
 /// The maximum number of peers that get one batch.
@@ -85,6 +86,7 @@ impl PushQueue {
     #[inline(always)]
     pub fn push(&mut self, rumor: u32) -> bool {
         if self.end - self.begin == self.rumors.len() / 2 {
+            cold_path();
             return false;
         }
         if self.end == self.rumors.len() {
@@ -128,6 +130,12 @@ impl PushQueue {
         self.begin == self.end
     }
 
+    /// Returns the rumor in the queue, if there is exactly one.
+    #[must_use]
+    pub fn lone(&self) -> Option<u32> {
+        (self.end - self.begin == 1).then(|| self.rumors[self.begin])
+    }
+
     /// Whether a batch is being forwarded now.
     #[must_use]
     pub const fn has_batch(&self) -> bool {
@@ -145,12 +153,15 @@ impl PushQueue {
     }
 
     /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to `bridges` (members of other zones).
+    #[inline(always)]
     pub fn begin_batch(&mut self, peers: &[u32], bridges: &[u32]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
         self.head.clear();
         self.peers.clear();
-        self.peers.extend(peers.iter().chain(bridges).copied().map(Peer::new));
+        for list in [peers, bridges] {
+            list.iter().for_each(|slot| self.peers.push(Peer::new(*slot)));
+        }
         (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
     }
 
@@ -222,6 +233,12 @@ impl PushQueue {
         self.peers.get(self.current_peer).and_then(|peer| peer.event_loop)
     }
 
+    /// Returns the slot of the current peer, unless the batch is divided among its event loops.
+    #[must_use]
+    pub fn peer_with_one_loop(&self) -> Option<u32> {
+        self.peers.get(self.current_peer).filter(|peer| peer.event_loop.is_none()).map(|peer| peer.slot)
+    }
+
     /// Returns the number of peers and event loops that have got the current batch already.
     #[must_use]
     pub const fn turn(&self) -> usize {
@@ -230,6 +247,7 @@ impl PushQueue {
 
     /// Notes that the next `count` rumors were sent to the current peer or skipped for it. After the last rumor of the
     /// batch, the next peer follows. After the last peer, the batch ends.
+    #[inline(always)]
     pub fn advance(&mut self, count: usize) {
         self.handled += count;
         debug_assert!(self.handled <= self.batch_len);

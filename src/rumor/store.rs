@@ -116,6 +116,9 @@ pub struct Room(usize);
 /// The minimum number of hash cells for each rumor that the store can hold.
 const CELLS_PER_RUMOR: usize = 2;
 
+/// The number of entries that are made usable together. They fill about one page of memory.
+const ENTRIES_AT_ONCE: usize = 64;
+
 /// The retained rumors, in the order of their arrival.
 #[derive(Debug)]
 pub struct RumorStore {
@@ -202,6 +205,7 @@ impl RumorStore {
 
     /// Returns the payload of the rumor at an index. The index must hold a rumor.
     #[must_use]
+    #[inline(always)]
     pub fn payload(&self, index: u32) -> &[u8] {
         debug_assert!(self.holds(index), "the bytes of a removed rumor may belong to another one");
         let entry = &self.entries[index as usize];
@@ -268,12 +272,6 @@ impl RumorStore {
         (self.len > 0).then(|| (self.oldest as u32, &self.entries[self.oldest]))
     }
 
-    /// Whether a payload of `len` bytes fits without removing any rumor.
-    #[must_use]
-    pub fn has_room(&self, len: usize) -> bool {
-        self.room_for(len).is_some()
-    }
-
     /// Returns the room for a payload of `len` bytes, or `None` if a rumor must be removed first.
     #[must_use]
     #[inline(always)]
@@ -320,6 +318,7 @@ impl RumorStore {
 
     /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
     /// oldest begins, because a full ring would then look like an empty one.
+    #[inline(always)]
     fn room_at(&self, len: usize) -> Option<usize> {
         if self.len == 0 {
             return (len <= self.bytes.len()).then_some(0);
@@ -342,19 +341,21 @@ impl RumorStore {
         }
     }
 
-    /// Stores a rumor that is not in the store yet, and returns its index. Returns `None` and changes nothing if there
-    /// is no room.
-    #[must_use]
+    /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned. Returns its
+    /// index.
     #[inline(always)]
-    pub fn push(&mut self, draft: &NewRumor<'_>) -> Option<u32> {
-        Some(self.push_into(self.room_for(draft.payload.len())?, draft))
-    }
-
-    /// Does the same as [`RumorStore::push`] with the room that [`RumorStore::room_for`] has just returned.
-    #[inline(always)]
-    pub fn push_into(&mut self, room: Room, draft: &NewRumor<'_>) -> u32 {
+    pub fn push_into(&mut self, Room(offset): Room, draft: &NewRumor<'_>) -> u32 {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
-        self.push_run(room, core::iter::once(*draft))
+        let (index, number) = (self.wrapped(self.oldest + self.len), self.next_number);
+        debug_assert!(self.len < self.capacity, "there is a free entry");
+        if self.entries.len() <= index {
+            self.use_entries(index + 1);
+        }
+        let cell = &mut self.cells[cell_of(draft.origin, draft.sequence, self.cells.len())];
+        self.entries[index] = RetainedRumor::new(draft, offset as u32, core::mem::replace(cell, number));
+        self.bytes[offset..][..draft.payload.len()].copy_from_slice(draft.payload);
+        self.note_pushed(1, offset + Self::bytes_for(draft.payload));
+        index as u32
     }
 
     /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
@@ -377,15 +378,21 @@ impl RumorStore {
         for (entry, draft) in entries.iter().zip(run) {
             bytes[entry.offset as usize..][..draft.payload.len()].copy_from_slice(draft.payload);
         }
-        (self.head, self.len, self.next_number) = (offset, self.len + count, number);
+        self.note_pushed(count, offset);
+        first as u32
+    }
+
+    /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
+    #[inline(always)]
+    fn note_pushed(&mut self, count: usize, head: usize) {
+        (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
         debug_assert!(
             self.len == count || self.head != self.entries[self.oldest].offset as usize,
             "a full ring would look like an empty one"
         );
-        first as u32
     }
 
-    /// Makes the first `len` entries usable. Their memory was allocated at the start.
+    /// Makes at least the first `len` entries usable. Their memory was allocated at the start.
     #[cold]
     fn use_entries(&mut self, len: usize) {
         let blank = NewRumor {
@@ -399,7 +406,7 @@ impl RumorStore {
             hops: 0,
             payload: &[],
         };
-        self.entries.resize(len, RetainedRumor::new(&blank, 0, 0));
+        self.entries.resize(len.next_multiple_of(ENTRIES_AT_ONCE).min(self.capacity), RetainedRumor::new(&blank, 0, 0));
     }
 }
 
@@ -418,7 +425,7 @@ mod tests {
         let mut full_of_bytes = 0;
         for n in 1..10_000_u64 {
             let payload: Vec<u8> = (0..rng.below(longest)).map(|i| (n as u8).wrapping_add(i as u8)).collect();
-            while !store.has_room(payload.len()) {
+            while store.room_for(payload.len()).is_none() {
                 full_of_bytes += u32::from((store.len() as usize) < rumors);
                 store.pop();
                 model.pop_front();
@@ -435,7 +442,7 @@ mod tests {
                 hops: 0,
                 payload: &payload,
             };
-            let index = store.push(&draft).expect("there is room");
+            let index = store.push_into(store.room_for(payload.len()).expect("there is room"), &draft);
             model.push_back((origin, sequence, index, payload));
             assert_eq!(store.len() as usize, model.len());
             assert!(store.bytes_used() as usize >= model.iter().map(|(.., p)| p.len()).sum());
@@ -473,6 +480,6 @@ mod tests {
     #[test]
     fn one_payload_may_fill_the_store() {
         let store = RumorStore::new(4, 100);
-        assert!(store.has_room(100) && !store.has_room(101));
+        assert!(store.room_for(100).is_some() && store.room_for(101).is_none());
     }
 }

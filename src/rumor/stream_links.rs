@@ -11,6 +11,7 @@
 //! stream to the node.
 
 use crate::bounded::NONE;
+use crate::hint::cold_path;
 use crate::time::{Instant, Span};
 
 /// The maximum number of links that a node has for one stream.
@@ -101,6 +102,7 @@ impl StreamLinks {
     #[inline(always)]
     pub fn note_rumor(&mut self, now: Instant, pause: Span, pause_max: Span, from: Option<(u32, u8)>) {
         if pause > pause_max {
+            cold_path();
             *self = Self { version: self.version, ..Self::default() };
         }
         self.in_succession += u8::from(!self.is_stream());
@@ -226,7 +228,15 @@ impl StreamLinks {
     #[inline(always)]
     pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
-        !self.branches() && self.eager_peers().all(leads_back)
+        if self.branches() {
+            return false;
+        }
+        for link in self.links() {
+            if !link.is_lazy() && !leads_back(link.slot()) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Whether this node pushes the stream to so many peers that [`StreamLinks::leads_only_back`] cannot hold.
@@ -237,6 +247,7 @@ impl StreamLinks {
 
     /// Whether this node pushes the stream to a peer.
     #[must_use]
+    #[inline(always)]
     pub fn is_eager(&self, slot: u32) -> bool {
         // Without an early exit, the search takes two vector instructions. It runs for each copy of a rumor.
         self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))

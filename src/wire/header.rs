@@ -27,6 +27,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 use super::checksum::checksum;
 use super::section::{self, CheckExtension, Sections};
 use crate::error::DropReason;
+use crate::hint::cold_path;
 use crate::id::{BootId, ClusterKey, NodeId};
 use crate::seal::{KeyId, TAG_LEN};
 
@@ -228,10 +229,12 @@ impl<'a> Datagram<'a> {
             [magic, version, _] => return Err(reason_to_refuse(magic, version)),
         };
         if raw.flags & !(FLAG_INTRO | FLAG_BOUND) != 0 || raw.event_loop >= loops {
+            cold_path();
             return Err(DropReason::ReservedBits);
         }
         let bound = raw.flags & FLAG_BOUND != 0;
         if !bound && raw.receiver.get() != 0 {
+            cold_path();
             return Err(DropReason::ReservedBits);
         }
         let intro = if raw.flags & FLAG_INTRO == 0 {
@@ -242,6 +245,7 @@ impl<'a> Datagram<'a> {
         };
         let body_at = if intro.is_some() { HEADER + INTRO } else { HEADER };
         if bytes.len() < body_at + check {
+            cold_path();
             return Err(DropReason::Short);
         }
         Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
@@ -317,6 +321,7 @@ impl<'a> Datagram<'a> {
         check_extension: impl CheckExtension,
     ) -> Result<Sections<'a>, DropReason> {
         if !self.has_right_checksum(binding) {
+            cold_path();
             return Err(DropReason::Corrupt);
         }
         Sections::check_all(self.body(), check_extension)

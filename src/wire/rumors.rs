@@ -72,6 +72,12 @@ impl Rumor<'_> {
         writer.push_with(Kind::Rumors, &self.fixed_part(), self.payload)
     }
 
+    /// Adds the rumor to an empty datagram, into which it must fit.
+    #[inline(always)]
+    pub(crate) fn write_first(&self, writer: &mut Writer<'_>) {
+        writer.push_first_with(Kind::Rumors, &self.fixed_part(), self.payload);
+    }
+
     /// Does the same as [`Rumor::write`] for one of many rumors.
     #[must_use]
     #[inline(always)]
@@ -234,6 +240,12 @@ impl<'a> Rumors<'a> {
     /// Returns the next rumor without taking it. The section must have been checked.
     pub(crate) fn first(&self) -> Option<&'a RumorView> {
         split(self.rest).map(|(rumor, _)| rumor)
+    }
+
+    /// Returns the rumor if exactly one is left. The section must have been checked.
+    #[inline(always)]
+    pub(crate) fn lone(&self) -> Option<&'a RumorView> {
+        split(self.rest).filter(|(_, after)| after.is_empty()).map(|(rumor, _)| rumor)
     }
 
     /// Whether the next `count` rumors have the same origin. The section must have been checked.

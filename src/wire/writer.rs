@@ -191,6 +191,14 @@ impl<'b> Writer<'b> {
         self.buf[begin..self.len].copy_from_slice(record.as_bytes());
     }
 
+    /// Does the same as [`Writer::push_first`] for a record that consists of a fixed part and a part of variable length.
+    /// The caller must make sure that it fits.
+    #[inline(always)]
+    pub(super) fn push_first_with<T: IntoBytes + Immutable>(&mut self, kind: Kind, fixed: &T, tail: &[u8]) {
+        self.push_first(kind, fixed);
+        self.append(tail);
+    }
+
     /// Adds one record that consists of a fixed part and a part of variable length. Returns `false`, and changes
     /// nothing, if it does not fit.
     #[must_use]
@@ -404,6 +412,7 @@ impl<'b> Writer<'b> {
     }
 
     /// Appends bytes to the last section.
+    #[inline(always)]
     fn append(&mut self, bytes: &[u8]) {
         debug_assert!(self.len + bytes.len() <= self.max, "the checksum keeps its room");
         self.buf[self.len..][..bytes.len()].copy_from_slice(bytes);

@@ -473,9 +473,9 @@ fn replaced_starts_leave_the_root() {
     assert_eq!(desk.root(), 0);
 }
 
-/// Draws the rumors of a datagram. Most have the next sequence number of their origin, but some are duplicates or leave
+/// Draws `count` rumors for a datagram. Most have the next sequence number of their origin, but some are duplicates or leave
 /// a gap. `last` has the highest number so far for each of the two origins.
-fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], len_max: u32) -> Vec<Heard> {
+fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], count: usize, len_max: u32) -> Vec<Heard> {
     let class = Class::ALL[rng.below(3) as usize];
     // Runs of a single origin have code of their own.
     let only = (rng.below(3) == 0).then(|| rng.below(2) as usize);
@@ -498,13 +498,14 @@ fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], len_max: u32) -> Vec<Hear
             payload: vec![sequence as u8; rng.below(len_max) as usize],
         }
     };
-    (0..8).map(draw).collect()
+    (0..count).map(draw).collect()
 }
 
-/// A node processes successive rumors that are in order together. An expired rumor makes it process the next ones of
-/// the same origin one by one. So the second node of this test gets an expired rumor before each real one.
-#[test]
-fn runs_have_the_same_effect_as_single_rumors() {
+/// Gives two nodes the same drawn rumors, `count` in each datagram, and compares what they do.
+///
+/// An expired rumor makes a node process the next ones of the same origin on the general path, one by one. So the second node
+/// gets an expired rumor before each real one.
+fn compare_with_general_path(count: usize) {
     for seed in 0..30 {
         let mut rng = Rng::from_seed(seed);
         let [mut together, mut singly] = [(); 2].map(|()| Desk::new(limits()));
@@ -517,9 +518,9 @@ fn runs_have_the_same_effect_as_single_rumors() {
             }
         }
         let mut last = [0; 2];
-        for step in 0..200 {
+        for step in 0..1_600 / count {
             // With short payloads the entries of the store are used up first, and with long ones its bytes.
-            let rumors = mostly_in_order(&mut rng, &mut last, if step % 100 < 50 { 20 } else { 70 });
+            let rumors = mostly_in_order(&mut rng, &mut last, count, if step * count % 800 < 400 { 20 } else { 70 });
             let expired = |heard: &Heard| Heard { age_us: u32::MAX, payload: vec![], ..heard.clone() };
             let interleaved = rumors.iter().flat_map(|heard| [expired(heard), heard.clone()]);
             let (from, waits) = (CAST[1 + rng.below(2) as usize], rng.below(20) == 0);
@@ -530,4 +531,42 @@ fn runs_have_the_same_effect_as_single_rumors() {
         }
         assert!(together.node.counters().rumors_new > 1_000, "seed {seed}");
     }
+}
+
+#[test]
+fn runs_have_the_same_effect_as_the_general_path() {
+    compare_with_general_path(8);
+}
+
+#[test]
+fn lone_rumors_have_the_same_effect_as_the_general_path() {
+    compare_with_general_path(1);
+}
+
+/// The first node sends each of its rumors at once. The second one sends two at a time, so they never travel alone.
+#[test]
+fn peers_get_the_same_copies_of_lone_rumors_as_of_batches() {
+    let copies = [1, 2].map(|together| {
+        let (mut desk, mut copies) = (Desk::new(limits()), [Vec::new(), Vec::new()]);
+        for round in 1..=30_u8 {
+            let publication = Publication { topic: Topic::new("letters"), class: Class::Urgent, payload: &[round; 9] };
+            desk.node.handle_input(desk.now, Input::Publish(publication)).expect("a member may publish");
+            if round % together > 0 {
+                continue;
+            }
+            for (to, records) in desk.drain() {
+                copies[usize::from(to.addr == CAST[2].addr)].extend(records);
+            }
+            if round == 20 {
+                let id = desk.node.published().expect("it has published");
+                let known = RumorIds { origin: id.origin, boot: id.boot, base: id.sequence - 1, which: 1 };
+                desk.hand(CAST[2], &[Record::Feedback(known)]);
+            }
+        }
+        copies
+    });
+    assert_eq!(copies[0].each_ref().map(Vec::len), [30, 20], "the second peer has pruned its link");
+    // An origin becomes a stream with its eighth rumor. In a batch, the seventh then asks for feedback too.
+    let without_seventh = copies.map(|peers| peers.map(|copies| [&copies[..6], &copies[7..]].concat()));
+    assert_eq!(without_seventh[0], without_seventh[1]);
 }

@@ -6,6 +6,7 @@ mod cast;
 #[path = "../common/envelope.rs"]
 mod envelope;
 mod golden;
+mod long_rumors;
 #[path = "../common/pair.rs"]
 mod pair;
 #[path = "../common/record.rs"]

@@ -29,6 +29,8 @@ impl Members {
     /// Takes the next step to find out whether datagrams of `bytes` bytes reach a member. This is called when a
     /// datagram to the member was full, or when something did not fit into one. If it is known that such datagrams do
     /// not arrive, counts and reports this.
+    #[cold]
+    #[inline(never)]
     pub(in crate::node) fn request_longer_datagrams(&mut self, cx: &mut Context, slot: u32, bytes: usize) {
         let now = cx.now;
         let peer = self.path_peer(cx, slot);
@@ -77,6 +79,7 @@ impl Members {
 
     /// Notes that a padded ping is not sent, because a budget does not permit it.
     #[cold]
+    #[inline(never)]
     pub(in crate::node) fn withdraw_padded_ping(&mut self, outgoing: &Outgoing) {
         if let (Message::PaddedPing { .. }, (Some(slot), Some(boot))) =
             (outgoing.message, self.resolve(outgoing.receiver))

@@ -2,6 +2,7 @@
 
 use crate::RumorStart;
 use crate::event::Event;
+use crate::hint::cold_path;
 use crate::id::NodeId;
 use crate::id::RumorId;
 use crate::measure::Counters;
@@ -27,6 +28,13 @@ pub(super) fn report_lost(
     }
 }
 
+/// Emits the event that delivers a rumor.
+#[inline(always)]
+pub(super) fn emit_rumor(cx: &mut Context, rumor: RumorRef) {
+    cx.counters.rumors_delivered += 1;
+    cx.events.emit_rumor(rumor, &mut cx.counters);
+}
+
 impl Rumors {
     /// Delivers a new rumor to the embedder, if it has subscribed to the topic. With [`Order::Origin`], the rumor is
     /// held as long as an earlier one is missing. A rumor from before this node joined is not delivered, unless
@@ -49,20 +57,23 @@ impl Rumors {
         let is_too_early = cx.params.rumor_start == RumorStart::Now && self.joined_at.is_none_or(is_before);
         match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
             Some(Order::Origin) if sequence > complete => {
+                cold_path();
                 self.store.get_mut(index).held = true;
                 let record = self.origins.get_mut(origin);
                 record.held += 1;
                 debug_assert!(record.held <= record.retained, "the payloads of held rumors are retained");
             }
-            Some(Order::Arrival | Order::Origin) => self.emit_rumor(cx, index, age),
+            Some(Order::Arrival | Order::Origin) => emit_rumor(cx, self.new_rumor_ref(index, entry, age)),
             None => {}
         }
         if is_too_early {
+            cold_path();
             // All earlier rumors of this origin were published before this node joined, too.
             self.skip_earlier_rumors(cx, origin, sequence);
             self.note_origin_change(cx, members, origin);
         }
         if sequence < complete && self.origins.get(origin).held > 0 {
+            cold_path();
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
             self.deliver_held(cx, origin, sequence, complete);
         }
@@ -70,12 +81,13 @@ impl Rumors {
         debug_assert!(record.held == 0 || record.window.has_gap(), "a held rumor waits for a missing one");
     }
 
-    /// Emits the event that delivers a rumor.
+    /// Returns a reference to a rumor that has just been stored at `index`. To read it back from the store, the processor
+    /// would have to wait for memory.
     #[inline(always)]
-    fn emit_rumor(&mut self, cx: &mut Context, index: u32, age: Span) {
-        let rumor = self.rumor_ref_with_age(index, age);
-        cx.counters.rumors_delivered += 1;
-        cx.events.emit_rumor(rumor, &mut cx.counters);
+    fn new_rumor_ref(&self, index: u32, rumor: &NewRumor<'_>, age: Span) -> RumorRef {
+        let (&NewRumor { sequence, topic, class, hops, .. }, origin) = (rumor, self.origins.get(rumor.origin));
+        let id = RumorId { origin: origin.id, boot: origin.boot, sequence };
+        RumorRef { id, topic, class, age, hops, len: rumor.payload.len() as u16, index }
     }
 
     /// Delivers the rumors of an origin that had to wait for an earlier one: those after the sequence number `after`
@@ -93,34 +105,29 @@ impl Rumors {
             if let Some(index) = held.filter(|index| self.store.get(*index).held) {
                 let entry = self.store.get_mut(index);
                 entry.held = false;
-                let (age, topic) = (now.since(entry.published_at), entry.topic);
+                let topic = entry.topic;
                 self.origins.get_mut(origin).held -= 1;
                 // The embedder may have unsubscribed meanwhile.
                 if self.subscriptions.order(topic).is_some() {
-                    self.emit_rumor(cx, index, age);
+                    emit_rumor(cx, self.rumor_ref(now, index));
                 }
             }
         }
     }
 
-    #[inline(always)]
-    fn rumor_ref_with_age(&self, index: u32, age: Span) -> RumorRef {
+    /// Returns a reference to a retained rumor, with its present age.
+    pub(super) fn rumor_ref(&self, now: Instant, index: u32) -> RumorRef {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
         RumorRef {
             id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
             topic: entry.topic,
             class: entry.class,
-            age,
+            age: entry.age(now),
             hops: entry.hops,
             len: entry.len(),
             index,
         }
-    }
-
-    /// Returns a reference to a retained rumor, with its present age.
-    pub(super) fn rumor_ref(&self, now: Instant, index: u32) -> RumorRef {
-        self.rumor_ref_with_age(index, now.since(self.store.get(index).published_at))
     }
 
     /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as

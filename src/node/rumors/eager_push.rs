@@ -7,6 +7,7 @@ use crate::id::{NodeId, RumorId};
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::{Bridges, Members};
+use crate::node::messages::Message;
 use crate::node::outbox::Receiver;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::has_fixed_links;
@@ -135,7 +136,7 @@ impl Rumors {
     }
 
     /// Whether any rumor that waits for the next batch is this node's own.
-    fn has_new_own_rumor(&self, cx: &Context) -> bool {
+    pub(super) fn has_new_own_rumor(&self, cx: &Context) -> bool {
         self.push_queue.waiting().iter().any(|index| {
             let origin = self.origins.get(self.store.get(*index).origin);
             self.is_own(cx, origin.id, origin.boot)
@@ -148,9 +149,7 @@ impl Rumors {
         if peer.needs_all {
             return true;
         }
-        let entry = self.store.get(index);
-        let origin = self.origins.get(entry.origin);
-        let links = &origin.links;
+        let origin = self.origins.get(self.store.get(index).origin);
         if peer.part.is_some_and(|part| !part.has(origin.id)) {
             return false;
         }
@@ -159,12 +158,28 @@ impl Rumors {
             // origin sends its rumors to that zone itself.
             return self.is_own(cx, origin.id, origin.boot);
         }
+        self.is_for_near_peer(cx, index, (peer.slot, peer.id), || peer.is_eager)
+    }
+
+    /// Whether the rumor at `index` is pushed to a member that is not in another zone. `is_eager` returns whether the member
+    /// is a peer for eager push.
+    #[inline(always)]
+    pub(super) fn is_for_near_peer(
+        &self,
+        cx: &Context,
+        index: u32,
+        (slot, id): (u32, NodeId),
+        is_eager: impl FnOnce() -> bool,
+    ) -> bool {
+        let entry = self.store.get(index);
+        let origin = self.origins.get(entry.origin);
+        let links = &origin.links;
         if !has_fixed_links(cx, entry.class, links.is_stream()) {
             // This rumor is forwarded at once only to other zones. All other members get it in gossip rounds.
             return false;
         }
-        let is_target = if links.is_stream() { links.is_eager(peer.slot) } else { peer.is_eager };
-        is_target && !entry.is_from(peer.slot) && peer.id != origin.id
+        let is_target = if links.is_stream() { links.is_eager(slot) } else { is_eager() };
+        is_target && !entry.is_from(slot) && id != origin.id
     }
 
     /// Skips the next of the new rumors that are being forwarded (the batch), up to the first one that has to be sent
@@ -179,11 +194,16 @@ impl Rumors {
 
     /// Takes one datagram from the budget for rumors. Returns `false` if this budget, or one of the hard limits on all
     /// traffic, does not permit it.
-    fn spend_on_push(&mut self, cx: &mut Context) -> bool {
+    #[inline(always)]
+    pub(super) fn spend_on_push(&mut self, cx: &mut Context) -> bool {
         let now = cx.now;
         let most = cx.params.max_datagram as u32;
-        let covered = cx.has_budget() && cx.budgets.rumor_bytes.covers(now, most);
-        covered && cx.budgets.rumor_datagrams.spend(now, 1)
+        let covered =
+            cx.has_budget() && cx.budgets.rumor_bytes.covers(now, most) && cx.budgets.rumor_datagrams.covers(now, 1);
+        if covered {
+            cx.budgets.rumor_datagrams.take(now, 1);
+        }
+        covered
     }
 
     /// Writes new rumors that have to be forwarded to the receiver, as many as fit.
@@ -272,11 +292,18 @@ impl Node {
     #[inline]
     pub(in crate::node) fn push_rumors(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         // A node that has left sends nothing, not even rumors that a budget has delayed.
-        if self.rumors.collects() || !self.cx.is_member() { None } else { self.push_batch(buf) }
+        if self.rumors.collects() || !self.cx.is_member() {
+            return None;
+        }
+        match self.rumors.push_queue.lone() {
+            Some(index) => self.push_lone_rumor(index, buf),
+            None => self.push_batch(buf),
+        }
     }
 
+    /// Does the work of [`Self::push_rumors`] for any number of rumors.
     #[inline(never)]
-    fn push_batch(&mut self, buf: &mut [u8]) -> Option<Transmit> {
+    pub(super) fn push_batch(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         let now = self.cx.now;
         loop {
             if !self.rumors.push_queue.has_batch() {
@@ -312,9 +339,8 @@ impl Node {
             }
             let receiver = Receiver::Member(peer, self.members.table.get(peer).boot);
             let before = self.rumors.push_queue.next().map(|(peer, batch)| (peer, batch.len()));
-            if let Some(transmit) = self.write_rumor_datagram(self.members.table.addr(peer), receiver, buf) {
-                let paid = self.cx.budgets.rumor_bytes.spend(now, transmit.len as u32);
-                debug_assert!(paid, "a whole datagram was covered");
+            let to = self.members.table.addr(peer);
+            if let Some(transmit) = self.write_rumor_datagram(to, receiver, Message::Rumors, buf) {
                 if is_far {
                     self.members.check_bridge(&mut self.cx, peer);
                 }

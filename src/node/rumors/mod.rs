@@ -7,6 +7,7 @@
 //! - `runs`: processes the rumors of a run together.
 //! - `deliver`: delivers rumors to the embedder, and evicts the oldest ones.
 //! - `eager_push`: forwards urgent rumors at once.
+//! - `lone`: receives and forwards a rumor that travels alone, with fewer instructions.
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
 //! - `digests`: writes digests, which show the rumors that this node has.
 //! - `repair`: compares digests, requests missing rumors, and finally gives them up.
@@ -22,6 +23,7 @@ mod deliver;
 mod digests;
 mod eager_push;
 mod gossip;
+mod lone;
 mod publish;
 mod receive;
 mod repair;

@@ -2,6 +2,7 @@
 
 use crate::class::Class;
 use crate::error::Refusal;
+use crate::hint::cold_path;
 use crate::id::{RumorId, Topic};
 use crate::limits::Limits;
 use crate::node::context::Context;
@@ -9,7 +10,7 @@ use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
 use crate::node::{Node, Phase, Publication};
-use crate::rumor::{NewRumor, Order, Origin, RumorRef, SequenceWindow};
+use crate::rumor::{NewRumor, Order, Origin, Room, RumorRef, SequenceWindow};
 use crate::time::{Instant, Span};
 use crate::wire::RawSequence;
 
@@ -29,11 +30,7 @@ pub(super) fn payload_max(limits: &Limits) -> usize {
 /// rumors in gossip rounds that depends on feedback.
 #[inline]
 pub(super) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
-    match class {
-        Class::Urgent => true,
-        Class::Normal => is_stream && !cx.params.rumor_rule.feedback,
-        Class::Bulk => false,
-    }
+    (class == Class::Urgent) | ((class == Class::Normal) & is_stream & !cx.params.rumor_rule.feedback)
 }
 
 /// How this node forwards a new rumor.
@@ -66,8 +63,15 @@ impl Route {
     }
 }
 
+/// Returns why a node cannot publish in a phase other than [`Phase::Joined`].
+#[cold]
+const fn refusal_in(phase: Phase) -> Refusal {
+    if matches!(phase, Phase::Idle | Phase::Joining) { Refusal::NotJoined } else { Refusal::NotRunning }
+}
+
 impl Context {
     /// Makes sure that the next gossip round is scheduled, because there is something to send.
+    #[inline]
     pub(in crate::node) fn arm_gossip_round(&mut self) {
         let next = self.next_round();
         self.arm_earlier(Timer::Gossip, next);
@@ -86,16 +90,19 @@ impl Rumors {
         let now = cx.now;
         match cx.phase {
             Phase::Joined => {}
-            Phase::Idle | Phase::Joining => return Err(Refusal::NotJoined),
-            Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
+            phase => return Err(refusal_in(phase)),
         }
         let (got, max) = (publication.payload.len(), payload_max(&cx.params.limits));
         if got > max {
+            cold_path();
             return Err(Refusal::PayloadTooLong { got, max });
         }
         let origin = self.own_origin_or_add(cx)?;
         let sequence = self.origins.get(origin).window.complete() + 1;
-        self.make_room(cx, members, got, publication.class)?;
+        let room = match self.store.room_for(got) {
+            Some(room) => room,
+            None => self.make_room(cx, members, got, publication.class)?,
+        };
         let id = RumorId { origin: cx.me.id, boot: cx.me.boot.tag(), sequence };
         let draft = NewRumor {
             sequence,
@@ -108,10 +115,8 @@ impl Rumors {
             hops: 0,
             payload: publication.payload,
         };
-        let index = self.store.push(&draft).expect("room was made");
-        let (own, bits) = self.origins.with_bits(origin);
-        own.window.mark(bits, sequence, |_, _| ());
-        debug_assert_eq!(own.window.complete(), sequence, "this node's own sequence numbers have no gap");
+        let index = self.store.push_into(room, &draft);
+        self.origins.get_mut(origin).window.mark_next();
         debug_assert!(self.published.is_none_or(|last| last.sequence < sequence), "no sequence number is used twice");
         self.published = Some(id);
         cx.counters.rumors_published += 1;
@@ -142,28 +147,35 @@ impl Rumors {
             None => origins.add(cx.me.id, boot, window, now).ok_or(Refusal::TooManyOrigins { max })?,
         };
         // Sequence numbers have 48 bits. Once they are used up, this instance of the node cannot publish any more.
-        let exhausted = origins.get(slot).window.complete() >= RawSequence::MAX;
-        if exhausted { Err(Refusal::NotRunning) } else { Ok(slot) }
+        if origins.get(slot).window.complete() >= RawSequence::MAX {
+            cold_path();
+            return Err(Refusal::NotRunning);
+        }
+        Ok(slot)
     }
 
-    /// Evicts the oldest rumors until there is room for a payload of `len` bytes.
+    /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
     ///
     /// Fails if this would evict a rumor that was sent to fewer members than one gossip round reaches. If only one
     /// other member had received it, the rumor could be lost with that member. A bulk rumor does not evict any rumor
     /// that is still being sent.
-    fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<(), Refusal> {
+    #[inline(never)]
+    fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
         let peers = (cx.params.fanout as u32).min(members.roster.up_len());
-        let enough = peers.min(self.rumor_sends(cx, members)).max(1);
-        while !self.store.has_room(len) {
-            let Some((index, _)) = self.store.oldest() else { break };
+        let enough = |rumors: &Self, cx: &Context| peers.min(rumors.rumor_sends(cx, members)).max(1);
+        loop {
+            if let Some(room) = self.store.room_for(len) {
+                return Ok(room);
+            }
+            let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
             let sends = self.gossip_queue.status(index).map(|(_, sends)| sends);
-            let is_needed = sends.is_some_and(|sends| sends < enough) || self.push_queue.oldest() == Some(index);
+            let is_needed =
+                sends.is_some_and(|sends| sends < enough(self, cx)) || self.push_queue.oldest() == Some(index);
             if is_needed || class == Class::Bulk && sends.is_some() {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             self.evict_rumor(cx, members);
         }
-        Ok(())
     }
 
     pub(in crate::node) fn on_subscribe(
@@ -219,6 +231,7 @@ impl Rumors {
         self.push_now = true;
         let now = cx.now;
         if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
+            cold_path();
             let within = (cx.params.gossip_interval / EARLY_ROUND_PART).as_micros() as u32;
             let wait = Span::micros(u64::from(cx.rng.below(within.max(1))));
             cx.arm(Timer::Gossip, now + wait);

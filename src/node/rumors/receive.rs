@@ -3,6 +3,7 @@
 use arrayvec::ArrayVec;
 
 use crate::class::Class;
+use crate::hint::cold_path;
 use crate::id::{NodeId, RumorId};
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -58,7 +59,7 @@ impl Members {
 
 impl Rumors {
     /// Processes the rumors in a received datagram.
-    #[inline]
+    #[inline(always)]
     pub(in crate::node) fn on_rumors(
         &mut self,
         cx: &mut Context,
@@ -90,8 +91,11 @@ impl Rumors {
         if travel_time.is_none() {
             cx.unmeasured = sender.slot;
         }
-        if !rumors.is_empty() {
-            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time.unwrap_or_default());
+        let travel_time = travel_time.unwrap_or_default();
+        let is_done = rumors.is_empty()
+            || rumors.lone().is_some_and(|rumor| self.on_lone_rumor(cx, members, sender, rumor, travel_time));
+        if !is_done {
+            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
         }
     }
 
@@ -192,11 +196,7 @@ impl Rumors {
                     self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
                 }
             }
-            Some(Marked::New) => {
-                self.retain_rumor(cx, members, sender, origin, &rumor, age);
-                cx.counters.rumors_new += 1;
-                cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
-            }
+            Some(Marked::New) => self.retain_rumor(cx, members, sender, origin, &rumor, age),
             None => {}
         }
     }
@@ -310,8 +310,7 @@ impl Rumors {
             }
         };
         if starting {
-            let record = self.origins.get_mut(slot);
-            record.maybe_before_join = record.maybe_before_join.max(id.sequence - 1);
+            self.origins.get_mut(slot).note_rumor_while_starting(id.sequence);
         }
         Some(slot)
     }
@@ -336,9 +335,9 @@ impl Rumors {
         marked
     }
 
-    /// Retains a new rumor, delivers it and starts its dissemination.
+    /// Retains and counts a new rumor, delivers it and starts its dissemination. It must be marked as received.
     #[inline(always)]
-    fn retain_rumor(
+    pub(super) fn retain_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -347,7 +346,6 @@ impl Rumors {
         rumor: &Rumor<'_>,
         age: Span,
     ) {
-        // `admit_rumor` has made room already.
         let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now;
         let draft = NewRumor {
@@ -365,6 +363,8 @@ impl Rumors {
         self.note_rumor(cx, members, &draft);
         self.deliver_rumor(cx, members, index, &draft, age);
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
+        cx.counters.rumors_new += 1;
+        cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
     }
 
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
@@ -379,6 +379,7 @@ impl Rumors {
         let amount = self.fresh_origins.add(origin, record);
         self.subtract_from_fingerprint(now, amount);
         if !lacks_none {
+            cold_path();
             self.note_origin_change(cx, members, origin);
         }
     }

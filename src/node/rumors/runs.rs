@@ -11,6 +11,7 @@ use crate::id::RumorId;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
+use crate::node::rumors::deliver::emit_rumor;
 use crate::node::rumors::publish::{Route, has_fixed_links};
 use crate::node::rumors::run::{Accepted, RUN_MAX, Run};
 use crate::rumor::{NewRumor, Room, RumorRef};
@@ -108,8 +109,7 @@ impl Rumors {
             cx.events.emit_rumors(rumors, &mut cx.counters);
         } else {
             for rumor in rumors.filter(|rumor| is_wanted(rumor.topic)) {
-                cx.counters.rumors_delivered += 1;
-                cx.events.emit_rumor(rumor, &mut cx.counters);
+                emit_rumor(cx, rumor);
             }
         }
     }

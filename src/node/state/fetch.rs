@@ -200,6 +200,7 @@ impl States {
         }
     }
 
+    #[cold]
     #[inline(never)]
     fn take_next_step(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now;

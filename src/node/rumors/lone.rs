@@ -1,0 +1,114 @@
+//! Receives and forwards a lone rumor: one that has no other in its datagram, or in the queue for eager push.
+//!
+//! Urgent rumors mostly travel alone, and each hop adds to their latency. A node that has slept finds little of its code
+//! in the processor's caches, so a hop takes longer with each instruction that it touches. The functions here leave out
+//! the loops and tables that pay off only for many rumors.
+//!
+//! Each function has the same effect as its general counterpart in `receive` or `eager_push`. It leaves all unusual
+//! cases to that counterpart.
+
+use crate::hint::cold_path;
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::node::messages::Message;
+use crate::node::outbox::Receiver;
+use crate::node::receive::Sender;
+use crate::node::rumors::Rumors;
+use crate::node::rumors::publish::payload_max;
+use crate::node::{Node, Transmit};
+use crate::time::Span;
+use crate::wire::{
+    Kind, MIN_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, RawRumor, RumorView, SECTION_HEADER, Writer,
+};
+
+/// The length of the longest payload that fits into every datagram.
+const ALWAYS_FITS: usize = MIN_MAX_DATAGRAM - OVERHEAD_INTRO - OVERHEAD_SEALED - SECTION_HEADER - size_of::<RawRumor>();
+
+impl Rumors {
+    /// Processes a rumor if it is the next one of a known origin that has no gaps. Otherwise returns `false`, and changes
+    /// nothing.
+    #[inline(never)]
+    pub(super) fn on_lone_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        rumor: &RumorView,
+        travel_time: Span,
+    ) -> bool {
+        let rumor = rumor.get();
+        let (id, age) = (rumor.id, Span::micros(u64::from(rumor.age_us)) + travel_time);
+        let is_ordinary = age <= cx.params.rumor_retention
+            && rumor.payload.len() <= payload_max(&cx.params.limits)
+            && id.origin != cx.me.id;
+        let found = self.origins.find_mut(id.origin, id.boot);
+        let Some((slot, origin)) = found.filter(|(_, origin)| is_ordinary && origin.window.is_next(id.sequence)) else {
+            cold_path();
+            return false;
+        };
+        origin.window.mark_next();
+        if self.starting {
+            cold_path();
+            origin.note_rumor_while_starting(id.sequence);
+        }
+        self.retain_rumor(cx, members, sender, slot, &rumor, age);
+        cx.arm_gossip_round();
+        true
+    }
+
+    /// Begins a batch with the rumor at `index`, if it goes to no other members than the peers for eager push. Otherwise
+    /// returns `false`, and changes nothing.
+    #[inline(always)]
+    fn begin_lone_batch(&mut self, cx: &Context, members: &Members, index: u32) -> bool {
+        let Some(peers) = cx.eager.if_up_to_date() else { return false };
+        let entry = self.store.get(index);
+        let links = &self.origins.get(entry.origin).links;
+        let has_usual_links = !links.is_stream() | (links.is_up_to_date(cx.eager.version()) & !links.has_other_peers());
+        let has_one_loop = |slot: &u32| self.peer_loops.get(members.table.get(*slot).boot) == 1;
+        let goes_to_bridges = members.zones.uses_bridges() && self.has_new_own_rumor(cx);
+        if !has_usual_links || goes_to_bridges || !peers.iter().all(has_one_loop) {
+            cold_path();
+            return false;
+        }
+        self.push_queue.begin_batch(peers, &[]);
+        true
+    }
+
+    /// Returns the slot of the next peer, if it is in this node's zone, needs the rumor at `index`, and may get it now. In
+    /// this case, takes a datagram from the budget for rumors.
+    #[inline(always)]
+    fn next_peer_for_lone_rumor(&mut self, cx: &mut Context, members: &Members, index: u32) -> Option<u32> {
+        if !self.push_queue.has_batch() && !self.begin_lone_batch(cx, members, index) {
+            return None;
+        }
+        let slot = self.push_queue.peer_with_one_loop()?;
+        let member = members.table.at(slot).filter(|member| member.state.is_up())?;
+        let is_usual = usize::from(self.store.get(index).len()) <= ALWAYS_FITS
+            && !members.is_far(slot)
+            && self.is_for_near_peer(cx, index, (slot, member.id), || cx.eager.contains(slot));
+        (is_usual && self.spend_on_push(cx)).then_some(slot)
+    }
+
+    /// Writes the rumor at `index` as the first section of a datagram to a member of this node's zone.
+    #[inline(always)]
+    pub(in crate::node) fn write_lone_rumor(&mut self, cx: &mut Context, index: u32, writer: &mut Writer<'_>) {
+        let asks = self.origins.get(self.store.get(index).origin).links.is_stream();
+        self.wire_rumor(cx.now, index, asks).write_first(writer);
+        cx.counters.sent_one(Kind::Rumors);
+        cx.counters.rumors_pushed += 1;
+        self.push_queue.advance(1);
+    }
+}
+
+impl Node {
+    /// Does the work of [`Self::push_rumors`] if the rumor at `index` is the only one in the queue.
+    #[inline(never)]
+    pub(super) fn push_lone_rumor(&mut self, index: u32, buf: &mut [u8]) -> Option<Transmit> {
+        let Some(slot) = self.rumors.next_peer_for_lone_rumor(&mut self.cx, &self.members, index) else {
+            cold_path();
+            return self.push_batch(buf);
+        };
+        let (to, boot) = (self.members.table.addr(slot), self.members.table.get(slot).boot);
+        self.write_rumor_datagram(to, Receiver::Member(slot, boot), Message::LoneRumor { index }, buf)
+    }
+}
