@@ -213,7 +213,6 @@ impl Node {
     pub(super) fn note_verified(&mut self, slot: u32, sender: &Sender, counter: u64, len: usize) {
         self.members.note_datagram(&mut self.cx, slot, counter);
         if self.members.zones.is_any_known() {
-            cold_path();
             self.members.note_received_from(&mut self.cx, slot, len);
         }
         self.members.paths.note_received(slot, sender.boot.tag(), len);

@@ -214,7 +214,6 @@ impl Node {
         if let Some(slot) = slot {
             self.recent_receivers.note(self.cx.me.counter, slot);
             if self.members.zones.is_any_known() {
-                cold_path();
                 self.members.zones.note_sent(now, slot, len, !is_immediate);
             }
             self.members.note_fill(&mut self.cx, slot, message, (len, room));
