@@ -20,7 +20,6 @@
 
 mod hops;
 
-use std::cell::RefCell;
 use std::time::Duration;
 
 use criterion::{Criterion, SamplingMode, Throughput, criterion_group, criterion_main};
@@ -66,17 +65,17 @@ fn print(turns: &Turns, what: &str, percentile: usize) {
 }
 
 fn compare(c: &mut Criterion, case: &str, start: impl Fn() -> [Game; 2]) {
-    let turns = RefCell::new(Turns::default());
+    // Criterion calls a bench once for each sample. All calls share the pairs, or else the warm-up would have no effect.
+    let (mut pairs, mut turns) = (None, Turns::default());
     let mut group = c.benchmark_group(format!("hop/{case}"));
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);
     for (nth, name) in ["plain", "bruit"].into_iter().enumerate() {
         group.bench_function(name, |b| {
-            let mut pairs = start();
-            b.iter_custom(|hops| play(&mut pairs, hops, &mut turns.borrow_mut())[nth]);
+            let pairs = pairs.get_or_insert_with(&start);
+            b.iter_custom(|hops| play(pairs, hops, &mut turns)[nth]);
         });
     }
     group.finish();
-    let mut turns = turns.into_inner();
     if turns[0].is_empty() {
         return;
     }
