@@ -11,6 +11,8 @@
 //!   longer retained. The number alone shows this, because rumors are removed in the order of their numbers. So cells
 //!   never have to be cleared.
 
+use core::hint::black_box;
+
 use super::rule::SendRecord;
 use crate::bounded::{NONE, boxed_slice};
 use crate::class::Class;
@@ -118,6 +120,9 @@ const CELLS_PER_RUMOR: usize = 2;
 
 /// The number of entries that are made usable together. They fill about one page of memory.
 const ENTRIES_AT_ONCE: usize = 64;
+
+/// The number of entries that [`RumorStore::load_oldest`] loads.
+const LOADED_TOGETHER: usize = 32;
 
 /// The retained rumors, in the order of their arrival.
 #[derive(Debug)]
@@ -334,11 +339,23 @@ impl RumorStore {
     }
 
     /// Removes the oldest rumor, if there is one.
+    #[inline]
     pub fn pop(&mut self) {
         if self.len > 0 {
             self.oldest = self.wrapped(self.oldest + 1);
             self.len -= 1;
+            if self.oldest % LOADED_TOGETHER == 0 {
+                self.load_oldest();
+            }
         }
+    }
+
+    /// Loads the entries that are removed next into the processor's cache, which they have left long ago. Together they take
+    /// little longer to load than one.
+    #[cold]
+    fn load_oldest(&self) {
+        let entries = self.entries.iter().skip(self.oldest).take(LOADED_TOGETHER);
+        black_box(entries.fold(0, |sum, entry| sum ^ entry.offset));
     }
 
     /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned. Returns its

@@ -141,10 +141,12 @@ impl Rumors {
             self.give_up_held(cx, members, index);
         }
         if self.gossip_queue.status(index).is_some() {
+            cold_path();
             self.gossip_queue.remove(index);
             cx.counters.rumors_evicted_early += 1;
         }
         if self.push_queue.oldest() == Some(index) {
+            cold_path();
             self.push_queue.remove_oldest();
             cx.counters.rumors_evicted_early += 1;
         }

@@ -99,10 +99,7 @@ impl Rumors {
         }
         let origin = self.own_origin_or_add(cx)?;
         let sequence = self.origins.get(origin).window.complete() + 1;
-        let room = match self.store.room_for(got) {
-            Some(room) => room,
-            None => self.make_room(cx, members, got, publication.class)?,
-        };
+        let room = self.make_room(cx, members, got, publication.class)?;
         let id = RumorId { origin: cx.me.id, boot: cx.me.boot.tag(), sequence };
         let draft = NewRumor {
             sequence,
@@ -159,23 +156,28 @@ impl Rumors {
     /// Fails if this would evict a rumor that was sent to fewer members than one gossip round reaches. If only one
     /// other member had received it, the rumor could be lost with that member. A bulk rumor does not evict any rumor
     /// that is still being sent.
-    #[inline(never)]
+    #[inline(always)]
     fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
-        let peers = (cx.params.fanout as u32).min(members.roster.up_len());
-        let enough = |rumors: &Self, cx: &Context| peers.min(rumors.rumor_sends(cx, members)).max(1);
         loop {
             if let Some(room) = self.store.room_for(len) {
                 return Ok(room);
             }
             let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
             let sends = self.gossip_queue.status(index).map(|(_, sends)| sends);
-            let is_needed =
-                sends.is_some_and(|sends| sends < enough(self, cx)) || self.push_queue.oldest() == Some(index);
-            if is_needed || class == Class::Bulk && sends.is_some() {
+            let is_needed = sends.is_some_and(|sends| class == Class::Bulk || sends < self.enough_sends(cx, members));
+            if is_needed || self.push_queue.oldest() == Some(index) {
+                cold_path();
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             self.evict_rumor(cx, members);
         }
+    }
+
+    /// Returns how often a rumor must have been sent in gossip rounds before a publication may evict it.
+    #[inline(never)]
+    fn enough_sends(&self, cx: &Context, members: &Members) -> u32 {
+        let peers = (cx.params.fanout as u32).min(members.roster.up_len());
+        peers.min(self.rumor_sends(cx, members)).max(1)
     }
 
     pub(in crate::node) fn on_subscribe(
