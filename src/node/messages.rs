@@ -142,7 +142,7 @@ messages! {
             node.rumors.write_push(&mut node.cx, &node.members, slot, writer);
         }
     };
-    /// The same, if only the rumor at `index` in the store waits to be forwarded.
+    /// Like `Rumors`, for the single rumor at `index` in the store. It is never queued in the outbox.
     LoneRumor { index: u32 } WithUpdates => node.rumors.write_lone_rumor(&mut node.cx, index, writer);
     /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
     OwnDigest Alone => node.rumors.write_own_digest(&mut node.cx, writer);

@@ -476,7 +476,7 @@ impl Node {
         None
     }
 
-    /// Queues the datagrams for new updates and state that do not wait for a gossip round.
+    /// Queues the datagrams for new updates and state that do not wait for a gossip round, and for requested pages.
     #[inline(never)]
     fn push_updates_and_state(&mut self) {
         self.members.push_new_updates(&mut self.cx);

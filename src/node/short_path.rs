@@ -20,7 +20,7 @@ impl Node {
     pub(super) fn on_short_path(&mut self, from: &SocketAddr, bytes: &[u8]) -> bool {
         match (Datagram::first_kind_if_usual(bytes), bytes.try_into()) {
             (Some(kind), Ok(ping)) if kind == Kind::Ping.code() => self.on_lone_ping(from, ping).is_some(),
-            (Some(kind), _) if kind == Kind::Rumors.code() => self.on_lone_rumors(from, bytes).is_some(),
+            (Some(kind), _) if kind == Kind::Rumors.code() => self.on_rumors_only(from, bytes).is_some(),
             _ => false,
         }
     }
@@ -41,7 +41,7 @@ impl Node {
 
     /// Processes or discards a datagram if it holds only rumors.
     #[inline(never)]
-    fn on_lone_rumors(&mut self, from: &SocketAddr, bytes: &[u8]) -> Option<()> {
+    fn on_rumors_only(&mut self, from: &SocketAddr, bytes: &[u8]) -> Option<()> {
         let (datagram, slot) = self.datagram_of_member(bytes)?;
         let all = datagram.unverified_sections().lone_rumors()?;
         let (travel_time, mut rest) = (self.members.travel_time(slot), all);

@@ -92,7 +92,8 @@ impl Node {
     }
 
     /// Does the same as [`Self::write_datagram`] for a message with new rumors, and takes its bytes from their budget.
-    /// The caller must have checked that the budgets cover a whole datagram. Most datagrams of a busy cluster are of this kind.
+    /// The caller must have checked that the budgets cover a whole datagram.
+    /// Most datagrams of a busy cluster are of this kind.
     #[inline(always)]
     pub(super) fn write_rumor_datagram(
         &mut self,
@@ -163,7 +164,7 @@ impl Node {
     }
 
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their answers
-    /// are always permitted. For a lone rumor, the limits were checked before.
+    /// are always permitted. For a lone rumor, `spend_on_push` has checked the limits, so this only takes the token.
     #[inline(always)]
     fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
         if message.is_immediate() {

@@ -90,7 +90,8 @@ impl Origin {
         (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
     }
 
-    /// Notes a rumor that has arrived while this node does not know yet where the rumors of this origin begin for it.
+    /// Notes a rumor that arrives right after this node has joined. Earlier ones may be from before the join, so they
+    /// are not reported as lost.
     pub fn note_rumor_while_starting(&mut self, sequence: u64) {
         self.maybe_before_join = self.maybe_before_join.max(sequence - 1);
     }

@@ -350,8 +350,8 @@ impl RumorStore {
         }
     }
 
-    /// Loads the entries that are removed next into the processor's cache, which they have left long ago. Together they take
-    /// little longer to load than one.
+    /// Loads the entries that are removed next into the processor's cache. Their cache misses overlap, so this takes
+    /// little longer than one miss.
     #[cold]
     fn load_oldest(&self) {
         let entries = self.entries.iter().skip(self.oldest).take(LOADED_TOGETHER);

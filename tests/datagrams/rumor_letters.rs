@@ -566,7 +566,7 @@ fn peers_get_the_same_copies_of_lone_rumors_as_of_batches() {
         copies
     });
     assert_eq!(copies[0].each_ref().map(Vec::len), [30, 20], "the second peer has pruned its link");
-    // An origin becomes a stream with its eighth rumor. In a batch, the seventh then asks for feedback too.
+    // The seventh rumor shares a batch with the eighth, which makes the origin a stream. So it asks for feedback too.
     let without_seventh = copies.map(|peers| peers.map(|copies| [&copies[..6], &copies[7..]].concat()));
     assert_eq!(without_seventh[0], without_seventh[1]);
 }

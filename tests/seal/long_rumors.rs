@@ -6,7 +6,7 @@ use bruit::{Class, Config, Input, Instant, Limits, Params, Publication, Topic};
 use crate::pair::Pair;
 use crate::sealing;
 
-/// Right after a join, datagrams have the longest header, and only the shortest maximum length is known to arrive.
+/// Right after a join, datagrams have the longest header, and may be at most [`MIN_MAX_DATAGRAM`] bytes long.
 #[test]
 fn a_rumor_leaves_at_once_exactly_if_it_fits() {
     let config = Config { max_datagram: 1_400, ..Config::default() };

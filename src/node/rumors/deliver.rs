@@ -81,8 +81,8 @@ impl Rumors {
         debug_assert!(record.held == 0 || record.window.has_gap(), "a held rumor waits for a missing one");
     }
 
-    /// Returns a reference to a rumor that has just been stored at `index`. To read it back from the store, the processor
-    /// would have to wait for memory.
+    /// Returns a reference to a rumor that has just been stored at `index`. Builds it from `rumor`, because reading the
+    /// new entry back would wait for memory.
     #[inline(always)]
     fn new_rumor_ref(&self, index: u32, rumor: &NewRumor<'_>, age: Span) -> RumorRef {
         let (&NewRumor { sequence, topic, class, hops, .. }, origin) = (rumor, self.origins.get(rumor.origin));

@@ -1,11 +1,11 @@
 //! Receives and forwards a lone rumor: one that has no other in its datagram, or in the queue for eager push.
 //!
-//! Urgent rumors mostly travel alone, and each hop adds to their latency. A node that has slept finds little of its code
-//! in the processor's caches, so a hop takes longer with each instruction that it touches. The functions here leave out
-//! the loops and tables that pay off only for many rumors.
+//! Unless the load is high, urgent rumors travel alone, and each hop adds to their latency. After a thread has slept,
+//! the instruction cache and the branch predictor are cold, so each instruction takes several times as long. The code
+//! here leaves out the loops and tables that pay off only for many rumors.
 //!
-//! Each function has the same effect as its general counterpart in `receive` or `eager_push`. It leaves all unusual
-//! cases to that counterpart.
+//! [`Rumors::on_lone_rumor`] has the same effect as the general path in `receive`, and [`Node::push_lone_rumor`] the
+//! same as that in `eager_push`. Both leave all unusual cases to the general path.
 
 use crate::hint::cold_path;
 use crate::node::context::Context;
@@ -25,8 +25,8 @@ use crate::wire::{
 const ALWAYS_FITS: usize = MIN_MAX_DATAGRAM - OVERHEAD_INTRO - OVERHEAD_SEALED - SECTION_HEADER - size_of::<RawRumor>();
 
 impl Rumors {
-    /// Processes a rumor if it is the next one of a known origin that has no gaps. Otherwise returns `false`, and changes
-    /// nothing.
+    /// Processes a rumor if it is the next one of a known origin that has no gaps, and is not too old, too long or this
+    /// node's own. Otherwise returns `false`, and leaves the rumor to the caller.
     #[inline(never)]
     pub(super) fn on_lone_rumor(
         &mut self,
@@ -41,11 +41,13 @@ impl Rumors {
         let is_ordinary = age <= cx.params.rumor_retention
             && rumor.payload.len() <= payload_max(&cx.params.limits)
             && id.origin != cx.me.id;
+        // The table holds no origins that another event loop handles.
         let found = self.origins.find_mut(id.origin, id.boot);
         let Some((slot, origin)) = found.filter(|(_, origin)| is_ordinary && origin.window.is_next(id.sequence)) else {
             cold_path();
             return false;
         };
+        // The eviction that follows gives up only missing rumors, and this origin has none.
         origin.window.mark_next();
         if self.starting {
             cold_path();
@@ -56,8 +58,8 @@ impl Rumors {
         true
     }
 
-    /// Begins a batch with the rumor at `index`, if it goes to no other members than the peers for eager push. Otherwise
-    /// returns `false`, and changes nothing.
+    /// Begins a batch with the rumor at `index`, if it goes only to the peers for eager push, and these are up to date
+    /// and have one event loop each. Otherwise returns `false`, and changes nothing.
     #[inline(always)]
     fn begin_lone_batch(&mut self, cx: &Context, members: &Members, index: u32) -> bool {
         let Some(peers) = cx.eager.if_up_to_date() else { return false };
@@ -74,8 +76,8 @@ impl Rumors {
         true
     }
 
-    /// Returns the slot of the next peer, if it is in this node's zone, needs the rumor at `index`, and may get it now. In
-    /// this case, takes a datagram from the budget for rumors.
+    /// Begins a batch if there is none. Returns the slot of the next peer, and takes a datagram from the budget for
+    /// rumors. Returns `None` if the general path must decide what this peer gets.
     #[inline(always)]
     fn next_peer_for_lone_rumor(&mut self, cx: &mut Context, members: &Members, index: u32) -> Option<u32> {
         if !self.push_queue.has_batch() && !self.begin_lone_batch(cx, members, index) {
@@ -89,7 +91,7 @@ impl Rumors {
         (is_usual && self.spend_on_push(cx)).then_some(slot)
     }
 
-    /// Writes the rumor at `index` as the first section of a datagram to a member of this node's zone.
+    /// Writes the rumor at `index` as the first section of a datagram to a member that is not far.
     #[inline(always)]
     pub(in crate::node) fn write_lone_rumor(&mut self, cx: &mut Context, index: u32, writer: &mut Writer<'_>) {
         let asks = self.origins.get(self.store.get(index).origin).links.is_stream();
@@ -109,6 +111,8 @@ impl Node {
             return self.push_batch(buf);
         };
         let (to, boot) = (self.members.table.addr(slot), self.members.table.get(slot).boot);
-        self.write_rumor_datagram(to, Receiver::Member(slot, boot), Message::LoneRumor { index }, buf)
+        let transmit = self.write_rumor_datagram(to, Receiver::Member(slot, boot), Message::LoneRumor { index }, buf);
+        debug_assert!(transmit.is_some(), "the buffer has room for a whole datagram");
+        transmit
     }
 }

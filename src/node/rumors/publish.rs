@@ -233,7 +233,6 @@ impl Rumors {
         self.push_now = true;
         let now = cx.now;
         if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
-            cold_path();
             let within = (cx.params.gossip_interval / EARLY_ROUND_PART).as_micros() as u32;
             let wait = Span::micros(u64::from(cx.rng.below(within.max(1))));
             cx.arm(Timer::Gossip, now + wait);
