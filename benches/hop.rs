@@ -65,7 +65,7 @@ fn print(turns: &Turns, what: &str, percentile: usize) {
 }
 
 fn compare(c: &mut Criterion, case: &str, start: impl Fn() -> [Game; 2]) {
-    // Criterion calls a bench once for each sample. All calls share the pairs, or else the warm-up would have no effect.
+    // Criterion calls a bench once for each sample. All calls share the pairs, so that the warm-up has an effect.
     let (mut pairs, mut turns) = (None, Turns::default());
     let mut group = c.benchmark_group(format!("hop/{case}"));
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);

@@ -29,7 +29,7 @@ use support::read::read;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 92_335;
+    pub const PING_AND_ACK: u64 = 91_235;
     /// 20 datagrams with 48 claims that the node knows.
     pub const KNOWN_CLAIMS: u64 = 96_176;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
@@ -47,9 +47,9 @@ mod counts {
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 121_700;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 99_622;
+    pub const LONE_RUMORS: u64 = 98_742;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 82_519;
+    pub const PUBLICATIONS: u64 = 82_178;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
     /// A datagram with one ping, without a node.

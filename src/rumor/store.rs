@@ -358,8 +358,8 @@ impl RumorStore {
         black_box(entries.fold(0, |sum, entry| sum ^ entry.offset));
     }
 
-    /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned. Returns its
-    /// index.
+    /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
+    /// Returns its index.
     #[inline(always)]
     pub fn push_into(&mut self, Room(offset): Room, draft: &NewRumor<'_>) -> u32 {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");

@@ -191,8 +191,8 @@ impl<'b> Writer<'b> {
         self.buf[begin..self.len].copy_from_slice(record.as_bytes());
     }
 
-    /// Does the same as [`Writer::push_first`] for a record that consists of a fixed part and a part of variable length.
-    /// The caller must make sure that it fits.
+    /// Does the same as [`Writer::push_first`] for a record that consists of a fixed part and a part of variable
+    /// length. The caller must make sure that it fits.
     #[inline(always)]
     pub(super) fn push_first_with<T: IntoBytes + Immutable>(&mut self, kind: Kind, fixed: &T, tail: &[u8]) {
         self.push_first(kind, fixed);

@@ -473,8 +473,8 @@ fn replaced_starts_leave_the_root() {
     assert_eq!(desk.root(), 0);
 }
 
-/// Draws `count` rumors for a datagram. Most have the next sequence number of their origin, but some are duplicates or leave
-/// a gap. `last` has the highest number so far for each of the two origins.
+/// Draws `count` rumors for a datagram. Most have the next sequence number of their origin, but some are duplicates or
+/// leave a gap. `last` has the highest number so far for each of the two origins.
 fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], count: usize, len_max: u32) -> Vec<Heard> {
     let class = Class::ALL[rng.below(3) as usize];
     // Runs of a single origin have code of their own.
@@ -503,8 +503,8 @@ fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], count: usize, len_max: u3
 
 /// Gives two nodes the same drawn rumors, `count` in each datagram, and compares what they do.
 ///
-/// An expired rumor makes a node process the next ones of the same origin on the general path, one by one. So the second node
-/// gets an expired rumor before each real one.
+/// An expired rumor makes a node process the next ones of the same origin on the general path, one by one. So the
+/// second node gets an expired rumor before each real one.
 fn compare_with_general_path(count: usize) {
     for seed in 0..30 {
         let mut rng = Rng::from_seed(seed);

@@ -1,7 +1,7 @@
 //! Collects the rumors of a run: successive new rumors of one datagram that need no special handling.
 //!
-//! The rumors of a run have the same class, and each is the next rumor of a known origin that has no gaps. Under load, most
-//! new rumors are in a run. `runs` processes them.
+//! The rumors of a run have the same class, and each is the next rumor of a known origin that has no gaps. Under
+//! load, most new rumors are in a run. `runs` processes them.
 
 use arrayvec::ArrayVec;
 
