@@ -13,12 +13,10 @@ use crate::rumor::Rule;
 use crate::seal::Sealing;
 use crate::time::Span;
 use crate::voters::Voters;
-use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, RawRumor, SECTION_HEADER};
+use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD_SEALED, RUMOR_OVERHEAD};
 
 /// The longest permitted [`Config::tombstone_retention`] in days.
 const TOMBSTONE_DAYS_MAX: u64 = 40;
-/// The number of bytes that a datagram with a single rumor has in addition to the payload.
-const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawRumor>();
 
 const _: () = {
     assert!(TOMBSTONE_DAYS_MAX * 86_400_000 <= u32::MAX as u64, "ages are sent as 32 bits of milliseconds");

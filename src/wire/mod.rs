@@ -108,6 +108,8 @@ pub use writer::Writer;
 /// length fits every IPv6 path (1,280 bytes less the IP and UDP headers). It also has room for a [`RawSums`] or
 /// [`RawStateSums`] section, which cannot be split.
 pub const MIN_MAX_DATAGRAM: usize = 1_200;
+/// The number of bytes that an unsealed datagram with a single rumor has at most in addition to the payload.
+pub(crate) const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawRumor>();
 
 /// The largest permitted value of `max_datagram`, the setting that limits the length of datagrams: a 9,000-byte
 /// Ethernet frame less the IP and UDP headers, rounded down.

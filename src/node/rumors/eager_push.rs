@@ -161,7 +161,7 @@ impl Rumors {
         self.is_for_near_peer(cx, index, (peer.slot, peer.id), || peer.is_eager)
     }
 
-    /// Whether the rumor at `index` is pushed to a member that is not in another zone. `is_eager` returns whether
+    /// Whether the rumor at `index` is pushed to a member that is not far. `is_eager` returns whether
     /// the member is a peer for eager push.
     #[inline(always)]
     pub(super) fn is_for_near_peer(

@@ -1,4 +1,4 @@
-//! Receives and forwards a lone rumor: one that has no other in its datagram, or in the queue for eager push.
+//! Receives and forwards a lone rumor: the only one in its datagram, or the only one in the queue for eager push.
 //!
 //! Unless the load is high, urgent rumors travel alone, and each hop adds to their latency. After a thread has slept,
 //! the instruction cache and the branch predictor are cold, so each instruction takes several times as long. The code
@@ -17,12 +17,10 @@ use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::payload_max;
 use crate::node::{Node, Transmit};
 use crate::time::Span;
-use crate::wire::{
-    Kind, MIN_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, RawRumor, RumorView, SECTION_HEADER, Writer,
-};
+use crate::wire::{Kind, MIN_MAX_DATAGRAM, OVERHEAD_SEALED, RUMOR_OVERHEAD, RumorView, Writer};
 
 /// The length of the longest payload that fits into every datagram.
-const ALWAYS_FITS: usize = MIN_MAX_DATAGRAM - OVERHEAD_INTRO - OVERHEAD_SEALED - SECTION_HEADER - size_of::<RawRumor>();
+const ALWAYS_FITS: usize = MIN_MAX_DATAGRAM - RUMOR_OVERHEAD - OVERHEAD_SEALED;
 
 impl Rumors {
     /// Processes a rumor if it is the next one of a known origin that has no gaps, and is not too old, too long or this
@@ -47,7 +45,7 @@ impl Rumors {
             cold_path();
             return false;
         };
-        // The eviction that follows gives up only missing rumors, and this origin has none.
+        // Older rumors are evicted afterwards. That can give up missing rumors, but this origin has no missing ones.
         origin.window.mark_next();
         if self.starting {
             cold_path();

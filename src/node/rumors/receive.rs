@@ -335,7 +335,7 @@ impl Rumors {
         marked
     }
 
-    /// Retains and counts a new rumor, delivers it and starts its dissemination. It must be marked as received.
+    /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
     #[inline(always)]
     pub(super) fn retain_rumor(
         &mut self,
