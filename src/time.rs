@@ -126,6 +126,11 @@ impl From<Span> for Duration {
 }
 
 impl Instant {
+    /// Returns the nanoseconds since the origin, which are negative for a time before it.
+    pub(crate) const fn signed_nanos(self) -> i64 {
+        self.0
+    }
+
     /// Returns the time `micros` microseconds earlier. It wraps on overflow instead of saturating, which is faster.
     pub(crate) const fn minus_micros(self, micros: u32) -> Self {
         Self(self.0.wrapping_sub(micros as i64 * 1_000))
