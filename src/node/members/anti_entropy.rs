@@ -160,10 +160,15 @@ impl Members {
             self.repair.agreed_at = now;
             self.repair.differs_since = None;
             cx.differences.forget(FingerprintKind::Members, || self.peer_at(slot));
-            return;
+        } else {
+            self.on_other_fingerprint(cx, slot, theirs);
         }
-        let peer = self.peer_at(slot);
-        let settle = self.settle_time();
+    }
+
+    /// Does the work of [`Self::compare_members`] if the fingerprints differ.
+    #[inline(never)]
+    fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
+        let (now, peer, settle) = (cx.now, self.peer_at(slot), self.settle_time());
         // If members change all the time, the fingerprint is never stable. So compare anyway if the last peer with the
         // same fingerprint was heard long ago.
         let has_not_agreed_for_long = now.since(self.repair.agreed_at) > settle * 10;

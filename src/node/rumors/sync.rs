@@ -79,26 +79,32 @@ impl Rumors {
     /// moment, begins to request the peer's digests.
     #[inline(always)]
     pub(in crate::node) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: u32, header: &Header) {
-        let now = cx.now;
         if cx.phase != Phase::Joined || !cx.params.rumor_digests {
             return;
         }
         // A peer whose fingerprint is not 0 has received rumors.
-        self.others_have_rumors |= self.starting && header.rumors != Header::part(0, header.counter);
+        if self.starting {
+            self.others_have_rumors |= header.rumors != 0;
+        }
         if header.rumors == Header::part(self.root(), header.counter) {
             self.walk_pace.useless_walks = 0;
             cx.differences.forget(FingerprintKind::Rumors, || members.peer_at(slot));
-            return;
+        } else {
+            self.on_other_fingerprint(cx, members, slot, (header.rumors, header.counter));
         }
-        let peer = members.peer_at(slot);
-        let settle = members.settle_time();
+    }
+
+    /// Does the work of [`Self::compare_rumors`] if the fingerprints differ. `theirs` and `counter` are from the header.
+    #[inline(never)]
+    fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: u32, (theirs, counter): (u16, u32)) {
+        let (now, peer, settle) = (cx.now, members.peer_at(slot), members.settle_time());
         // Shortly after this node's fingerprint has changed, it may differ from the peer's although neither node misses
         // a rumor.
         let is_stable = now.since(self.root_changed_at) >= settle * 2;
         if !is_stable || self.walk.is_some() || now < self.walk_pace.not_before {
             return;
         }
-        let prints = FingerprintPair::from_16_bits(self.root(), header.rumors, header.counter);
+        let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
         if cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
             && members.may_begin_repair(cx, slot, RepairKind::RumorWalk)
         {

@@ -102,9 +102,22 @@ impl States {
             self.sync.reset_wait();
             let _no_namesake = self.sync.take_namesake_witness(Some(slot));
             self.on_equal_fingerprint(cx, slot);
-            return;
+        } else {
+            self.on_other_fingerprint(cx, members, slot, (header.state, header.counter), is_ack);
         }
-        let peer = members.peer_at(slot);
+    }
+
+    /// Does the work of [`Self::compare_state`] if the fingerprints differ. `theirs` and `counter` are from the header.
+    #[inline(never)]
+    fn on_other_fingerprint(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: u32,
+        (theirs, counter): (u16, u32),
+        is_ack: bool,
+    ) {
+        let (now, peer) = (cx.now, members.peer_at(slot));
         if is_ack {
             self.on_differing_ack(cx, members, slot);
         }
@@ -122,7 +135,7 @@ impl States {
         if !(stable || restless) || !lasts || now < sync.next_comparison_at {
             return;
         }
-        let prints = FingerprintPair::from_16_bits(self.root(), header.state, header.counter);
+        let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
         if !cx.differences.check_due(now, FingerprintKind::State, peer, &prints) {
             return;
         }
