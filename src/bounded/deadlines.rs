@@ -34,6 +34,13 @@ impl Deadlines {
         self.heap.first().copied()
     }
 
+    /// Whether `key` has a deadline.
+    #[must_use]
+    #[inline(always)]
+    pub fn has(&self, key: u32) -> bool {
+        self.positions[key as usize] != 0
+    }
+
     /// Returns the deadline of `key`, if it has one.
     #[must_use]
     #[inline(always)]

@@ -6,6 +6,7 @@ use super::address::Address;
 use super::fingerprint::Inclusion;
 use super::member::{Contact, Introduction, Member, Rtt};
 use crate::bounded::{Arena, Index, NONE, boxed_slice};
+use crate::hint::cold_path;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::limits::Limits;
 use crate::time::Instant;
@@ -192,7 +193,13 @@ impl Table {
     /// Returns the address at which the member at a taken slot listens.
     #[must_use]
     pub fn addr(&self, slot: u32) -> SocketAddr {
-        self.own_addr.filter(|_| slot == LOCAL_SLOT).unwrap_or_else(|| self.contacts[slot as usize].addr.into())
+        if slot == LOCAL_SLOT {
+            cold_path();
+            if let Some(addr) = self.own_addr {
+                return addr;
+            }
+        }
+        self.contacts[slot as usize].addr.into()
     }
 
     /// Returns the address and the round-trip time of the member at a taken slot.

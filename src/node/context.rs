@@ -224,7 +224,7 @@ impl Context {
 
     #[inline(always)]
     pub(super) fn is_armed(&self, timer: Timer) -> bool {
-        self.timers.get(self.timer_keys.key(timer)).is_some()
+        self.timers.has(self.timer_keys.key(timer))
     }
 
     pub(super) fn disarm(&mut self, timer: Timer) {

@@ -60,6 +60,7 @@ impl Events {
         }
     }
 
+    #[inline(always)]
     pub(super) fn pop(&mut self) -> Option<Event> {
         match self.ring.pop_ref() {
             // Most events are rumors. This arm copies only their own bytes.

@@ -142,8 +142,9 @@ messages! {
             node.rumors.write_push(&mut node.cx, &node.members, slot, writer);
         }
     };
-    /// Like `Rumors`, for the single rumor at `index` in the store. It is never queued in the outbox.
-    LoneRumor { index: u32 } WithUpdates => node.rumors.write_lone_rumor(&mut node.cx, index, writer);
+    /// Like `Rumors`, for the single rumor at `index` in the store. It is sent only if no updates wait, and is
+    /// never queued in the outbox.
+    LoneRumor { index: u32 } Alone => node.rumors.write_lone_rumor(&mut node.cx, index, writer);
     /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
     OwnDigest Alone => node.rumors.write_own_digest(&mut node.cx, writer);
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.

@@ -364,7 +364,7 @@ impl Node {
     /// # Errors
     /// Returns a [`Refusal`] if a command cannot be carried out now. Datagrams never cause an error: invalid ones are
     /// dropped and counted.
-    #[inline]
+    #[inline(always)]
     pub fn handle_input(&mut self, now: Instant, input: Input<'_>) -> Result<(), Refusal> {
         self.cx.now = now;
         let result = match &input {
@@ -381,7 +381,7 @@ impl Node {
     }
 
     /// Counts and processes a datagram that the driver has received.
-    #[inline]
+    #[inline(always)]
     fn on_received(&mut self, from: &SocketAddr, bytes: &[u8]) {
         self.cx.counters.datagrams_received += 1;
         self.cx.counters.bytes_received += bytes.len() as u64;
@@ -457,7 +457,16 @@ impl Node {
             && !self.states.has_state_to_push()
     }
 
+    /// Writes the next datagram. This function only chooses between two others, so that it needs no stack frame.
     fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
+        match self.due_lone_rumor() {
+            Some(index) => self.push_lone_rumor(index, buf),
+            None => self.next_of_any_kind(buf),
+        }
+    }
+
+    #[inline(never)]
+    fn next_of_any_kind(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.congested {
             if self.members.has_updates_to_push() || self.states.has_state_to_push() {
                 cold_path();
@@ -488,6 +497,7 @@ impl Node {
 
     /// Returns the next unread event.
     #[must_use]
+    #[inline]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.cx.events.pop()
     }
@@ -501,6 +511,8 @@ impl Node {
     /// Returns the time at which the next [`Input::Tick`] is due, or `None` if no timer is running.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
+        // Drivers ask this before they sleep, so a cache miss here delays no rumor.
+        self.rumors.store.load_next();
         self.cx.timers.first().map(|(due, _)| due)
     }
 }

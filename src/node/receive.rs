@@ -190,6 +190,10 @@ impl Node {
                 return Ok(());
             }
         }
+        if self.cx.division.only_rumors && datagram.event_loop() == self.cx.division.part.index() {
+            // The first event loop counts the sections of the datagrams that are addressed to it.
+            sections.into_iter().for_each(|section| self.cx.count_section(&section));
+        }
         self.members.join.cluster_has_state |= header.state != 0;
         let begins_with_ack = sections.begin_with(Kind::Ack);
         let refused_before = self.cx.counters.state_refused;
@@ -249,9 +253,15 @@ impl Node {
     /// Does the work that is left after a lone ping or a lone section of rumors from the member at `slot`.
     #[inline(always)]
     pub(super) fn after_lone_section(&mut self, slot: u32, sender: &Sender, header: &Header) {
+        self.tell_loops(sender);
+        self.read_fingerprints(slot, header);
+    }
+
+    /// Does the work of [`Self::after_lone_section`] if no other event loop needs the datagram.
+    #[inline(always)]
+    pub(super) fn read_fingerprints(&mut self, slot: u32, header: &Header) {
         self.members.join.cluster_has_state |= header.state != 0;
         self.states.continue_fetching(&mut self.cx, &self.members);
-        self.tell_loops(sender);
         self.compare_with(slot, header, false);
     }
 

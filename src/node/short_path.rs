@@ -12,15 +12,17 @@ use core::net::SocketAddr;
 use crate::membership::LOCAL_SLOT;
 use crate::node::Node;
 use crate::node::receive::Sender;
+use crate::node::rumors::Lone;
 use crate::wire::{Binding, Datagram, Kind, LONE_PING_LEN, MAX_MAX_DATAGRAM};
 
 impl Node {
     /// Processes a datagram if the short path takes it. Otherwise returns `false`, and changes nothing.
     #[inline(always)]
     pub(super) fn on_short_path(&mut self, from: &SocketAddr, bytes: &[u8]) -> bool {
-        match (Datagram::first_kind_if_usual(bytes), bytes.try_into()) {
-            (Some(kind), Ok(ping)) if kind == Kind::Ping.code() => self.on_lone_ping(from, ping).is_some(),
-            (Some(kind), _) if kind == Kind::Rumors.code() => self.on_rumors_only(from, bytes).is_some(),
+        match (Datagram::first_section_if_usual(bytes), bytes.try_into()) {
+            (Some([kind, _]), Ok(ping)) if kind == Kind::Ping.code() => self.on_lone_ping(from, ping).is_some(),
+            (Some([kind, 1]), _) if kind == Kind::Rumors.code() => self.on_one_rumor(from, bytes).is_some(),
+            (Some([kind, _]), _) if kind == Kind::Rumors.code() => self.on_rumors_only(from, bytes).is_some(),
             _ => false,
         }
     }
@@ -31,11 +33,56 @@ impl Node {
     #[inline(never)]
     fn on_lone_ping(&mut self, from: &SocketAddr, bytes: &[u8; LONE_PING_LEN]) -> Option<()> {
         let (datagram, slot) = self.datagram_of_member(bytes)?;
-        let nonce = datagram.unverified_sections().lone_ping()?;
+        let nonce = datagram.unverified_sections().lone_ping().filter(|_| !self.cx.division.only_rumors)?;
         let (sender, counter) = self.verify(from, &datagram, slot)?;
         self.note_verified(slot, &sender, counter, datagram.len());
         self.on_ping(&sender, nonce);
         self.after_lone_section(slot, &sender, &datagram.header);
+        Some(())
+    }
+
+    /// Does the same as [`Self::on_rumors_only`] for a section whose header counts one rumor.
+    #[inline(never)]
+    fn on_one_rumor(&mut self, from: &SocketAddr, bytes: &[u8]) -> Option<()> {
+        let (datagram, slot) = self.datagram_of_member(bytes)?;
+        let rumor = datagram.unverified_sections().lone_rumors()?.lone()?;
+        let Some(travel_time) = self.members.travel_time(slot) else { return self.on_rumors_only(from, bytes) };
+        match self.rumors.classify_lone_rumor(&self.cx, rumor, travel_time) {
+            Lone::Next { origin, age } => {
+                self.accept_one_rumor(from, bytes, slot)?;
+                self.rumors.on_next_rumor(&mut self.cx, &self.members, (slot, origin), rumor, age);
+            }
+            Lone::Duplicate if self.is_in_contact_with(slot) => {
+                self.count_discarded(slot, 1, datagram.len());
+                return Some(());
+            }
+            Lone::Duplicate if rumor.is_valid() => {
+                self.accept_one_rumor(from, bytes, slot)?;
+                self.cx.counters.rumors_known += 1;
+            }
+            Lone::Duplicate | Lone::Other => return self.on_rumors_only(from, bytes),
+        }
+        self.after_one_rumor(bytes, slot)
+    }
+
+    /// Verifies and counts a datagram with one rumor from the member at `slot`. Changes nothing if the checksum is wrong.
+    ///
+    /// This function and the next read the header again, which is cheaper than keeping its fields for them.
+    #[inline(never)]
+    fn accept_one_rumor(&mut self, from: &SocketAddr, bytes: &[u8], slot: u32) -> Option<()> {
+        let datagram = Datagram::parse_again(bytes)?;
+        let (sender, counter) = self.verify(from, &datagram, slot)?;
+        self.note_verified(slot, &sender, counter, datagram.len());
+        self.cx.counters.received_one(Kind::Rumors);
+        Some(())
+    }
+
+    /// Compares the fingerprints in a verified datagram with one rumor from the member at `slot`.
+    #[inline(never)]
+    fn after_one_rumor(&mut self, bytes: &[u8], slot: u32) -> Option<()> {
+        if !self.cx.division.only_rumors {
+            self.read_fingerprints(slot, &Datagram::parse_again(bytes)?.header);
+        }
         Some(())
     }
 
@@ -54,10 +101,12 @@ impl Node {
         self.note_verified(slot, &sender, counter, datagram.len());
         self.cx.counters.received_one(Kind::Rumors);
         self.rumors.on_rumors_after(&mut self.cx, &self.members, &sender, (duplicates, rest), travel_time);
-        if self.cx.implausible.is_found() {
-            self.report_implausible(&sender);
+        if !self.cx.division.only_rumors {
+            if self.cx.implausible.is_found() {
+                self.report_implausible(&sender);
+            }
+            self.after_lone_section(slot, &sender, &datagram.header);
         }
-        self.after_lone_section(slot, &sender, &datagram.header);
         Some(())
     }
 
@@ -66,10 +115,10 @@ impl Node {
     #[inline(always)]
     fn datagram_of_member<'a>(&self, bytes: &'a [u8]) -> Option<(Datagram<'a>, u32)> {
         let cx = &self.cx;
-        if bytes.len() > MAX_MAX_DATAGRAM || !cx.is_member() || cx.sealer.is_some() || cx.division.only_rumors {
+        if bytes.len() > MAX_MAX_DATAGRAM || !cx.is_member() || cx.sealer.is_some() {
             return None;
         }
-        let datagram = Datagram::parse_usual(bytes, cx.me.cluster, cx.me.boot)?;
+        let datagram = Datagram::parse_usual(bytes, cx.me.cluster, cx.me.boot, cx.division.part.index())?;
         let slot = self.members.table.find(datagram.header.sender)?;
         let is_sender = slot != LOCAL_SLOT && self.members.table.get(slot).boot.tag() == datagram.header.boot_tag;
         is_sender.then_some((datagram, slot))

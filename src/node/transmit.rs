@@ -18,6 +18,7 @@ use crate::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM, Writer};
 impl Context {
     /// Whether the driver reports no congestion, and the hard limits on datagrams and bytes permit another datagram
     /// now. Messages for which [`Message::is_immediate`] returns `true` are sent even if this is not so.
+    #[inline(always)]
     pub(super) fn has_budget(&self) -> bool {
         let now = self.now;
         !self.congested
@@ -121,7 +122,11 @@ impl Node {
             self.rumors.begin_rumor_burst();
             self.states.begin_state_burst();
         }
-        let (slot, boot) = self.members.resolve(outgoing.receiver);
+        let (slot, boot) = match (message, outgoing.receiver) {
+            // This message has not waited, so its receiver is still at its slot.
+            (Message::LoneRumor { .. }, Receiver::Member(slot, boot)) => (Some(slot), Some(boot)),
+            (_, receiver) => self.members.resolve(receiver),
+        };
         if !self.is_permitted(message, slot) {
             cold_path();
             self.cx.counters.budget_held += 1;

@@ -10,22 +10,32 @@ const PEERS: usize = 128;
 /// The boot id of a peer selects its entry, and a later peer may replace it. The rumors for the earlier peer then go to
 /// its first event loop, which passes them on, and says again how many there are.
 #[derive(Debug)]
-pub struct PeerLoops([(BootId, u8); PEERS]);
+pub struct PeerLoops {
+    /// The highest number of event loops that any peer has had.
+    most: u8,
+    peers: [(BootId, u8); PEERS],
+}
 
 impl PeerLoops {
     /// Creates an empty list: all peers count as having one event loop.
     pub const fn new() -> Self {
-        Self([(BootId::from_u64(0), 1); PEERS])
+        Self { most: 1, peers: [(BootId::from_u64(0), 1); PEERS] }
+    }
+
+    /// Whether no peer has ever had more than one event loop.
+    pub const fn is_empty(&self) -> bool {
+        self.most <= 1
     }
 
     /// Notes how many event loops an instance of a peer has.
-    pub const fn note(&mut self, boot: BootId, loops: u8) {
-        self.0[boot.as_u64() as usize % PEERS] = (boot, loops);
+    pub fn note(&mut self, boot: BootId, loops: u8) {
+        self.most = self.most.max(loops);
+        self.peers[boot.as_u64() as usize % PEERS] = (boot, loops);
     }
 
     /// Returns the number of event loops of a peer, as far as it is known.
     pub fn get(&self, boot: BootId) -> u8 {
-        let (peer, loops) = self.0[boot.as_u64() as usize % PEERS];
+        let (peer, loops) = self.peers[boot.as_u64() as usize % PEERS];
         if peer == boot { loops } else { 1 }
     }
 }
@@ -38,7 +48,10 @@ mod tests {
     fn a_later_peer_may_replace_an_earlier_one() {
         let [a, b, c] = [5, 5 + PEERS as u64, 6].map(BootId::from_u64);
         let mut loops = PeerLoops::new();
+        loops.note(a, 1);
+        assert!(loops.is_empty());
         loops.note(a, 4);
+        assert!(!loops.is_empty());
         loops.note(c, 2);
         assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (4, 1, 2));
         loops.note(b, 3);

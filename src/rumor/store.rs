@@ -111,9 +111,14 @@ pub struct NewRumor<'a> {
     pub payload: &'a [u8],
 }
 
-/// The offset in the ring of bytes at which the next payload fits.
+/// The room for the next rumors in the store.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Room(usize);
+pub struct Room {
+    /// The index that the next rumor gets.
+    pub index: u32,
+    /// The offset in the ring of bytes at which the next payload fits.
+    offset: u32,
+}
 
 /// The minimum number of hash cells for each rumor that the store can hold.
 const CELLS_PER_RUMOR: usize = 2;
@@ -121,8 +126,8 @@ const CELLS_PER_RUMOR: usize = 2;
 /// The number of entries that are made usable together. They fill about one page of memory.
 const ENTRIES_AT_ONCE: usize = 64;
 
-/// The number of entries that [`RumorStore::load_oldest`] loads.
-const LOADED_TOGETHER: usize = 32;
+/// The length of a line of the processor's cache, in bytes.
+const CACHE_LINE: usize = 64;
 
 /// The retained rumors, in the order of their arrival.
 #[derive(Debug)]
@@ -138,6 +143,8 @@ pub struct RumorStore {
     bytes: Box<[u8]>,
     /// The offset in `bytes` after the newest payload.
     head: usize,
+    /// Whether the payloads have reached the end of `bytes` at least once.
+    has_wrapped: bool,
     /// The number that the next stored rumor gets. The store numbers all rumors in the order in which it gets them.
     /// After `u32::MAX`, it begins again at 0.
     next_number: u32,
@@ -167,6 +174,7 @@ impl RumorStore {
             len: 0,
             bytes: boxed_slice(bytes, 0),
             head: 0,
+            has_wrapped: false,
             // Begin to number the rumors far from 0. An empty hash cell holds 0, which must not look like the number of
             // a retained rumor.
             next_number: 1 << 31,
@@ -264,13 +272,6 @@ impl RumorStore {
         nth < self.len
     }
 
-    /// Returns the payload of a rumor that was stored at an index. Returns `None` if it is no longer there.
-    #[must_use]
-    pub fn at(&self, index: u32, origin: u32, sequence: u64) -> Option<&[u8]> {
-        let entry = self.entries.get(index as usize).filter(|_| self.holds(index))?;
-        (entry.sequence == sequence && entry.origin == origin).then(|| self.payload(index))
-    }
-
     /// Returns the oldest rumor, which is removed next, and its index.
     #[must_use]
     pub fn oldest(&self) -> Option<(u32, &RetainedRumor)> {
@@ -292,12 +293,6 @@ impl RumorStore {
         (self.capacity - self.wrapped(self.oldest + self.len), self.bytes.len() - head)
     }
 
-    /// Returns the index that the next rumor gets.
-    #[must_use]
-    pub const fn next_index(&self) -> u32 {
-        self.wrapped(self.oldest + self.len) as u32
-    }
-
     /// Returns the number of bytes that a payload takes in the ring. An empty one takes one byte.
     #[must_use]
     pub fn bytes_for(payload: &[u8]) -> usize {
@@ -308,7 +303,12 @@ impl RumorStore {
     #[must_use]
     #[inline(always)]
     pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
-        if self.len + count <= self.capacity { self.room_at(bytes).map(Room) } else { None }
+        if self.len + count <= self.capacity {
+            self.room_at(bytes)
+                .map(|offset| Room { index: self.wrapped(self.oldest + self.len) as u32, offset: offset as u32 })
+        } else {
+            None
+        }
     }
 
     /// Removes the oldest rumors until there are free entries for `count` more, or until `removes` returns `false` for
@@ -344,27 +344,36 @@ impl RumorStore {
         if self.len > 0 {
             self.oldest = self.wrapped(self.oldest + 1);
             self.len -= 1;
-            if self.oldest % LOADED_TOGETHER == 0 {
-                self.load_oldest();
-            }
         }
     }
 
-    /// Loads the entries that are removed next into the processor's cache. Their cache misses overlap, so this takes
-    /// little longer than one miss.
-    #[cold]
-    fn load_oldest(&self) {
-        let entries = self.entries.iter().skip(self.oldest).take(LOADED_TOGETHER);
-        black_box(entries.fold(0, |sum, entry| sum ^ entry.offset));
+    /// Loads the memory that the next two rumors need into the processor's cache. The rings are too large to stay there.
+    /// Does nothing until a ring is reused, since reading a page that was never written would only add a page fault.
+    #[inline(always)]
+    pub fn load_next(&self) {
+        if self.has_wrapped || self.len == self.capacity {
+            self.load_next_lines();
+        }
+    }
+
+    #[inline(never)]
+    fn load_next_lines(&self) {
+        // An eviction reads the oldest entry and the one after it. Entries are not aligned to cache lines.
+        if let Some([_, second, third]) = self.entries.get(self.oldest..self.oldest + 3) {
+            black_box((second.sequence, third.sequence, third.held));
+        }
+        if let Some(bytes) = self.bytes.get(self.head..=self.head + 2 * CACHE_LINE).filter(|_| self.has_wrapped) {
+            black_box((bytes[0], bytes[CACHE_LINE], bytes[2 * CACHE_LINE]));
+        }
     }
 
     /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
     /// Returns its index.
     #[inline(always)]
-    pub fn push_into(&mut self, Room(offset): Room, draft: &NewRumor<'_>) -> u32 {
+    pub fn push_into(&mut self, room: Room, draft: &NewRumor<'_>) -> u32 {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
-        let (index, number) = (self.wrapped(self.oldest + self.len), self.next_number);
-        debug_assert!(self.len < self.capacity, "there is a free entry");
+        let (index, offset, number) = (room.index as usize, room.offset as usize, self.next_number);
+        debug_assert!(self.len < self.capacity && index == self.wrapped(self.oldest + self.len), "the entry is free");
         if self.entries.len() <= index {
             self.use_entries(index + 1);
         }
@@ -378,13 +387,13 @@ impl RumorStore {
     /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
     /// first one. The others get the following indexes.
     #[inline(always)]
-    pub fn push_run<'a>(&mut self, Room(start): Room, run: impl ExactSizeIterator<Item = NewRumor<'a>> + Clone) -> u32 {
-        let (first, count) = (self.wrapped(self.oldest + self.len), run.len());
+    pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>> + Clone) -> u32 {
+        let (first, count) = (room.index as usize, run.len());
         debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");
         if self.entries.len() < first + count {
             self.use_entries(first + count);
         }
-        let (cells, mut offset, mut number) = (&mut *self.cells, start, self.next_number);
+        let (cells, mut offset, mut number) = (&mut *self.cells, room.offset as usize, self.next_number);
         let entries = &mut self.entries[first..first + count];
         for (entry, draft) in entries.iter_mut().zip(run.clone()) {
             let cell = &mut cells[cell_of(draft.origin, draft.sequence, cells.len())];
@@ -402,6 +411,7 @@ impl RumorStore {
     /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
     #[inline(always)]
     fn note_pushed(&mut self, count: usize, head: usize) {
+        self.has_wrapped |= head < self.head;
         (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
         debug_assert!(
             self.len == count || self.head != self.entries[self.oldest].offset as usize,
@@ -465,10 +475,12 @@ mod tests {
             assert!(store.bytes_used() as usize >= model.iter().map(|(.., p)| p.len()).sum());
             for (origin, sequence, index, payload) in &model {
                 assert_eq!(store.find(*origin, *sequence), Some(*index), "{origin} {sequence}");
-                assert_eq!(store.at(*index, *origin, *sequence), Some(&payload[..]));
+                let entry = store.get(*index);
+                assert_eq!((entry.origin, entry.sequence, store.payload(*index)), (*origin, *sequence, &payload[..]));
             }
-            let gone = (model[0].1 - step, model[0].2);
-            assert!((0..origins).all(|o| store.find(o, gone.0).is_none() && store.at(gone.1, o, gone.0).is_none()));
+            assert!((0..origins).all(|origin| store.find(origin, model[0].1 - step).is_none()));
+            let held = (0..rumors as u32).filter(|index| store.holds(*index));
+            assert_eq!(held.count(), model.len(), "no removed rumor is left at its index");
         }
         full_of_bytes
     }

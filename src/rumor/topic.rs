@@ -58,10 +58,11 @@ impl Subscriptions {
     #[must_use]
     #[inline(always)]
     pub fn order(&self, topic: Topic) -> Option<Order> {
-        if self.len == 0 {
-            return self.all;
+        match self.list[..self.len] {
+            [] => self.all,
+            [(only, order)] if only == topic => Some(order),
+            _ => self.find(topic).map_or(self.all, |at| Some(self.list[at].1)),
         }
-        self.find(topic).map_or(self.all, |at| Some(self.list[at].1))
     }
 
     /// Whether the program has subscribed to all topics.

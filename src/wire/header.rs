@@ -105,9 +105,9 @@ pub const OVERHEAD_SEALED: usize = TAG_LEN - CHECK;
 /// The length in bytes of an unsealed datagram that holds only a ping, or only its ack, and does not introduce its sender.
 pub(crate) const LONE_PING_LEN: usize = OVERHEAD + section::SECTION_HEADER + 4;
 
-/// The first bytes of the usual datagram between two members. It is not sealed, does not introduce its sender, is bound to
-/// one instance of the receiver, and is for its first event loop.
-const USUAL_START: [u8; 6] = [MAGIC, VERSION, SUITE_PLAIN, 0, FLAG_BOUND, 0];
+/// The first bytes of the usual datagram between two members. It is not sealed, does not introduce its sender, and is
+/// bound to one instance of the receiver.
+const USUAL_START: [u8; 5] = [MAGIC, VERSION, SUITE_PLAIN, 0, FLAG_BOUND];
 
 const _: () = {
     assert!(HEADER == 36 && INTRO == 8 && align_of::<RawHeader>() == 1);
@@ -251,23 +251,32 @@ impl<'a> Datagram<'a> {
         Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
     }
 
-    /// Returns the byte after the fixed header, unchecked. In a [usual](Self::parse_usual) datagram, it is the code of the
-    /// first section's kind.
+    /// Returns the two bytes after the fixed header, unchecked. In a [usual](Self::parse_usual) datagram, they are the code
+    /// of the first section's kind, and its number of records.
     #[inline(always)]
-    pub(crate) fn first_kind_if_usual(bytes: &[u8]) -> Option<u8> {
-        bytes.get(HEADER).copied()
+    pub(crate) fn first_section_if_usual(bytes: &[u8]) -> Option<[u8; 2]> {
+        bytes.first_chunk::<{ HEADER + 2 }>()?.last_chunk().copied()
     }
 
     /// Does the same as [`Datagram::parse`] for the usual datagram between two members ([`USUAL_START`]), if it names this
-    /// cluster and this receiver. Returns `None` for any other.
+    /// cluster, this receiver and this event loop. Returns `None` for any other.
     #[inline(always)]
-    pub(crate) fn parse_usual(bytes: &'a [u8], cluster: ClusterKey, receiver: BootId) -> Option<Self> {
+    pub(crate) fn parse_usual(bytes: &'a [u8], cluster: ClusterKey, receiver: BootId, event_loop: u8) -> Option<Self> {
         let (raw, _) = RawHeader::ref_from_prefix(bytes).ok()?;
         let is_usual = bytes.len() >= OVERHEAD
             && bytes.starts_with(&USUAL_START)
+            && raw.event_loop == event_loop
             && raw.receiver.get() == receiver.short()
             && raw.cluster.get() == cluster.tag();
-        is_usual.then(|| Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop: 0 })
+        is_usual.then(|| Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop })
+    }
+
+    /// Reads a datagram again that [`Datagram::parse_usual`] has accepted.
+    #[inline(always)]
+    pub(crate) fn parse_again(bytes: &'a [u8]) -> Option<Self> {
+        let (raw, _) = RawHeader::ref_from_prefix(bytes).ok().filter(|_| bytes.len() >= OVERHEAD)?;
+        debug_assert!(bytes.starts_with(&USUAL_START));
+        Some(Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop: raw.event_loop })
     }
 
     /// Returns the length of the whole datagram in bytes.

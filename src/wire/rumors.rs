@@ -173,7 +173,7 @@ impl RumorView {
     }
 
     /// Whether the sequence number and the class are valid.
-    fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         self.id().sequence > 0 && usize::from(self.raw.class & !ASKS) < Class::ALL.len()
     }
 }
@@ -242,7 +242,7 @@ impl<'a> Rumors<'a> {
         split(self.rest).map(|(rumor, _)| rumor)
     }
 
-    /// Returns the rumor if exactly one is left. The section must have been checked.
+    /// Returns the rumor if exactly one is left. If the section has not been checked, the rumor may be invalid.
     #[inline(always)]
     pub(crate) fn lone(&self) -> Option<&'a RumorView> {
         split(self.rest).filter(|(_, after)| after.is_empty()).map(|(rumor, _)| rumor)

@@ -1,8 +1,11 @@
 //! Tests the short path, on which a node receives lone pings and lone sections of rumors.
 
+use std::sync::Arc;
+
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{
-    Class, Config, Counters, DropReason, Event, Input, Instant, Node, Order, Phase, Profile, Rng, RumorId, Span, Topic,
+    Class, Config, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, Profile, Rng, RumorId,
+    Span, Topic,
 };
 
 use crate::anna;
@@ -107,8 +110,9 @@ fn compare_paths(seed: u64) -> Counters {
     for step in 0..40 {
         let next = short.node.counters().rumors_new + 1;
         let first = next.saturating_sub(u64::from(rng.below(3))).max(1);
-        let records = match rng.below(2) {
-            0 => vec![Record::Ping { nonce: step }],
+        let records = match rng.below(6) {
+            0..3 => vec![Record::Ping { nonce: step }],
+            3 => rumors([first]),
             _ => rumors(first..=next + u64::from(rng.below(5))),
         };
         let mut bytes = short.write(&records);
@@ -148,6 +152,49 @@ fn both_paths_have_the_same_effect() {
     assert!(counters.dropped(DropReason::Corrupt) > 100 && counters.dropped(DropReason::BadRecord) > 0, "{counters:?}");
 }
 
+/// Returns the second of two event loops of the node, which handles nothing but rumors.
+fn second_event_loop() -> Pair {
+    let mut node = anna::idle();
+    node.divide(1, 2, Arc::default());
+    let first = anna::with_one_member();
+    let member = first.members().find(|member| member.id == CAST[1].id()).expect("it has joined");
+    node.copy_member(anna::NOW, None, Some((&member, 0)));
+    node.follow(anna::NOW, Phase::Joined, (0, 0));
+    let mut pair = Pair { node, now: anna::NOW, counter: 2 };
+    pair.input(Input::Subscribe { topic: None, order: Order::Arrival });
+    pair.pass(Span::secs(20));
+    pair
+}
+
+#[test]
+fn both_paths_have_the_same_effect_on_a_second_event_loop() {
+    const EVENT_LOOP_AT: usize = 5;
+    // The second event loop handles the half of the ids that is further from the node's own.
+    let origin = NodeId::from_u64(CAST[0].id().as_u64().wrapping_sub(1));
+    let rumor = |sequence| Record::Rumor(Heard { id: RumorId { origin, boot: 1, sequence }, ..heard(sequence) });
+    let [mut short, mut long] = [(); 2].map(|()| second_event_loop());
+    let cases = [
+        ("a new origin", vec![rumor(1), rumor(2)]),
+        ("one new rumor", vec![rumor(3)]),
+        ("several new rumors", vec![rumor(3), rumor(4), rumor(5)]),
+        ("a ping, which only the first event loop answers", vec![Record::Ping { nonce: 1 }]),
+        ("duplicates", vec![rumor(4), rumor(5)]),
+    ];
+    for (case, records) in cases {
+        let mut bytes = short.write(&records);
+        bytes[EVENT_LOOP_AT] = 1;
+        reseal(&mut bytes, &short.envelope());
+        short.receive_bytes(&bytes);
+        long.node.on_passed_datagram(long.now, CAST[1].addr, &bytes);
+        assert_eq!(short.outcome(), long.outcome(), "{case}");
+    }
+    assert_eq!((short.discarded(), long.discarded()), (1, 0));
+    for counters in [short.node.counters(), long.node.counters()] {
+        assert_eq!((counters.rumors_delivered, counters.rumors_known), (5, 3));
+        assert_eq!((counters.received(Kind::Rumors), counters.sent(Kind::Ack)), (4, 0));
+    }
+}
+
 #[test]
 fn duplicates_are_discarded_and_counted() {
     let mut pair = Pair::new();
@@ -156,6 +203,9 @@ fn duplicates_are_discarded_and_counted() {
     pair.receive(&rumors(1..=3));
     let counters = pair.node.counters();
     assert_eq!((pair.discarded(), counters.rumors_known, counters.received(Kind::Rumors)), (1, 3, 2));
+    pair.receive(&rumors([2]));
+    let counters = pair.node.counters();
+    assert_eq!((pair.discarded(), counters.rumors_known, counters.received(Kind::Rumors)), (2, 4, 3));
 }
 
 #[test]
@@ -163,7 +213,8 @@ fn only_useless_datagrams_are_discarded() {
     let asking = Record::Rumor(Heard { asks: true, ..heard(2) });
     let cases = [
         ("one rumor is new", rumors(2..=4)),
-        ("the sender asks for feedback", vec![Record::Rumor(heard(1)), asking]),
+        ("the sender asks for feedback", vec![Record::Rumor(heard(1)), asking.clone()]),
+        ("the sender of a lone rumor asks for feedback", vec![asking]),
         ("there is another section", vec![Record::Rumor(heard(1)), Record::Ping { nonce: 1 }]),
     ];
     for (reason, records) in cases {

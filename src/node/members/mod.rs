@@ -61,6 +61,7 @@ mod write_messages;
 mod zones;
 
 pub(in crate::node) use anti_entropy::{Repair, listing_room};
+pub(in crate::node) use path_mtu::EMPTY_PART;
 #[cfg(feature = "plan")]
 pub(crate) use ring_watch::{LATE_PART, RANDOM_ONE_IN};
 #[cfg(feature = "plan")]

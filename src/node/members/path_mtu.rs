@@ -15,7 +15,7 @@ use crate::wire::{Kind, MIN_MAX_DATAGRAM, RawPing, Writer};
 
 /// A datagram counts as full if fewer bytes are free in it than the permitted length divided by this number. If a
 /// datagram is full, a longer one might have contained more.
-const EMPTY_PART: usize = 8;
+pub(in crate::node) const EMPTY_PART: usize = 8;
 
 impl Members {
     /// Returns the length of the longest datagram that is known to reach a member, in bytes.
@@ -49,6 +49,8 @@ impl Members {
     pub(in crate::node) fn datagram_room(&self, cx: &Context, slot: Option<u32>, message: Message) -> usize {
         match (message, slot) {
             (Message::PaddedPing { ping }, _) => usize::from(ping.len),
+            // It is short enough for every path, and nothing is added to it.
+            (Message::LoneRumor { .. }, _) => MIN_MAX_DATAGRAM,
             (message, Some(slot)) if !message.is_immediate() => self.datagram_max(cx, slot),
             (_, Some(_) | None) => MIN_MAX_DATAGRAM,
         }

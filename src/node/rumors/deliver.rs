@@ -1,4 +1,4 @@
-//! Delivers rumors to the embedder, and evicts the oldest ones when there is no more room.
+//! Delivers rumors to the embedder.
 
 use crate::RumorStart;
 use crate::event::Event;
@@ -128,41 +128,5 @@ impl Rumors {
             len: entry.len(),
             index,
         }
-    }
-
-    /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as
-    /// lost, together with all missing ones before it. The held rumor must not be delivered before the missing ones,
-    /// and after its removal it cannot be delivered any more.
-    #[inline(always)]
-    pub(super) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
-        let Some((index, entry)) = self.store.oldest() else { return };
-        let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
-        if held {
-            self.give_up_held(cx, members, index);
-        }
-        if self.gossip_queue.status(index).is_some() {
-            cold_path();
-            self.gossip_queue.remove(index);
-            cx.counters.rumors_evicted_early += 1;
-        }
-        if self.push_queue.oldest() == Some(index) {
-            cold_path();
-            self.push_queue.remove_oldest();
-            cx.counters.rumors_evicted_early += 1;
-        }
-        self.origins.get_mut(origin).note_eviction(sequence);
-        self.store.pop();
-    }
-
-    /// Reports a held rumor as lost, together with all missing ones before it.
-    #[cold]
-    fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
-        let entry = self.store.get_mut(index);
-        entry.held = false;
-        let (origin, sequence) = (entry.origin, entry.sequence);
-        let (record, bits) = self.origins.with_bits(origin);
-        record.held -= 1;
-        record.window.unmark(bits, sequence);
-        self.give_up(cx, members, origin, sequence);
     }
 }

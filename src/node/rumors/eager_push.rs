@@ -10,7 +10,7 @@ use crate::node::members::{Bridges, Members};
 use crate::node::messages::Message;
 use crate::node::outbox::Receiver;
 use crate::node::rumors::Rumors;
-use crate::node::rumors::publish::has_fixed_links;
+use crate::node::rumors::spread::has_fixed_links;
 use crate::node::timers::Timer;
 use crate::node::{Node, Transmit};
 use crate::rumor::{DEGREE_MAX, Origin, Part};
@@ -295,15 +295,12 @@ impl Node {
         if self.rumors.collects() || !self.cx.is_member() {
             return None;
         }
-        match self.rumors.push_queue.lone() {
-            Some(index) => self.push_lone_rumor(index, buf),
-            None => self.push_batch(buf),
-        }
+        self.push_batch(buf)
     }
 
-    /// Does the work of [`Self::push_rumors`] for any number of rumors.
+    /// Does the work of [`Self::push_rumors`] if rumors wait.
     #[inline(never)]
-    pub(super) fn push_batch(&mut self, buf: &mut [u8]) -> Option<Transmit> {
+    fn push_batch(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         let now = self.cx.now;
         loop {
             if !self.rumors.push_queue.has_batch() {

@@ -1,11 +1,12 @@
 //! Publishes, forwards, repairs and delivers rumors.
 //!
-//! - `publish`: accepts the rumors of the embedder (the program that uses the node), and starts the dissemination of
-//!   new rumors.
+//! - `publish`: accepts the rumors of the embedder (the program that uses the node).
 //! - `receive`: processes the rumors that other members send.
 //! - `run`: collects successive new rumors that need no special handling (a run).
 //! - `runs`: processes the rumors of a run together.
-//! - `deliver`: delivers rumors to the embedder, and evicts the oldest ones.
+//! - `deliver`: delivers rumors to the embedder.
+//! - `evict`: removes the oldest rumors when new ones need room.
+//! - `spread`: starts the dissemination of new rumors.
 //! - `eager_push`: forwards urgent rumors at once.
 //! - `lone`: receives and forwards a rumor that travels alone, with fewer instructions.
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
@@ -22,6 +23,7 @@
 mod deliver;
 mod digests;
 mod eager_push;
+mod evict;
 mod gossip;
 mod lone;
 mod publish;
@@ -30,9 +32,12 @@ mod repair;
 mod run;
 mod runs;
 mod settling;
+mod spread;
 mod start;
 mod supply;
 mod sync;
+
+pub(in crate::node) use lone::Lone;
 
 use crate::bounded::{Deadlines, Ring, TransmitQueue};
 use crate::class::Class;

@@ -12,10 +12,12 @@ use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::deliver::report_lost;
-use crate::node::rumors::publish::{has_fixed_links, payload_max};
+use crate::node::rumors::lone::Lone;
+use crate::node::rumors::publish::payload_max;
+use crate::node::rumors::spread::has_fixed_links;
 use crate::node::setting_reports::Setting;
 use crate::node::timers::Timer;
-use crate::rumor::{Marked, NewRumor, Origin, Room};
+use crate::rumor::{Marked, NewRumor, Origin};
 use crate::time::Span;
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
@@ -92,10 +94,13 @@ impl Rumors {
             cx.unmeasured = sender.slot;
         }
         let travel_time = travel_time.unwrap_or_default();
-        let is_done = rumors.is_empty()
-            || rumors.lone().is_some_and(|rumor| self.on_lone_rumor(cx, members, sender, rumor, travel_time));
-        if !is_done {
-            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
+        let lone = rumors.lone().map(|rumor| (rumor, self.classify_lone_rumor(cx, rumor, travel_time)));
+        match (lone, sender.slot) {
+            (Some((rumor, Lone::Next { origin, age })), Some(slot)) => {
+                self.on_next_rumor(cx, members, (slot, origin), rumor, age)
+            }
+            _ if rumors.is_empty() => {}
+            _ => self.on_each_rumor(cx, members, sender, &mut rumors, travel_time),
         }
     }
 
@@ -150,7 +155,7 @@ impl Rumors {
         rumors: &mut RumorSection<'_>,
         travel_time: Span,
     ) -> u64 {
-        if self.starting || self.gossip_queue.waiting(Class::Urgent as usize) > 0 {
+        if !self.ignores_duplicates() {
             return 0;
         }
         let len_max = payload_max(&cx.params.limits);
@@ -165,6 +170,13 @@ impl Rumors {
             true
         });
         skipped
+    }
+
+    /// Whether duplicates only have to be counted. This is not so while the node learns where each origin was when it
+    /// joined, or while an urgent rumor waits for gossip rounds.
+    #[inline(always)]
+    pub(super) fn ignores_duplicates(&self) -> bool {
+        !self.starting && self.gossip_queue.waiting(Class::Urgent as usize) == 0
     }
 
     /// Processes one rumor that is not in a run.
@@ -229,17 +241,6 @@ impl Rumors {
         // is one of them, it does not count as new any more.
         self.evict_for(cx, members, len);
         Some(self.mark_received(cx, origin, id.sequence))
-    }
-
-    /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
-    #[inline(always)]
-    fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
-        loop {
-            match self.store.room_for(len) {
-                Some(room) => return room,
-                None => self.evict_rumor(cx, members),
-            }
-        }
     }
 
     /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
@@ -337,7 +338,7 @@ impl Rumors {
 
     /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
     #[inline(always)]
-    pub(super) fn retain_rumor(
+    fn retain_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -370,7 +371,7 @@ impl Rumors {
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
     /// round follows.
     #[inline(always)]
-    pub(super) fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
+    fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now, rumor.origin);
         let pause_max = stream_pause_max(cx);
         let record = self.origins.get_mut(origin);

@@ -8,8 +8,9 @@ use arrayvec::ArrayVec;
 use crate::class::Class;
 use crate::id::{NodeId, RumorId};
 use crate::node::context::Context;
-use crate::node::rumors::publish::{has_fixed_links, payload_max};
+use crate::node::rumors::publish::payload_max;
 use crate::node::rumors::receive::stream_pause_max;
+use crate::node::rumors::spread::has_fixed_links;
 use crate::rumor::{FreshOrigins, Origin, Origins};
 use crate::time::{Instant, Span};
 use crate::wire::{RumorView, Rumors as RumorSection};
@@ -40,7 +41,7 @@ pub(super) struct Run<'a> {
     pub class: Class,
     /// The slot of the member that has sent the datagram.
     pub sender: u32,
-    /// Whether any rumor may have another route than [`Route::FixedLinks`](super::publish::Route::FixedLinks).
+    /// Whether any rumor may have another route than [`Route::FixedLinks`](super::spread::Route::FixedLinks).
     pub has_other_routes: bool,
     /// The amount that the origins added to the fingerprint of the rumors before the run. The caller must subtract it.
     pub leaves_fingerprint: u64,

@@ -12,8 +12,8 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::deliver::emit_rumor;
-use crate::node::rumors::publish::{Route, has_fixed_links};
 use crate::node::rumors::run::{Accepted, RUN_MAX, Run};
+use crate::node::rumors::spread::{Route, has_fixed_links};
 use crate::rumor::{NewRumor, Room, RumorRef};
 use crate::time::{Instant, Span};
 use crate::wire::{RawRumor, Rumors as RumorSection};
@@ -43,7 +43,7 @@ impl Rumors {
         self.subtract_from_fingerprint(cx.now, run.leaves_fingerprint);
         let payload_bytes = bytes_before - rumors.bytes() - run.rumors.len() * size_of::<RawRumor>();
         let room = self.evict_for_run(cx, members, run.rumors.len(), payload_bytes);
-        let first = self.store.next_index();
+        let first = room.index;
         self.deliver_run(cx, first, &run);
         self.spread_run(cx, members, first, &run);
         count_run(cx, &run);
@@ -54,7 +54,8 @@ impl Rumors {
     }
 
     /// Returns the age below which a rumor is neither too old, nor from before this node joined.
-    fn age_max(&self, cx: &Context) -> Span {
+    #[inline(always)]
+    pub(super) fn age_max(&self, cx: &Context) -> Span {
         let since_join = match (cx.params.rumor_start, self.joined_at) {
             (RumorStart::Retained, _) => cx.params.rumor_retention,
             (RumorStart::Now, Some(joined_at)) => (cx.now + cx.params.gossip_interval).since(joined_at),

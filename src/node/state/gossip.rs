@@ -75,7 +75,7 @@ impl States {
         if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
             let within = wait_max.as_micros() as u32;
             let wait = if within == 0 { 0 } else { cx.rng.below(within) };
-            cx.arm(Timer::Gossip, now + Span::micros(u64::from(wait)));
+            cx.arm(Timer::Gossip, cx.next_round().min(now + Span::micros(u64::from(wait))));
         }
         cx.arm_gossip_round();
     }
