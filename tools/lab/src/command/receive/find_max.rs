@@ -2,11 +2,16 @@
 //!
 //! Each event loop shares its core with the thread that sends its rumors, as it would with the interrupts of a queue of
 //! the network card. So a node with two event loops uses exactly two cores, and one with a single event loop one core.
+//!
+//! Two cores are rarely twice as fast as one: they share caches, and each must keep up for the whole trial. Separate
+//! nodes on the same cores show how much the machine permits.
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use bruit::net::{Delivery, Handle, Loops};
 use bruit::{Order, Topic};
+use bruit_nodes::Nodes;
 use serde_json::{Value, json};
 
 use super::feed::{self, Feed, RUMORS_IN_MESSAGE, TIMED};
@@ -37,18 +42,45 @@ struct Passed {
     p99: Duration,
 }
 
+/// The nodes that receive the rumors together. Each event loop has a core of its own.
+#[derive(Clone, Copy, Debug)]
+struct Receivers {
+    nodes: usize,
+    /// The event loops of each node.
+    loops: Loops,
+}
+
+impl Receivers {
+    /// Returns one node for each number of event loops. With `separate`, as many nodes with one event loop follow.
+    fn all(all_loops: &[Loops], separate: bool) -> Result<Vec<Self>, Failure> {
+        let mut all: Vec<Self> = all_loops.iter().map(|&loops| Self { nodes: 1, loops }).collect();
+        for loops in all_loops.iter().filter(|loops| separate && loops.count() > 1) {
+            all.push(Self { nodes: loops.count(), loops: Loops::new(1).map_err(Failure::new)? });
+        }
+        Ok(all)
+    }
+}
+
+impl fmt::Display for Receivers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.nodes {
+            1 => write!(f, "{} event loop(s)", self.loops.count()),
+            nodes => write!(f, "{nodes} separate nodes"),
+        }
+    }
+}
+
 /// Searches the highest rate for each number of event loops, several times. The searches take turns, so that other work
 /// on the machine disturbs them alike.
 pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result<Report, Failure> {
     let limit = Duration::from_millis(args.age_ms);
     let mut progress = Progress::new();
-    let mut found: Vec<(usize, Vec<Passed>)> = all_loops.iter().map(|loops| (loops.count(), Vec::new())).collect();
+    let mut found: Vec<_> = Receivers::all(all_loops, args.separate)?.into_iter().map(|to| (to, Vec::new())).collect();
     for run in 1..=args.runs {
-        for (loops, (count, best)) in all_loops.iter().zip(&mut found) {
+        for (receivers, best) in &mut found {
             best.extend(search(args.rate, |rate| {
-                progress
-                    .show(format_args!("run {run} of {}, {count} event loop(s): {rate} rumors a second", args.runs));
-                Ok(trial_on_own_cores(args, *loops, rate)?.filter(|passed| passed.p99 <= limit))
+                progress.show(format_args!("run {run} of {}, {receivers}: {rate} rumors a second", args.runs));
+                Ok(trial(args, *receivers, rate)?.filter(|passed| passed.p99 <= limit))
             })?);
             best.sort_unstable_by_key(|passed| passed.rate);
         }
@@ -83,32 +115,54 @@ fn search(
     }
 }
 
-/// Runs a trial whose threads all stay on as many cores as there are event loops.
-fn trial_on_own_cores(args: &Args, loops: Loops, rate: u64) -> Result<Option<Passed>, Failure> {
-    let run = || cores::limit_to(0..loops.count()).and_then(|()| trial(args, loops, rate));
-    std::thread::scope(|scope| scope.spawn(run).join().expect("a trial does not panic"))
+/// Sends new nodes rumors at a rate. Returns `None` if they could not be sent in time, or if any is lost.
+fn trial(args: &Args, receivers: Receivers, rate: u64) -> Result<Option<Passed>, Failure> {
+    let (count, loops) = (receivers.nodes as u64, receivers.loops);
+    let clusters = on_own_cores(receivers, |_| start(loops))?;
+    let (publishers, lasts) = (args.publishers.div_ceil(count), Duration::from_secs(args.seconds));
+    let ages = on_own_cores(receivers, |nth| feed_node(&clusters[nth], loops, publishers, (rate / count, lasts)))?;
+    let Some(mut ages) = ages.into_iter().collect::<Option<Vec<_>>>().map(|ages| ages.concat()) else {
+        return Ok(None);
+    };
+    ages.sort_unstable();
+    Ok(Some(Passed { rate, p50: ages[ages.len() / 2], p99: ages[ages.len() * 99 / 100] }))
 }
 
-/// Sends a new node rumors at a rate. Returns `None` if they could not be sent in time, or if any is lost.
-fn trial(args: &Args, loops: Loops, rate: u64) -> Result<Option<Passed>, Failure> {
-    let nodes = start(loops)?;
+/// Calls `work` for the index of each receiving node, all at the same time. Each call, and the threads that it starts,
+/// stay on the cores of that node.
+fn on_own_cores<T: Send>(
+    receivers: Receivers,
+    work: impl Fn(usize) -> Result<T, Failure> + Sync,
+) -> Result<Vec<T>, Failure> {
+    let cores = receivers.loops.count();
+    let run = |nth: usize| cores::limit_to(nth * cores..(nth + 1) * cores).and_then(|()| work(nth));
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..receivers.nodes).map(|nth| scope.spawn(move || run(nth))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a trial does not panic")).collect()
+    })
+}
+
+/// Sends the first of `nodes` `rate` rumors a second for the time `lasts`, and returns the ages of the timed ones.
+/// Returns `None` if the rumors could not be sent in time, or if any is lost.
+fn feed_node(
+    nodes: &Nodes,
+    loops: Loops,
+    publishers: u64,
+    (rate, lasts): (u64, Duration),
+) -> Result<Option<Vec<Duration>>, Failure> {
     let (receiver, sender) = (&nodes[0], &nodes[1]);
     receiver.subscribe(Some(Topic::new(TIMED)), Order::Arrival).map_err(Failure::doing("subscribing"))?;
-    let feeds = Feed::all(receiver, sender, args.publishers, loops.count())?;
-    let (began, lasts) = (Instant::now(), Duration::from_secs(args.seconds));
-    let each = Schedule { began, lasts, rate: rate / feeds.len() as u64 };
-    let (sent, mut ages) = std::thread::scope(|scope| {
+    let feeds = Feed::all(receiver, sender, publishers, loops.count())?;
+    let each = Schedule { began: Instant::now(), lasts, rate: rate / feeds.len() as u64 };
+    let (sent, ages) = std::thread::scope(|scope| {
         let threads: Vec<_> = feeds.into_iter().map(|feed| scope.spawn(move || each.send(feed))).collect();
-        let ages = read_ages(receiver, began, || threads.iter().all(|thread| thread.is_finished()));
+        let ages = read_ages(receiver, each.began, || threads.iter().all(|thread| thread.is_finished()));
         let sent = threads.into_iter().map(|thread| thread.join().expect("a feed does not panic"));
         (sent.sum::<Result<Option<u64>, Failure>>(), ages)
     });
     let Some(sent) = sent? else { return Ok(None) };
-    if wait_for_rumors(receiver, sent, LAST_WITHIN)? < sent || ages.is_empty() {
-        return Ok(None);
-    }
-    ages.sort_unstable();
-    Ok(Some(Passed { rate, p50: ages[ages.len() / 2], p99: ages[ages.len() * 99 / 100] }))
+    let is_complete = wait_for_rumors(receiver, sent, LAST_WITHIN)? >= sent && !ages.is_empty();
+    Ok(is_complete.then_some(ages))
 }
 
 /// Returns the ages of the timed rumors. Reads until `have_ended` says that all are sent, and no more arrive.
@@ -160,7 +214,7 @@ impl Schedule {
     }
 }
 
-fn report(args: &Args, machine: &Machine, found: &[(usize, Vec<Passed>)]) -> Report {
+fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) -> Report {
     let title = format!(
         "the most rumors of {PAYLOAD} bytes, of {} publishers, that one node receives for {} s with a p99 age of at most {} ms",
         args.publishers, args.seconds, args.age_ms
@@ -171,20 +225,27 @@ fn report(args: &Args, machine: &Machine, found: &[(usize, Vec<Passed>)]) -> Rep
     let median = |all: &[Passed]| all.get(all.len() / 2).copied();
     let first = found.first().and_then(|(_, all)| median(all));
     let ms = |age: Duration| age.as_secs_f64() * 1e3;
-    let mut runs = Vec::new();
-    for (loops, all) in found {
+    let (mut runs, mut separate) = (Vec::new(), Vec::new());
+    for (receivers, all) in found {
         let remedy = "lower --rate, or raise --age-ms";
-        report.require(all.len() == args.runs, format_args!("{loops} event loop(s) fail at the first rate: {remedy}"));
+        report.require(all.len() == args.runs, format_args!("{receivers} fail at the first rate: {remedy}"));
         let Some(Passed { rate, p50, p99 }) = median(all) else { continue };
         let rates = [rate, all[0].rate, all[all.len() - 1].rate]
             .map(|rate| format!("{} million", three_digits(rate as f64 / 1e6)));
         let ratio = first.map_or_else(|| "-".to_owned(), |first| three_digits(rate as f64 / first.rate as f64));
-        table.row([loops.to_string()].into_iter().chain(rates).chain([ratio, millis(ms(p50)), millis(ms(p99))]));
+        let (loops, is_one_node) = (receivers.nodes * receivers.loops.count(), receivers.nodes == 1);
+        let label = if is_one_node { loops.to_string() } else { receivers.to_string() };
+        table.row([label].into_iter().chain(rates).chain([ratio, millis(ms(p50)), millis(ms(p99))]));
         let rates: Vec<u64> = all.iter().map(|passed| passed.rate).collect();
-        runs.push(json!({ "loops": loops, "rate": rate, "rates": rates, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
+        let list = if is_one_node { &mut runs } else { &mut separate };
+        list.push(json!({ "loops": loops, "rate": rate, "rates": rates, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
     }
     report.table(&table);
     report.line("each event loop shares its core with the thread that sends its rumors");
+    if args.separate {
+        report.line("separate nodes have one event loop each and share nothing: their ratio is the most that this machine permits");
+        report.key("separate", Value::from(separate));
+    }
     report.key("publishers", args.publishers);
     report.key("age_ms", args.age_ms);
     report.key("runs", Value::from(runs));

@@ -63,6 +63,9 @@ pub struct Args {
     /// With --find-max: how often to search for each number of event loops
     #[arg(long, default_value_t = 5, requires = "find_max", value_parser = runs())]
     runs: usize,
+    /// With --find-max: also measure separate nodes in place of the event loops of one, to see what the machine permits
+    #[arg(long, requires = "find_max")]
+    separate: bool,
 }
 
 /// The result of one measurement.
