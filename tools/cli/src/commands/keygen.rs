@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::path::PathBuf;
 
-use bruit::seal::{Cipher, Key};
+use bruit::seal::{Cipher, Key, Keyring};
 use bruit_agent::{key_file, private_file};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
@@ -23,6 +23,10 @@ pub struct Args {
     /// The cipher for which the key is made. AEGIS is faster; AES-GCM is for those who must use approved ciphers
     #[arg(long, value_parser = named(Cipher::ALL, Cipher::name), default_value = Cipher::Aegis128L.name())]
     cipher: Cipher,
+    /// The key file that is in use. The new key gets an id that none of its keys has. Without this, one new key in 255
+    /// has the id of the old one, and agents refuse it
+    #[arg(long, value_name = "KEY_FILE")]
+    beside: Option<PathBuf>,
 }
 
 /// Makes the key and writes it.
@@ -31,10 +35,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::new(Code::Usage, "a key does not belong on a screen")
             .advise("give a file: `bruit keygen bruit.key`"));
     }
-    let mut bytes = Zeroizing::new([0; 32]);
-    getrandom::fill(&mut *bytes)
-        .map_err(|error| Failure::new(Code::Failed, format_args!("the system has no random bytes: {error}")))?;
-    let key = Key::for_cipher(args.cipher, &bytes).map_err(|error| Failure::new(Code::Failed, error))?;
+    let present = args.beside.as_deref().map(key_file::read).transpose()?;
+    let (key, bytes) = draw(args.cipher, present.as_ref(), getrandom::fill)?;
     let text = key_file::write(&key, &bytes);
     let Some(path) = &args.file else {
         return std::io::stdout().write_all(text.as_bytes()).map_err(|error| not_written("standard output", &error));
@@ -42,8 +44,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let name = path.display().to_string();
     let mut file = private_file::create(path).map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {
-            Failure::new(Code::Failed, format_args!("{name} exists already"))
-                .advise(format_args!("choose another name, or add a key to the file: `bruit keygen >>{name}`"))
+            Failure::new(Code::Failed, format_args!("{name} exists already")).advise(format_args!(
+                "choose another name, or add a key to the file: `bruit keygen --beside {name} >>{name}`"
+            ))
         } else {
             not_written(&name, &error)
         }
@@ -52,6 +55,47 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     output::print(&format!("{name} has the new key {}\n", key.id()))
 }
 
+/// Returns a key whose id none of the `present` keys has, and its bytes. `fill` provides random bytes.
+fn draw(
+    cipher: Cipher,
+    present: Option<&Keyring>,
+    mut fill: impl FnMut(&mut [u8]) -> Result<(), getrandom::Error>,
+) -> Result<(Key, Zeroizing<[u8; 32]>), Failure> {
+    let mut bytes = Zeroizing::new([0; 32]);
+    // At most 4 of the 255 ids are taken, so this ends soon.
+    loop {
+        fill(&mut *bytes)
+            .map_err(|error| Failure::new(Code::Failed, format_args!("the system has no random bytes: {error}")))?;
+        let key = Key::for_cipher(cipher, &bytes).map_err(|error| Failure::new(Code::Failed, error))?;
+        if present.is_none_or(|present| present.get(key.id()).is_none()) {
+            return Ok((key, bytes));
+        }
+    }
+}
+
 fn not_written(name: &str, error: &std::io::Error) -> Failure {
     Failure::new(Code::Failed, format_args!("cannot write the key to {name}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_with_a_taken_id_is_drawn_again() {
+        let bytes = |n: u16| -> [u8; 32] { core::array::from_fn(|at| n.to_le_bytes().get(at).map_or(7, |byte| *byte)) };
+        let id = |n: u16| Key::from_bytes(&bytes(n)).id();
+        let twin = (1..=u16::MAX).find(|n| id(*n) == id(0)).expect("there are only 255 ids");
+        let other = (1..=u16::MAX).find(|n| id(*n) != id(0)).expect("there are several ids");
+        let drawn = |present: Option<&Keyring>| {
+            let mut numbers = [twin, other].into_iter();
+            let fill = |to: &mut [u8]| {
+                to.copy_from_slice(&bytes(numbers.next().expect("at most two draws")));
+                Ok(())
+            };
+            *draw(Cipher::Aegis128L, present, fill).expect("a key").1
+        };
+        let present = Keyring::new([Key::from_bytes(&bytes(0))]).expect("one key");
+        assert_eq!((drawn(None), drawn(Some(&present))), (bytes(twin), bytes(other)));
+    }
 }

@@ -249,10 +249,10 @@ fn captures_skip_unrelated_packets() {
     assert!(out.stdout.contains("verified") && out.stdout.contains("1 other packet skipped"), "{}", out.stdout);
 }
 
-/// Makes a key file for this cipher in a folder of this name. Returns its path and the key.
-fn key_file(folder: &str, cipher: &str) -> (String, Key) {
+/// Makes a key file in a folder of this name, with these options of `keygen`. Returns its path and the key.
+fn key_file(folder: &str, options: &[&str]) -> (String, Key) {
     let path = support::scratch(folder).join("bruit.key").to_str().expect("a plain path").to_owned();
-    assert_eq!(bruit(&["keygen", &path, "--cipher", cipher], "").code, 0);
+    assert_eq!(bruit(&[&["keygen", &path], options].concat(), "").code, 0);
     let text = std::fs::read_to_string(&path).expect("the new file");
     (path, text.lines().last().expect("the key").parse().expect("a key"))
 }
@@ -262,7 +262,7 @@ const NO_AGENT: [&str; 2] = ["--control", "/none.sock"];
 
 #[test]
 fn sealed_datagrams_are_shown_like_unsealed_ones() {
-    let (path, key) = key_file("sealed-decode", "aes-256-gcm");
+    let (path, key) = key_file("sealed-decode", &["--cipher", "aes-256-gcm"]);
     let file = support::scratch("sealed-datagrams").join("datagrams.txt");
     let write = |key| std::fs::write(&file, [ping(key), introduction(key), hello(key)].map(|d| hex(&d)).join("\n"));
     let run = |more: &[&str]| {
@@ -288,7 +288,7 @@ fn sealed_datagrams_are_shown_like_unsealed_ones() {
 
 #[test]
 fn sealed_boot_ids_open_earlier_datagrams() {
-    let (path, key) = key_file("sealed-boots", "aegis-128l");
+    let (path, key) = key_file("sealed-boots", &[]);
     let boot_c = BootId::from_u64(0xc1c2_c3c4_c5c6_c7c8);
     let key = Some(&key);
     // Only the second datagram has the whole boot id of `c`. It can be opened with those in the two after it.
@@ -310,8 +310,8 @@ fn sealed_boot_ids_open_earlier_datagrams() {
 
 #[test]
 fn sealed_datagrams_that_stay_closed_say_why() {
-    let (path, key) = key_file("closed-decode", "aegis-128l");
-    let (_, other) = key_file("other-key", "aes-256-gcm");
+    let (path, key) = key_file("closed-decode", &[]);
+    let (_, other) = key_file("other-key", &["--cipher", "aes-256-gcm", "--beside", &path]);
     let options = [&["--json", "--cluster", LABEL, "--key-file", &path][..], &NO_AGENT].concat();
     let other = hello(Some(&other));
     let cases =
@@ -333,7 +333,7 @@ fn sealed_datagrams_that_stay_closed_say_why() {
 
 #[test]
 fn an_agent_gives_what_a_capture_lacks() {
-    let (path, key) = key_file("asked-decode", "aegis-128l");
+    let (path, key) = key_file("asked-decode", &[]);
     let dir = support::scratch("asked-agents");
     let a = Agent::start_with(&dir, "a", &[], &["--key-file", &path]);
     let b = Agent::start_with(&dir, "b", &[&a.addr], &["--key-file", &path]);

@@ -37,7 +37,7 @@ fn agents_with_a_key_refuse_strangers_and_take_new_keys() {
     });
 
     // The new key comes first, so it encrypts.
-    let second = bruit(&["keygen"], "").stdout;
+    let second = bruit(&["keygen", "--beside", path], "").stdout;
     fs::write(&file, format!("{second}\n{first}")).expect("our own file");
     for agent in [&a, &b] {
         agent.signal("HUP");
@@ -63,7 +63,10 @@ fn changed_key_files_are_noticed() {
     let (folder, link) = (dir.join("secret"), dir.join("bruit.key"));
     fs::create_dir(&folder).expect("a folder in ours");
     let [first, second] = ["first", "second"].map(|name| folder.join(name).to_str().expect("a plain path").to_owned());
-    assert_eq!((bruit(&["keygen", &first], "").code, bruit(&["keygen", &second], "").code), (0, 0));
+    let too_early = bruit(&["keygen", &second, "--beside", &first], "");
+    assert!(too_early.code == 5 && too_early.stderr.contains("cannot read the key file"), "{too_early:?}");
+    assert_eq!(bruit(&["keygen", &first], "").code, 0);
+    assert_eq!(bruit(&["keygen", &second, "--beside", &first], "").code, 0);
     symlink(&first, &link).expect("a new link");
     let mut agent = Agent::start_with(&dir, "a", &[], &["--key-file", link.to_str().expect("a plain path")]);
     let before = keys(&agent);

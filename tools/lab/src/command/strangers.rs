@@ -183,8 +183,8 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
     let config = Config::new(args.profile);
     let binary = binary::find(args.bin.as_deref())?;
     let folder = Folder::make("lab-keys")?;
-    let (file, keys) = make_key(&binary, &folder.path().join("own"))?;
-    let (_, other_keys) = make_key(&binary, &folder.path().join("other"))?;
+    let (file, keys) = make_key(&binary, &folder.path().join("own"), &[])?;
+    let (_, other_keys) = make_key(&binary, &folder.path().join("other"), &["--beside", &file])?;
     let settings = vec![("BRUIT_KEY_FILE", file)];
     let setup = Setup { binary, profile: args.profile, kernel_evidence: true, settings };
     let mut watch = Watch::new(Agents::start(setup, vec![Location::loopback(); args.nodes])?);
@@ -209,9 +209,10 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
     })
 }
 
-/// Makes a file with a new key, and returns its path and the key.
-fn make_key(binary: &Path, file: &Path) -> Result<(String, Keyring), Failure> {
-    let made = Command::new(binary).arg("keygen").arg(file).output().map_err(Failure::doing("making a key"))?;
+/// Makes a file with a new key, and returns its path and the key. `options` are those of `bruit keygen`.
+fn make_key(binary: &Path, file: &Path, options: &[&str]) -> Result<(String, Keyring), Failure> {
+    let made = Command::new(binary).arg("keygen").arg(file).args(options).output();
+    let made = made.map_err(Failure::doing("making a key"))?;
     if !made.status.success() {
         return Err(Failure::new(format_args!("making a key: {}", String::from_utf8_lossy(&made.stderr).trim())));
     }
