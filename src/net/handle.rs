@@ -27,6 +27,7 @@ use super::shared::{Command, Request, SEEDS_PER_COMMAND, Shared, wait};
 use super::state::Client;
 use super::stats::{Info, Member, Ranges, Stats};
 use super::stats_board::Figures;
+use super::waiting::take_within;
 use crate::class::Class;
 use crate::error::Refusal;
 use crate::event::Event;
@@ -257,7 +258,7 @@ impl Handle {
     /// If several handles read events, each event goes to only one of them.
     #[must_use]
     pub fn next_event(&self, timeout: Duration) -> Option<Event> {
-        self.0.events.recv_timeout(timeout).ok()
+        take_within(&self.0.events, timeout).ok()
     }
 
     /// Returns the next event if one is waiting, and `None` otherwise.
@@ -271,7 +272,7 @@ impl Handle {
     /// once. If several handles read notices, each notice goes to only one of them.
     #[must_use]
     pub fn next_notice(&self, timeout: Duration) -> Option<Notice> {
-        self.0.notices.recv_timeout(timeout).ok()
+        take_within(&self.0.notices, timeout).ok()
     }
 
     /// Makes the node join through these addresses, in addition to the seeds that it already has. Returns when the node
@@ -544,7 +545,7 @@ impl Handle {
 
 /// Waits for the event loop's answer.
 pub(super) fn receive<T>(answer: &Receiver<T>) -> Result<T, CommandError> {
-    answer.recv_timeout(ANSWER_WITHIN).map_err(|error| match error {
+    take_within(answer, ANSWER_WITHIN).map_err(|error| match error {
         RecvTimeoutError::Timeout => CommandError::NoAnswer,
         RecvTimeoutError::Disconnected => CommandError::Stopped,
     })

@@ -7,15 +7,16 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 #[cfg(unix)]
 use std::io;
-use std::time::Instant;
 
-use crossbeam_channel::{Select, TryRecvError};
+use crossbeam_channel::{TryRecvError, select};
 
 use super::handle::Handle;
 #[cfg(unix)]
 use super::readiness::Readiness;
 use super::rumors::Delivery;
+use super::shared::wait;
 use super::state::Change;
+use super::waiting;
 use crate::event::Event;
 use crate::notice::Notice;
 
@@ -65,15 +66,11 @@ impl Handle {
     /// ```
     #[must_use]
     pub fn next(&self, timeout: Duration) -> Option<Incoming> {
-        // If the timeout is too long for the clock, there is no deadline.
-        let deadline = Instant::now().checked_add(timeout);
-        loop {
-            match self.take(&mut Vec::new()) {
-                Ok(incoming) => return Some(incoming),
-                Err(TryRecvError::Disconnected) => return None,
-                Err(TryRecvError::Empty) if !self.wait_until(deadline) => return None,
-                Err(TryRecvError::Empty) => {}
-            }
+        let take = || self.take(&mut Vec::new());
+        match if timeout == Duration::ZERO { take() } else { waiting::spin(take) } {
+            Ok(incoming) => Some(incoming),
+            Err(TryRecvError::Empty) if timeout > Duration::ZERO => self.sleep_for_next(timeout),
+            Err(TryRecvError::Empty | TryRecvError::Disconnected) => None,
         }
     }
 
@@ -179,20 +176,28 @@ impl Handle {
         Ok(incoming)
     }
 
-    /// Sleeps until something may be in one of the queues. Returns `false` if the deadline passes before.
-    fn wait_until(&self, deadline: Option<Instant>) -> bool {
+    /// Sleeps until one of the queues has an item, and takes it. Returns `None` if the time `timeout` passes first, or if
+    /// the node has ended and everything is read.
+    fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
         let inner = &*self.0;
-        let mut queues = Select::new();
-        queues.recv(&inner.events);
-        queues.recv(&inner.notices);
-        queues.recv(inner.state.changes());
-        queues.recv(inner.rumors.queue());
-        match deadline {
-            Some(deadline) => queues.ready_deadline(deadline).is_ok(),
-            None => {
-                queues.ready();
-                true
-            }
-        }
+        let open = |queued| inner.rumors.open(queued, &mut Vec::new());
+        let taken = select! {
+            recv(inner.events) -> event => event.map(Incoming::Event),
+            recv(inner.notices) -> notice => notice.map(Incoming::Notice),
+            recv(inner.state.changes()) -> change => change.map(Incoming::Change),
+            recv(inner.rumors.queue()) -> queued => self.let_reread(queued.map(open)).map(Incoming::Delivery),
+            default(timeout) => return None,
+        };
+        taken.ok().or_else(|| self.take_last(timeout))
+    }
+
+    /// Takes an item after one of the queues has ended. The node is ending, but the others may still get items.
+    #[cold]
+    fn take_last(&self, timeout: Duration) -> Option<Incoming> {
+        let look = || match self.take(&mut Vec::new()) {
+            Err(TryRecvError::Empty) => None,
+            taken => Some(taken.ok()),
+        };
+        wait(timeout, look).flatten()
     }
 }

@@ -71,6 +71,7 @@ mod traces;
 #[path = "no_traces.rs"]
 mod traces;
 mod waiter;
+mod waiting;
 mod waker;
 
 pub use address::{reaches, source_towards};

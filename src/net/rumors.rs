@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 
 use super::payloads::{Payloads, Ticket};
+use super::waiting::take_within;
 use crate::class::Class;
 use crate::excerpt::debug_with_excerpt;
 use crate::id::NodeId;
@@ -215,9 +216,7 @@ impl Deliveries {
 impl Reader {
     /// Returns the next delivery: a rumor, or a report about rumors. Waits up to `timeout` for it.
     pub(super) fn next(&self, timeout: Duration) -> Option<Delivery> {
-        // Waiting with a time limit reads the clock, so do that only if nothing is there.
-        let queued = self.queue.try_recv().or_else(|_| self.queue.recv_timeout(timeout));
-        queued.ok().map(|queued| self.open(queued, &mut Vec::new()))
+        take_within(&self.queue, timeout).ok().map(|queued| self.open(queued, &mut Vec::new()))
     }
 
     /// Returns the next delivery if one waits to be read, and `None` otherwise.
@@ -232,7 +231,8 @@ impl Reader {
         self.queue.try_recv().map(|queued| self.open(queued, spare))
     }
 
-    /// Returns the queue, so that a thread can wait for it. Only this reader may take items out of it.
+    /// Returns the queue, so that a thread can wait for it. Each item that is taken out must be
+    /// [opened](Reader::open).
     pub(super) const fn queue(&self) -> &Receiver<Queued> {
         &self.queue
     }
@@ -245,8 +245,10 @@ impl Reader {
             && self.passage.held_up.swap(false, SeqCst)
     }
 
+    /// Turns an item that was taken out of the [queue](Reader::queue) into a delivery. The payload takes the memory of
+    /// `spare`.
     #[inline]
-    fn open(&self, queued: Queued, spare: &mut Vec<u8>) -> Delivery {
+    pub(super) fn open(&self, queued: Queued, spare: &mut Vec<u8>) -> Delivery {
         match queued {
             Queued::Rumor(rumor, ticket) => {
                 let mut payload = core::mem::take(spare);

@@ -13,6 +13,7 @@ use crate::merge_rule::MergeRule;
 use crate::net::error::CommandError;
 use crate::net::handle::receive;
 use crate::net::stats::{Suspicion, Zone};
+use crate::net::waiting::take_within;
 use crate::node::{Estimate, SharedOp, SharedWrite, Write};
 use crate::state::StateRef;
 use crate::time::Span;
@@ -248,7 +249,7 @@ impl Client {
     }
 
     pub fn change(&self, timeout: Duration) -> Option<Change> {
-        self.changes.recv_timeout(timeout).ok()
+        take_within(&self.changes, timeout).ok()
     }
 
     /// Takes a change out of the queue, if one waits. The error tells whether the node has ended.
