@@ -2,6 +2,7 @@
 //! queues to and from the embedder.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender};
@@ -159,7 +160,8 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
-    let (deliveries, reader) = rumors::deliveries(options.rumors, payload_max);
+    let (deliveries, mut reader) = rumors::deliveries(options.rumors, payload_max);
+    reader.loop_spins = options.spin > Duration::ZERO;
     let (state_client, state) = state::channel(options.changes);
     let receivers = (event_receiver, notice_receiver);
     let handle = Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client);

@@ -545,7 +545,8 @@ impl Handle {
 
 /// Waits for the event loop's answer.
 pub(super) fn receive<T>(answer: &Receiver<T>) -> Result<T, CommandError> {
-    take_within(answer, ANSWER_WITHIN).map_err(|error| match error {
+    // This call yields the core, so the event loop can answer at once if it waits for the same core.
+    answer.recv_timeout(ANSWER_WITHIN).map_err(|error| match error {
         RecvTimeoutError::Timeout => CommandError::NoAnswer,
         RecvTimeoutError::Disconnected => CommandError::Stopped,
     })

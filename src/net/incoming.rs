@@ -7,6 +7,7 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 #[cfg(unix)]
 use std::io;
+use std::time::Instant;
 
 use crossbeam_channel::{TryRecvError, select};
 
@@ -181,6 +182,7 @@ impl Handle {
     fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
         let inner = &*self.0;
         let open = |queued| inner.rumors.open(queued, &mut Vec::new());
+        let began = Instant::now();
         let taken = select! {
             recv(inner.events) -> event => event.map(Incoming::Event),
             recv(inner.notices) -> notice => notice.map(Incoming::Notice),
@@ -188,7 +190,7 @@ impl Handle {
             recv(inner.rumors.queue()) -> queued => self.let_reread(queued.map(open)).map(Incoming::Delivery),
             default(timeout) => return None,
         };
-        taken.ok().or_else(|| self.take_last(timeout))
+        taken.ok().or_else(|| self.take_last(timeout.saturating_sub(began.elapsed())))
     }
 
     /// Takes an item after one of the queues has ended. The node is ending, but the others may still get items.

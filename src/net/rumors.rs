@@ -129,6 +129,8 @@ pub(super) struct Deliveries {
 pub(super) struct Reader {
     passage: Arc<Passage>,
     queue: Receiver<Queued>,
+    /// Whether the event loop spins. Then it competes with the reader for a core, and the two take turns by yielding.
+    pub loop_spins: bool,
 }
 
 /// Makes a queue for `places` deliveries, with payloads of at most `len_max` bytes.
@@ -136,7 +138,7 @@ pub(super) fn deliveries(places: usize, len_max: usize) -> (Deliveries, Reader) 
     let payloads = Payloads::new(places, len_max);
     let passage = Arc::new(Passage { payloads, held_up: AtomicBool::new(false), half: places / 2 });
     let (sender, queue) = crossbeam_channel::bounded(places);
-    (Deliveries { passage: Arc::clone(&passage), queue: sender, lost: 0 }, Reader { passage, queue })
+    (Deliveries { passage: Arc::clone(&passage), queue: sender, lost: 0 }, Reader { passage, queue, loop_spins: false })
 }
 
 impl Deliveries {
@@ -216,7 +218,13 @@ impl Deliveries {
 impl Reader {
     /// Returns the next delivery: a rumor, or a report about rumors. Waits up to `timeout` for it.
     pub(super) fn next(&self, timeout: Duration) -> Option<Delivery> {
-        take_within(&self.queue, timeout).ok().map(|queued| self.open(queued, &mut Vec::new()))
+        let queued = if self.loop_spins {
+            // Waiting with a time limit reads the clock, so do that only if nothing is there.
+            self.queue.try_recv().or_else(|_| self.queue.recv_timeout(timeout))
+        } else {
+            take_within(&self.queue, timeout)
+        };
+        queued.ok().map(|queued| self.open(queued, &mut Vec::new()))
     }
 
     /// Returns the next delivery if one waits to be read, and `None` otherwise.

@@ -1,7 +1,7 @@
 //! Lets a thread sleep until something waits for the program, without taking it out of its queue.
 //!
 //! This works on all systems, also on those without the file descriptor of `readiness.rs`. The thread sleeps on the
-//! queues themselves, as a caller of [`Handle::next`] does.
+//! queues themselves.
 
 use core::fmt;
 use core::time::Duration;
