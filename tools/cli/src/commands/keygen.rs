@@ -1,9 +1,9 @@
 //! `bruit keygen`: makes a key that all agents of a cluster share.
 
 use std::io::{ErrorKind, IsTerminal, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use bruit::seal::{Cipher, Key, Keyring};
+use bruit::seal::{Cipher, KEYS_MAX, Key, Keyring};
 use bruit_agent::{key_file, private_file};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
@@ -23,8 +23,8 @@ pub struct Args {
     /// The cipher for which the key is made. AEGIS is faster; AES-GCM is for those who must use approved ciphers
     #[arg(long, value_parser = named(Cipher::ALL, Cipher::name), default_value = Cipher::Aegis128L.name())]
     cipher: Cipher,
-    /// The key file that is in use. The new key gets an id that none of its keys has. Without this, one new key in 255
-    /// has the id of the old one, and agents refuse it
+    /// Give the new key an id that no key in KEY_FILE has. Otherwise the ids of two keys are the same once in 255 times,
+    /// and agents refuse the new key
     #[arg(long, value_name = "KEY_FILE")]
     beside: Option<PathBuf>,
 }
@@ -35,7 +35,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::new(Code::Usage, "a key does not belong on a screen")
             .advise("give a file: `bruit keygen bruit.key`"));
     }
-    let present = args.beside.as_deref().map(key_file::read).transpose()?;
+    let present = args.beside.as_deref().map(present_keys).transpose()?;
     let (key, bytes) = draw(args.cipher, present.as_ref(), getrandom::fill)?;
     let text = key_file::write(&key, &bytes);
     let Some(path) = &args.file else {
@@ -55,6 +55,18 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     output::print(&format!("{name} has the new key {}\n", key.id()))
 }
 
+/// Reads the keys in a file. Fails if the file has no room for another one.
+fn present_keys(path: &Path) -> Result<Keyring, Failure> {
+    let keys = key_file::read(path)?;
+    if keys.ids().count() >= KEYS_MAX {
+        let cause = format!("{} has {KEYS_MAX} keys, and agents accept no more", path.display());
+        return Err(
+            Failure::new(Code::Invalid, cause).advise("remove an old key first, with `bruit keyring remove ID`")
+        );
+    }
+    Ok(keys)
+}
+
 /// Returns a key whose id none of the `present` keys has, and its bytes. `fill` provides random bytes.
 fn draw(
     cipher: Cipher,
@@ -62,7 +74,7 @@ fn draw(
     mut fill: impl FnMut(&mut [u8]) -> Result<(), getrandom::Error>,
 ) -> Result<(Key, Zeroizing<[u8; 32]>), Failure> {
     let mut bytes = Zeroizing::new([0; 32]);
-    // At most 4 of the 255 ids are taken, so this ends soon.
+    // At most 3 of the 255 ids are taken, so this ends soon.
     loop {
         fill(&mut *bytes)
             .map_err(|error| Failure::new(Code::Failed, format_args!("the system has no random bytes: {error}")))?;

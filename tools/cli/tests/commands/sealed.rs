@@ -88,6 +88,20 @@ fn changed_key_files_are_noticed() {
 }
 
 #[test]
+fn keygen_adds_keys_until_the_file_is_full() {
+    let file = scratch("full-keys").join("bruit.key");
+    let path = file.to_str().expect("a plain path");
+    assert_eq!(bruit(&["keygen", path], "").code, 0);
+    for _ in 0..3 {
+        let made = bruit(&["keygen", "--beside", path], "");
+        assert_eq!(made.code, 0, "{made:?}");
+        fs::write(&file, fs::read_to_string(&file).expect("our own file") + &made.stdout).expect("our own file");
+    }
+    let fifth = bruit(&["keygen", "--beside", path], "");
+    assert!(fifth.code == 5 && fifth.stdout.is_empty() && fifth.stderr.contains("has 4 keys"), "{fifth:?}");
+}
+
+#[test]
 fn agents_without_a_key_warn_on_a_network() {
     let dir = scratch("unsealed");
     let options = ["--bind", "0.0.0.0:0", "--advertise", "127.0.0.1:0"];
