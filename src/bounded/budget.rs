@@ -9,15 +9,15 @@ use crate::time::Instant;
 /// cell rate algorithm (ITU-T I.371, annex A). The bucket is full at the start, because a node begins by sending a
 /// hello to each of its seeds.
 ///
-/// Each datagram passes several buckets, so times are plain nanoseconds here, and nothing saturates. The tokens of one
-/// call take less than 2^62 ns, so no sum overflows in the first 146 years.
+/// Each datagram passes several buckets, so times are plain nanoseconds here, and nothing saturates. Even `u32::MAX`
+/// tokens arrive in less than 2^62 ns, so no sum overflows in the first 146 years.
 #[derive(Clone, Copy, Debug)]
 pub struct TokenBucket {
     /// The time in which one token arrives, at most one second.
     per_token: i64,
     /// The time in which the empty bucket becomes full. It is negative if the rate is 0.
     burst: i64,
-    /// The time since which tokens have arrived, if the bucket had no maximum.
+    /// The bucket holds the tokens that have arrived since this time, up to its maximum.
     empty_at: i64,
 }
 

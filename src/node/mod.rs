@@ -511,7 +511,7 @@ impl Node {
     /// Returns the time at which the next [`Input::Tick`] is due, or `None` if no timer is running.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        // Drivers ask this before they sleep, so a cache miss here delays no rumor.
+        // Drivers ask this before they sleep, so the next rumor usually finds its memory in the cache.
         self.rumors.store.load_next();
         self.cx.timers.first().map(|(due, _)| due)
     }

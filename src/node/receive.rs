@@ -191,7 +191,7 @@ impl Node {
             }
         }
         if self.cx.division.only_rumors && datagram.event_loop() == self.cx.division.part.index() {
-            // The first event loop counts the sections of the datagrams that are addressed to it.
+            // Each event loop counts the datagrams that are addressed to it. The first one has counted those that it passes on.
             sections.into_iter().for_each(|section| self.cx.count_section(&section));
         }
         self.members.join.cluster_has_state |= header.state != 0;

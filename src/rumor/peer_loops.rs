@@ -23,7 +23,7 @@ impl PeerLoops {
     }
 
     /// Whether no peer has ever had more than one event loop.
-    pub const fn is_empty(&self) -> bool {
+    pub const fn all_have_one(&self) -> bool {
         self.most <= 1
     }
 
@@ -49,9 +49,9 @@ mod tests {
         let [a, b, c] = [5, 5 + PEERS as u64, 6].map(BootId::from_u64);
         let mut loops = PeerLoops::new();
         loops.note(a, 1);
-        assert!(loops.is_empty());
+        assert!(loops.all_have_one());
         loops.note(a, 4);
-        assert!(!loops.is_empty());
+        assert!(!loops.all_have_one());
         loops.note(c, 2);
         assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (4, 1, 2));
         loops.note(b, 3);

@@ -21,8 +21,8 @@ use crate::rumor::{NewRumor, RumorRef};
 use crate::time::Span;
 use crate::wire::{Kind, MIN_MAX_DATAGRAM, OVERHEAD_SEALED, RUMOR_OVERHEAD, RumorView, State, Writer};
 
-/// The length of the longest payload that is forwarded here. Its datagram fits every path, and is not so full that the
-/// node would test whether longer ones arrive.
+/// The length of the longest payload that is forwarded here. Its datagram fits every path, and is too short to
+/// start a probe of the path's MTU.
 const PAYLOAD_MAX: usize = MIN_MAX_DATAGRAM - MIN_MAX_DATAGRAM / EMPTY_PART - RUMOR_OVERHEAD - OVERHEAD_SEALED;
 
 /// What a node has to do about a lone rumor.
@@ -111,7 +111,7 @@ impl Rumors {
         let has_one_loop = |slot: &u32| self.peer_loops.get(members.table.get(*slot).boot) == 1;
         if !has_usual_links
             || members.zones.uses_bridges() && self.has_new_own_rumor(cx)
-            || !self.peer_loops.is_empty() && !peers.iter().all(has_one_loop)
+            || !self.peer_loops.all_have_one() && !peers.iter().all(has_one_loop)
         {
             cold_path();
             return false;
@@ -124,7 +124,7 @@ impl Rumors {
     /// rumors. Returns `None` if the general path must decide what this peer gets.
     #[inline(always)]
     fn next_peer_for_lone_rumor(&mut self, cx: &mut Context, members: &Members, index: u32) -> Option<u32> {
-        // A batch that begins here has only the present peers for eager push.
+        // A new batch has only current peers for eager push, so they need not be checked again.
         let is_first = !self.push_queue.has_batch();
         if is_first && !self.begin_lone_batch(cx, members, index) {
             return None;

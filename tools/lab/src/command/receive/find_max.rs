@@ -51,7 +51,8 @@ struct Receivers {
 }
 
 impl Receivers {
-    /// Returns one node for each number of event loops. With `separate`, as many nodes with one event loop follow.
+    /// Returns a setup of one node for each number N of event loops. With `separate`, adds a setup of N nodes with one
+    /// event loop each, for each N above 1.
     fn all(all_loops: &[Loops], separate: bool) -> Result<Vec<Self>, Failure> {
         let mut all: Vec<Self> = all_loops.iter().map(|&loops| Self { nodes: 1, loops }).collect();
         for loops in all_loops.iter().filter(|loops| separate && loops.count() > 1) {
@@ -255,6 +256,18 @@ fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn separate_nodes_have_as_many_cores_as_the_event_loops() {
+        let loops = [1, 3].map(|count| Loops::new(count).expect("a few"));
+        let setups = |separate| {
+            let all = Receivers::all(&loops, separate).expect("valid numbers");
+            all.iter().map(|setup| (setup.nodes, setup.loops.count())).collect::<Vec<_>>()
+        };
+        assert_eq!(setups(false), [(1, 1), (1, 3)]);
+        assert_eq!(setups(true), [(1, 1), (1, 3), (3, 1)]);
+    }
 
     #[test]
     fn the_search_ends_just_below_the_limit() {

@@ -63,7 +63,7 @@ pub struct Args {
     /// With --find-max: how often to search for each number of event loops
     #[arg(long, default_value_t = 5, requires = "find_max", value_parser = runs())]
     runs: usize,
-    /// With --find-max: also measure separate nodes in place of the event loops of one, to see what the machine permits
+    /// With --find-max: for each --loops N, also measure N nodes with one event loop each, as a bound for this machine
     #[arg(long, requires = "find_max")]
     separate: bool,
 }
