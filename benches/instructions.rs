@@ -43,13 +43,13 @@ mod counts {
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 8_600;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 51_727;
+    pub const NEW_RUMORS: u64 = 50_912;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 121_700;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 98_742;
+    pub const LONE_RUMORS: u64 = 79_894;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 82_178;
+    pub const PUBLICATIONS: u64 = 65_281;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
     /// A datagram with one ping, without a node.
