@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError, never, select};
 
-/// The number of times that [`spin`] spins. The pauses double, and take a few microseconds together.
+/// The number of times that [`spin`] spins. Each spin is twice as long as the last, and all take a few microseconds.
 const SPINS: u32 = 7;
 /// The number of times that [`spin`] yields afterwards.
 const YIELDS: u32 = 4;
@@ -19,7 +19,8 @@ const YIELDS: u32 = 4;
 const SLOW: Duration = Duration::from_micros(500);
 /// A single slow yield can be chance. But if the next one follows within this many yields, the core is busy.
 const NEAR: u32 = 16;
-/// The pause is this many times as long as the slow yield, so that slow yields delay only a few items in a thousand.
+/// On a busy core, a thread pauses its yielding for this many times as long as the slow yield took. So slow yields delay
+/// only a few items in a thousand.
 const PAUSE_FACTOR: u32 = 300;
 /// The longest pause. A yield also seems slow if the whole process was stopped.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -97,7 +98,7 @@ fn sleep_for<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeout
 #[cfg(all(test, target_os = "linux", not(miri)))]
 mod tests {
     use super::*;
-    use crate::net::Builder;
+    use crate::net::{Builder, Options};
 
     const SHORT: Duration = Duration::from_millis(1);
 
@@ -160,6 +161,15 @@ mod tests {
             yields_in(|| node.next_change(SHORT)),
         ];
         assert_eq!(yields, [0; 5]);
+    }
+
+    #[test]
+    fn a_reader_of_rumors_always_yields_to_a_loop_that_spins() {
+        NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
+        let options = Options { spin: Duration::from_micros(50), ..Options::default() };
+        let builder = Builder::new("alone").expect("a name").options(options);
+        let node = builder.bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(yields_in(|| node.next_rumor(SHORT)) > 0);
     }
 
     #[test]

@@ -25,7 +25,7 @@ use crate::wire::{Kind, MIN_MAX_DATAGRAM, OVERHEAD_SEALED, RUMOR_OVERHEAD, Rumor
 /// start a probe of the path's MTU.
 const PAYLOAD_MAX: usize = MIN_MAX_DATAGRAM - MIN_MAX_DATAGRAM / EMPTY_PART - RUMOR_OVERHEAD - OVERHEAD_SEALED;
 
-/// What a node has to do about a lone rumor.
+/// The way in which a node processes a lone rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::node) enum Lone {
     /// The rumor is valid and urgent, and the next one of an origin without gaps. [`Rumors::on_next_rumor`] processes it.
