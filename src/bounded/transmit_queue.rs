@@ -60,7 +60,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
             levels: [0; CLASSES],
             waiting: [0; CLASSES],
             in_burst: boxed_slice(slots.div_ceil(64), 0),
-            burst: boxed_slice(burst, 0),
+            burst: boxed_slice(listed_of_burst(slots, burst), 0),
             burst_len: 0,
         }
     }
@@ -68,7 +68,8 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     /// Returns the number of bytes that [`TransmitQueue::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(slots: usize, burst: usize) -> usize {
-        Lists::memory_bytes(Self::LISTS, slots) + slots.div_ceil(64) * size_of::<u64>() + burst * size_of::<u32>()
+        let bits = slots.div_ceil(64) * size_of::<u64>();
+        Lists::memory_bytes(Self::LISTS, slots) + bits + listed_of_burst(slots, burst) * size_of::<u32>()
     }
 
     /// Returns the number of items of a class that wait to be sent.
@@ -143,7 +144,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     #[cold]
     fn forget_burst(&mut self) {
-        match self.burst.get(..self.burst_len as usize).filter(|sent| sent.len() < self.in_burst.len()) {
+        match self.burst.get(..self.burst_len as usize) {
             Some(sent) => sent.iter().for_each(|slot| self.in_burst[*slot as usize / 64] = 0),
             None => self.in_burst.fill(0),
         }
@@ -234,6 +235,12 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
         }
         assert_eq!(found, (self.levels, self.waiting));
     }
+}
+
+/// Returns how many slots of a burst the queue lists, so that it can clear their bits one by one. If a burst has more
+/// slots than the bitmap has words, it is faster to clear the whole bitmap.
+const fn listed_of_burst(slots: usize, burst: usize) -> usize {
+    if burst < slots / 64 { burst } else { slots / 64 }
 }
 
 /// Returns the number of the list with those items of a class that were sent `sends` times.
