@@ -67,11 +67,19 @@ fn one_and_two_event_loops_receive_everything() {
 }
 
 #[test]
-fn a_rate_that_nobody_reaches_is_explained() {
-    let args = ["receive", "--find-max", "--loops", "2", "--rate", "100000000", "--seconds", "1", "--runs", "1"];
-    let out = Command::new(env!("CARGO_BIN_EXE_bruit-lab")).args(args).output().expect("it runs");
+fn an_age_that_nobody_reaches_is_explained() {
+    let run = |age_ms| {
+        let args = ["receive", "--find-max", "--loops", "2", "--rate", "10000", "--seconds", "1", "--runs", "1"];
+        Command::new(env!("CARGO_BIN_EXE_bruit-lab")).args(args).args(["--age-ms", age_ms]).output().expect("it runs")
+    };
+    let out = run("0.001");
     let said = String::from_utf8_lossy(&out.stdout);
-    assert!(!out.status.success() && said.contains("2 event loop(s) fail at the first rate: lower --rate"), "{said}");
+    assert!(!out.status.success(), "{said}");
+    assert!(said.contains("2 event loop(s) fail even at 10000 rumors a second: raise --age-ms"), "{said}");
+    for wrong in ["0", "501", "NaN", "1ms"] {
+        let said = String::from_utf8_lossy(&run(wrong).stderr).into_owned();
+        assert!(said.contains("a number of milliseconds from 0.001 to 500 is expected"), "{wrong}: {said}");
+    }
 }
 
 #[test]

@@ -15,7 +15,7 @@ use bruit_nodes::Nodes;
 use serde_json::{Value, json};
 
 use super::feed::{self, Feed, RUMORS_IN_MESSAGE, TIMED};
-use super::{Args, PAYLOAD, start, wait_for_rumors};
+use super::{Args, PAYLOAD, RATE_MIN, start, wait_for_rumors};
 use crate::failure::Failure;
 use crate::figures::{millis, rounded, three_digits};
 use crate::machine::Machine;
@@ -74,7 +74,7 @@ impl fmt::Display for Receivers {
 /// Searches the highest rate for each number of event loops, several times. The searches take turns, so that other work
 /// on the machine disturbs them alike.
 pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result<Report, Failure> {
-    let limit = Duration::from_millis(args.age_ms);
+    let limit = Duration::from_secs_f64(args.age_ms / 1e3);
     let mut progress = Progress::new();
     let mut found: Vec<_> = Receivers::all(all_loops, args.separate)?.into_iter().map(|to| (to, Vec::new())).collect();
     for run in 1..=args.runs {
@@ -90,7 +90,8 @@ pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result
     Ok(report(args, machine, &found))
 }
 
-/// Doubles the rate until it fails, and then halves the distance. Returns `None` if the first rate fails.
+/// Doubles the rate until it fails, or halves it until it passes. Then halves the distance between the two. Returns
+/// `None` if even [`RATE_MIN`] fails.
 fn search(
     first: u64,
     mut trial: impl FnMut(u64) -> Result<Option<Passed>, Failure>,
@@ -108,11 +109,11 @@ fn search(
             Some(_) => best = passed,
             None => failed = rate,
         }
-        let Some(Passed { rate: highest, .. }) = best else { return Ok(None) };
-        if failed - highest <= highest / PRECISION_PART {
-            return Ok(best);
-        }
-        rate = (highest * 2).min(highest.midpoint(failed));
+        rate = match best.map(|best| best.rate) {
+            None if failed > RATE_MIN => (failed / 2).max(RATE_MIN),
+            Some(highest) if failed - highest > highest / PRECISION_PART => (highest * 2).min(highest.midpoint(failed)),
+            _ => return Ok(best),
+        };
     }
 }
 
@@ -228,8 +229,11 @@ fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) ->
     let ms = |age: Duration| age.as_secs_f64() * 1e3;
     let (mut runs, mut separate) = (Vec::new(), Vec::new());
     for (receivers, all) in found {
-        let remedy = "lower --rate, or raise --age-ms";
-        report.require(all.len() == args.runs, format_args!("{receivers} fail at the first rate: {remedy}"));
+        let are_all_found = all.len() == args.runs;
+        report.require(
+            are_all_found,
+            format_args!("{receivers} fail even at {RATE_MIN} rumors a second: raise --age-ms"),
+        );
         let Some(Passed { rate, p50, p99 }) = median(all) else { continue };
         let rates = [rate, all[0].rate, all[all.len() - 1].rate]
             .map(|rate| format!("{} million", three_digits(rate as f64 / 1e6)));
@@ -270,11 +274,29 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn a_rate_that_nobody_reaches_fails() {
+        let args = Args {
+            loops: Vec::new(),
+            rate: RATE_MAX,
+            publishers: 16,
+            seconds: 1,
+            find_max: true,
+            age_ms: 500.0,
+            runs: 1,
+            separate: false,
+        };
+        let receivers = Receivers { nodes: 1, loops: Loops::new(2).expect("a few") };
+        assert!(trial(&args, receivers, args.rate).expect("the nodes start").is_none());
+    }
+
+    #[test]
     fn the_search_ends_just_below_the_limit() {
-        for (limit, is_found) in [(9_999, false), (10_000, true), (3_456_789, true), (RATE_MAX - 1, true)] {
+        let limits = [(9_999, false), (10_000, true), (3_456_789, true), (RATE_MAX - 1, true)];
+        for (first, (limit, is_found)) in [RATE_MIN, 100_000_000].into_iter().flat_map(|at| limits.map(|to| (at, to))) {
             // Other work spoils two of three trials.
             let mut trials = 0;
-            let best = search(10_000, |rate| {
+            let best = search(first, |rate| {
                 trials += 1;
                 let passed = Passed { rate, p50: Duration::ZERO, p99: Duration::ZERO };
                 Ok((rate <= limit && trials % TRIALS == 0).then_some(passed))

@@ -33,6 +33,8 @@ const RECEIVER: &str = "receiver";
 const SENDER: &str = "sender";
 /// The length of each payload.
 const PAYLOAD: usize = 64;
+/// The lowest rate that can be measured, in rumors a second.
+const RATE_MIN: u64 = 10_000;
 /// How long the two nodes may take to join.
 const JOIN_WITHIN: Duration = Duration::from_secs(60);
 /// How long the node may take to read what waits in its socket at the end.
@@ -46,7 +48,7 @@ pub struct Args {
     #[arg(long, value_name = "N")]
     loops: Vec<Loops>,
     /// How many rumors arrive in a second
-    #[arg(long, default_value_t = 1_000_000, value_parser = RangedU64ValueParser::<u64>::new().range(10_000..=100_000_000))]
+    #[arg(long, default_value_t = 1_000_000, value_parser = RangedU64ValueParser::<u64>::new().range(RATE_MIN..=100_000_000))]
     rate: u64,
     /// How many members have published them
     #[arg(long, default_value_t = 128, value_parser = RangedU64ValueParser::<u64>::new().range(1..=256))]
@@ -57,15 +59,20 @@ pub struct Args {
     /// Search the highest rate at which all rumors arrive in time, beginning with --rate
     #[arg(long)]
     find_max: bool,
-    /// With --find-max: the age in milliseconds within which 99 % of the rumors must arrive
-    #[arg(long, default_value_t = 10, requires = "find_max", value_parser = RangedU64ValueParser::<u64>::new().range(1..=500))]
-    age_ms: u64,
+    /// With --find-max: the age in milliseconds within which 99 % of the rumors must arrive, such as 10 or 0.5
+    #[arg(long, default_value_t = 10.0, requires = "find_max", value_parser = age_ms)]
+    age_ms: f64,
     /// With --find-max: how often to search for each number of event loops
     #[arg(long, default_value_t = 5, requires = "find_max", value_parser = runs())]
     runs: usize,
     /// With --find-max: for each --loops N, also measure N nodes with one event loop each, as a bound for this machine
     #[arg(long, requires = "find_max")]
     separate: bool,
+}
+
+fn age_ms(text: &str) -> Result<f64, &'static str> {
+    let ms = text.parse().ok().filter(|ms| (0.001..=500.0).contains(ms));
+    ms.ok_or("a number of milliseconds from 0.001 to 500 is expected")
 }
 
 /// The result of one measurement.
