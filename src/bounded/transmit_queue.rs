@@ -60,7 +60,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
             levels: [0; CLASSES],
             waiting: [0; CLASSES],
             in_burst: boxed_slice(slots.div_ceil(64), 0),
-            burst: boxed_slice(listed_of_burst(slots, burst), 0),
+            burst: boxed_slice(burst_list_len(slots, burst), 0),
             burst_len: 0,
         }
     }
@@ -69,7 +69,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     #[must_use]
     pub const fn memory_bytes(slots: usize, burst: usize) -> usize {
         let bits = slots.div_ceil(64) * size_of::<u64>();
-        Lists::memory_bytes(Self::LISTS, slots) + bits + listed_of_burst(slots, burst) * size_of::<u32>()
+        Lists::memory_bytes(Self::LISTS, slots) + bits + burst_list_len(slots, burst) * size_of::<u32>()
     }
 
     /// Returns the number of items of a class that wait to be sent.
@@ -237,9 +237,9 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     }
 }
 
-/// Returns how many slots of a burst the queue lists, so that it can clear their bits one by one. If a burst has more
-/// slots than the bitmap has words, it is faster to clear the whole bitmap.
-const fn listed_of_burst(slots: usize, burst: usize) -> usize {
+/// Returns the length of the list `burst`. The queue uses this list to clear only those words of `in_burst` that a burst
+/// has changed. A longer list would not help, because clearing all words is then faster.
+const fn burst_list_len(slots: usize, burst: usize) -> usize {
     if burst < slots / 64 { burst } else { slots / 64 }
 }
 
