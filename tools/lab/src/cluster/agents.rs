@@ -311,6 +311,11 @@ impl Cluster for Agents {
         Ok(answer["members"].as_array().into_iter().flatten().filter_map(one).collect())
     }
 
+    fn probes(&mut self, member: usize) -> Result<u64, Failure> {
+        let probes = self.request(member, "stat")?["counters"]["probes"].as_u64();
+        probes.ok_or_else(|| Failure::new(format_args!("{} reports no counter `probes`", name(member))))
+    }
+
     fn crash(&mut self, member: usize) -> Result<(), Failure> {
         let mut agent =
             self.agents[member].take().ok_or_else(|| Failure::new(format_args!("{} does not run", name(member))))?;

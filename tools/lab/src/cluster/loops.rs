@@ -138,16 +138,18 @@ impl Loops {
     /// Returns the sum of one counter over all running nodes.
     #[must_use]
     pub fn sum(&self, counter: &str) -> u64 {
-        let of = |handle: &Handle| {
-            let stats = handle.stats();
-            stats.counters.iter().chain(&stats.io).find(|(name, _)| *name == counter).map_or(0, |(_, n)| *n)
-        };
-        self.handles().map(of).sum()
+        self.handles().map(|handle| count(handle, counter)).sum()
     }
 
     fn handle(&self, member: usize) -> Result<&Handle, Failure> {
         self.nodes.get(member).ok_or_else(|| Failure::new(format_args!("{} does not run", name(member))))
     }
+}
+
+/// Returns the value of a node's counter.
+fn count(handle: &Handle, counter: &str) -> u64 {
+    let stats = handle.stats();
+    stats.counters.iter().chain(&stats.io).find(|(name, _)| *name == counter).map_or(0, |(_, n)| *n)
 }
 
 /// Runs an event loop on this thread until the loop ends, and counts its allocations.
@@ -174,6 +176,10 @@ impl Cluster for Loops {
     fn member_table(&mut self, member: usize) -> Result<Vec<(usize, State)>, Failure> {
         let members = self.handle(member)?.members();
         Ok(members.iter().filter_map(|m| Some((super::member(m.name.as_str())?, m.state))).collect())
+    }
+
+    fn probes(&mut self, member: usize) -> Result<u64, Failure> {
+        Ok(count(self.handle(member)?, "probes"))
     }
 
     fn crash(&mut self, member: usize) -> Result<(), Failure> {

@@ -39,6 +39,12 @@ pub trait Cluster {
     /// If the member does not answer.
     fn member_table(&mut self, member: usize) -> Result<Vec<(usize, State)>, Failure>;
 
+    /// Returns the number of probes that a running member has begun.
+    ///
+    /// # Errors
+    /// If the member does not answer.
+    fn probes(&mut self, member: usize) -> Result<u64, Failure>;
+
     /// Ends a member at once, without any message to the others.
     ///
     /// # Errors

@@ -68,6 +68,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let mut progress = Progress::new();
     let config = Config { kernel_evidence: !args.no_evidence, ..Config::new(args.profile) };
     let plan = Plan { what: "crash", runs: args.runs, seed: args.seed, probe_interval: config.probe_interval };
+    let mut moments = Moments { runs: args.runs, drawn: 0 };
     let measured = if args.processes {
         let binary = binary::find(args.bin.as_deref())?;
         let setup = agents::Setup {
@@ -77,18 +78,57 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
             settings: Vec::new(),
         };
         let locations = vec![agents::Location::loopback(); args.nodes];
-        plan.carry_out(Agents::start(setup, locations)?, &mut progress, |watch, rng| crash(watch, &config, rng))?
+        plan.carry_out(Agents::start(setup, locations)?, &mut progress, |watch, rng| {
+            crash(watch, &config, &mut moments, rng)
+        })?
     } else {
         let locations = vec![loops::Location::loopback(); args.nodes];
-        plan.carry_out(Loops::start(&config, locations)?, &mut progress, |watch, rng| crash(watch, &config, rng))?
+        plan.carry_out(Loops::start(&config, locations)?, &mut progress, |watch, rng| {
+            crash(watch, &config, &mut moments, rng)
+        })?
     };
     Ok(report(args, &config, &machine, &measured))
 }
 
-fn crash<C: Cluster>(watch: &mut Watch<C>, config: &Config, rng: &mut Rng) -> Result<Run, Failure> {
-    let phase = u32::try_from(config.probe_interval.as_micros()).unwrap_or(u32::MAX);
-    watch.during(Duration::from_micros(rng.below(phase).into()), |_, _| {})?;
+/// The moments of the crashes within the probe intervals of their victims.
+///
+/// The time until a crash is noticed depends mostly on this moment. So the interval is divided into one part for each run,
+/// and each crash gets a random moment in a part of its own (stratified sampling). All moments are still equally likely,
+/// but the median varies less than with independent ones.
+#[derive(Debug)]
+struct Moments {
+    runs: usize,
+    drawn: usize,
+}
+
+impl Moments {
+    /// Returns the moment of the next crash, as a fraction of the interval.
+    fn draw(&mut self, rng: &mut Rng) -> f64 {
+        let within_part = f64::from(rng.next_u32()) / (f64::from(u32::MAX) + 1.0);
+        let moment = (self.drawn as f64 + within_part) / self.runs as f64;
+        self.drawn += 1;
+        moment
+    }
+}
+
+/// Waits until a member begins its next probe, but not longer than `limit`.
+fn wait_for_probe<C: Cluster>(watch: &mut Watch<C>, member: usize, limit: Duration) -> Result<(), Failure> {
+    let (began, before) = (Instant::now(), watch.cluster.probes(member)?);
+    while watch.cluster.probes(member)? == before && began.elapsed() < limit {
+        watch.during(TICK, |_, _| {})?;
+    }
+    Ok(())
+}
+
+fn crash<C: Cluster>(
+    watch: &mut Watch<C>,
+    config: &Config,
+    moments: &mut Moments,
+    rng: &mut Rng,
+) -> Result<Run, Failure> {
     let victim = random_member(watch, rng);
+    wait_for_probe(watch, victim, config.probe_interval * 2)?;
+    watch.during(config.probe_interval.mul_f64(moments.draw(rng)), |_, _| {})?;
     let killed = Instant::now();
     watch.cluster.crash(victim)?;
     watch.views.on_crash(victim);
@@ -152,4 +192,27 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
 fn json_of(run: &Run) -> Value {
     let (first, all, back) = (run.first_ms.map(rounded), run.all_ms.map(rounded), run.back_ms.map(rounded));
     json!({ "killed": run.victim, "first_knows_ms": first, "all_know_ms": all, "back_ms": back })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_part_of_the_interval_gets_one_crash() {
+        for runs in [1, 2, 50] {
+            let (mut moments, mut rng) = (Moments { runs, drawn: 0 }, Rng::from_seed(1));
+            let parts = (0..runs).map(|_| (moments.draw(&mut rng) * runs as f64) as usize);
+            assert!(parts.eq(0..runs), "{runs} runs");
+        }
+    }
+
+    #[test]
+    fn a_single_crash_can_come_at_any_moment() {
+        let (mut tenths, mut rng) = ([0; 10], Rng::from_seed(1));
+        for _ in 0..10_000 {
+            tenths[(Moments { runs: 1, drawn: 0 }.draw(&mut rng) * 10.0) as usize] += 1;
+        }
+        assert!(tenths.iter().all(|count| (900..1_100).contains(count)), "{tenths:?}");
+    }
 }
