@@ -13,6 +13,7 @@
 use core::hint::black_box;
 
 use super::boxed_slice;
+use crate::hint::cold_path;
 use crate::id::NodeId;
 
 /// A map from ids to slots.
@@ -39,6 +40,10 @@ const fn dense_cells_for(members: usize) -> usize {
     members + members / 3 + 1
 }
 
+const fn sparse_cells_for(members: usize) -> usize {
+    6 * members
+}
+
 impl Index {
     /// Creates an index for `members` ids with twice as many cells. A search that finds nothing looks at 2.5 cells on
     /// average.
@@ -52,6 +57,13 @@ impl Index {
     #[must_use]
     pub fn dense(members: usize) -> Self {
         Self::of(members, dense_cells_for(members))
+    }
+
+    /// Creates an index with three times the memory of [`Index::new`]. More than nine of ten ids are in their home cells, so
+    /// the processor rarely mispredicts where a search ends.
+    #[must_use]
+    pub fn sparse(members: usize) -> Self {
+        Self::of(members, sparse_cells_for(members))
     }
 
     fn of(members: usize, cells: usize) -> Self {
@@ -71,6 +83,12 @@ impl Index {
     #[must_use]
     pub const fn dense_memory_bytes(members: usize) -> usize {
         dense_cells_for(members) * size_of::<u32>()
+    }
+
+    /// Returns the number of bytes that [`Index::sparse`] allocates.
+    #[must_use]
+    pub const fn sparse_memory_bytes(members: usize) -> usize {
+        sparse_cells_for(members) * size_of::<u32>()
     }
 
     /// Returns the home cell of an id, where a search for the id begins: the upper half of the id, scaled to the number
@@ -133,6 +151,7 @@ impl Index {
             if is(slot) {
                 return Some(slot);
             }
+            cold_path();
             position = self.next_position(position);
         }
     }
@@ -273,6 +292,7 @@ mod tests {
     fn matches_an_ordered_map() {
         agrees_under_random_use(Index::new(64));
         agrees_under_random_use(Index::dense(64));
+        agrees_under_random_use(Index::sparse(64));
     }
 
     fn agrees_under_random_use(mut index: Index) {

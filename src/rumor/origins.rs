@@ -1,6 +1,8 @@
 //! The table of origins: the nodes that publish rumors. Each instance of an origin, which is one run of its process,
 //! has an entry of its own, because it numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
 
+use core::num::NonZeroU64;
+
 use zerocopy::FromZeros;
 
 use super::loss_reports::LossReports;
@@ -8,8 +10,9 @@ use super::requests::RumorRequests;
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
 use crate::bounded::{Index, boxed_slice};
+use crate::hint::cold_path;
 use crate::id::{NodeId, RumorId};
-use crate::time::{Instant, Span};
+use crate::time::Instant;
 use crate::wire::RawDigest;
 
 /// The first gap in the sequence numbers of an origin: rumors are missing, although later ones have arrived or are
@@ -20,15 +23,15 @@ pub struct Gap {
     pub since: Instant,
     /// The last sequence number before the gap. All rumors up to it have arrived or were given up.
     pub after: u64,
-    /// The highest sequence number of this origin that this node knew when it noticed the gap.
-    pub highest: u64,
+    /// The highest sequence number of this origin that this node knew when it noticed the gap. It is never 0, so
+    /// an `Option<Gap>` is no larger than a `Gap`.
+    pub highest: NonZeroU64,
 }
 
 /// One instance of an origin.
-// The fields that each rumor needs come first, so that they share cache lines. The alignment rounds the size up, so that
-// indexing needs fewer instructions.
+// The fields that each new rumor needs come first, and fill two cache lines.
 #[derive(Clone, Debug)]
-#[repr(C, align(16))]
+#[repr(C, align(64))]
 pub struct Origin {
     /// The id of the origin.
     pub id: NodeId,
@@ -42,6 +45,8 @@ pub struct Origin {
     /// older than the retention time, or were never retained. The number is updated whenever this node tells others
     /// which rumors it has (in a digest).
     pub supplied_after: u64,
+    /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
+    digest_expires: Instant,
     /// The time at which the last new rumor arrived at this node.
     pub last_arrival: Instant,
     /// The latest publication time of all rumors that have arrived.
@@ -49,19 +54,17 @@ pub struct Origin {
     /// The amount that this origin adds to the fingerprint by which nodes compare their rumors. It is 0 while the last
     /// rumors of the origin may still be on their way to some members, and after they have expired.
     pub in_fingerprint: u64,
-    /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
-    digest_expires: Instant,
     /// Whether new rumors have arrived for which the origin's digest and its next check are not scheduled yet.
     pub is_fresh: bool,
+    /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
+    is_used: bool,
+    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
+    pub held: u32,
     /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
     pub links: StreamLinks,
     /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
     /// repeat it.
     digest: RawDigest,
-    /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
-    is_used: bool,
-    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
-    pub held: u32,
     /// The first gap in the sequence numbers that have arrived, if there is one.
     pub gap: Option<Gap>,
     /// Rumors up to this sequence number may have been published before this node became a member. If they cannot be
@@ -73,6 +76,8 @@ pub struct Origin {
     pub loss_reports: LossReports,
 }
 
+const _: () = assert!(size_of::<Origin>() <= 256, "a further field would cost 64 bytes");
+
 impl Origin {
     /// Whether no rumor is missing, and no gap or request is still recorded.
     #[must_use]
@@ -81,12 +86,16 @@ impl Origin {
         !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
     }
 
-    /// Notes that a new rumor of this origin arrives at `now`, and is retained. See [`StreamLinks::note_rumor`] for
-    /// `pause_max` and `from`.
+    /// Notes that a new rumor of this origin arrives at `now`, and is retained. A stream ends if the previous rumor arrived
+    /// before `stream_since`. See [`StreamLinks::note_rumor`] for `from`.
     #[inline(always)]
-    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_max: Span, from: Option<(u32, u8)>) {
+    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, stream_since: Instant, from: Option<(u32, u8)>) {
         self.retained += 1;
-        self.links.note_rumor(now, now.since(self.last_arrival), pause_max, from);
+        if self.last_arrival < stream_since {
+            cold_path();
+            self.links.end_stream();
+        }
+        self.links.note_rumor(now, from);
         (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
     }
 
@@ -132,7 +141,7 @@ impl Origins {
             capacity: origins,
             words,
             bits: boxed_slice(origins * words, 0),
-            index: Index::new(origins),
+            index: Index::sparse(origins),
             len: 0,
         }
     }
@@ -140,7 +149,7 @@ impl Origins {
     /// Returns the number of bytes that [`Origins::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(origins: usize, window: usize) -> usize {
-        origins * (size_of::<Origin>() + window / 64 * size_of::<u64>()) + Index::memory_bytes(origins)
+        origins * (size_of::<Origin>() + window / 64 * size_of::<u64>()) + Index::sparse_memory_bytes(origins)
     }
 
     /// Returns the number of origins in the table. Several instances of a node count separately.

@@ -11,17 +11,19 @@
 //!   longer retained. The number alone shows this, because rumors are removed in the order of their numbers. So cells
 //!   never have to be cleared.
 
-use core::hint::black_box;
+use prefetch_index::prefetch_index;
 
 use super::rule::SendRecord;
 use crate::bounded::{NONE, boxed_slice};
 use crate::class::Class;
+use crate::hint::cold_path;
 use crate::id::Topic;
 use crate::time::{Instant, Span};
 
-/// A retained rumor, without its payload. The entry fits into one cache line, because it is read each time the rumor is
+/// A retained rumor, without its payload. The entry is exactly one cache line, because it is read each time the rumor is
 /// received or sent.
 #[derive(Clone, Copy, Debug)]
+#[repr(align(64))]
 pub struct RetainedRumor {
     /// The sequence number that the origin gave the rumor.
     pub sequence: u64,
@@ -143,8 +145,6 @@ pub struct RumorStore {
     bytes: Box<[u8]>,
     /// The offset in `bytes` after the newest payload.
     head: usize,
-    /// Whether the payloads have reached the end of `bytes` at least once.
-    has_wrapped: bool,
     /// The number that the next stored rumor gets. The store numbers all rumors in the order in which it gets them.
     /// After `u32::MAX`, it begins again at 0.
     next_number: u32,
@@ -174,7 +174,6 @@ impl RumorStore {
             len: 0,
             bytes: boxed_slice(bytes, 0),
             head: 0,
-            has_wrapped: false,
             // Begin to number the rumors far from 0. An empty hash cell holds 0, which must not look like the number of
             // a retained rumor.
             next_number: 1 << 31,
@@ -316,8 +315,8 @@ impl RumorStore {
     #[inline(always)]
     pub fn pop_for(&mut self, count: usize, mut removes: impl FnMut(u32, &RetainedRumor) -> bool) {
         let (oldest, excess) = (self.oldest, (self.len + count).saturating_sub(self.capacity));
-        let entries = (oldest as u32..).zip(&self.entries[oldest..]).take(excess.min(self.len));
-        let removed = entries.take_while(|(index, entry)| removes(*index, entry)).count();
+        let entries = &self.entries[oldest..self.entries.len().min(oldest + excess.min(self.len))];
+        let removed = entries.iter().zip(oldest as u32..).take_while(|(entry, index)| removes(*index, entry)).count();
         (self.oldest, self.len) = (self.wrapped(oldest + removed), self.len - removed);
     }
 
@@ -347,24 +346,20 @@ impl RumorStore {
         }
     }
 
-    /// Loads the memory that the next two rumors need into the processor's cache. The rings are too large to stay there.
-    /// Does nothing until a ring is reused, since reading a page that was never written would only add a page fault.
+    /// Prefetches the memory that the next two rumors need. The rings are too large to stay in the processor's cache.
     #[inline(always)]
     pub fn load_next(&self) {
-        if self.has_wrapped || self.len == self.capacity {
-            self.load_next_lines();
+        if self.len > 0 {
+            (0..3).for_each(|nth| self.prefetch(nth));
         }
     }
 
-    #[inline(never)]
-    fn load_next_lines(&self) {
-        // An eviction reads the oldest entry and the one after it. Entries are not aligned to cache lines.
-        if let Some([_, second, third]) = self.entries.get(self.oldest..self.oldest + 3) {
-            black_box((second.sequence, third.sequence, third.held));
-        }
-        if let Some(bytes) = self.bytes.get(self.head..=self.head + 2 * CACHE_LINE).filter(|_| self.has_wrapped) {
-            black_box((bytes[0], bytes[CACHE_LINE], bytes[2 * CACHE_LINE]));
-        }
+    /// Prefetches the entry that comes `nth` after the oldest one, and the `nth` cache line after the newest payload. A
+    /// prefetch beyond the end of a ring has no effect.
+    #[inline(always)]
+    pub fn prefetch(&self, nth: usize) {
+        prefetch_index(&self.entries, self.oldest + nth);
+        prefetch_index(&self.bytes, self.head + nth * CACHE_LINE);
     }
 
     /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
@@ -385,24 +380,21 @@ impl RumorStore {
     }
 
     /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
-    /// first one. The others get the following indexes.
+    /// first one. The others get the following indexes. No payload may be empty.
     #[inline(always)]
-    pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>> + Clone) -> u32 {
+    pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>>) -> u32 {
         let (first, count) = (room.index as usize, run.len());
         debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");
         if self.entries.len() < first + count {
             self.use_entries(first + count);
         }
         let (cells, mut offset, mut number) = (&mut *self.cells, room.offset as usize, self.next_number);
-        let entries = &mut self.entries[first..first + count];
-        for (entry, draft) in entries.iter_mut().zip(run.clone()) {
+        for (entry, draft) in self.entries[first..first + count].iter_mut().zip(run) {
+            debug_assert!(!draft.payload.is_empty(), "an empty payload would take a byte");
             let cell = &mut cells[cell_of(draft.origin, draft.sequence, cells.len())];
             *entry = RetainedRumor::new(&draft, offset as u32, core::mem::replace(cell, number));
-            (offset, number) = (offset + Self::bytes_for(draft.payload), number.wrapping_add(1));
-        }
-        let bytes = &mut *self.bytes;
-        for (entry, draft) in entries.iter().zip(run) {
-            bytes[entry.offset as usize..][..draft.payload.len()].copy_from_slice(draft.payload);
+            copy(draft.payload, &mut self.bytes[offset..offset + draft.payload.len()]);
+            (offset, number) = (offset + draft.payload.len(), number.wrapping_add(1));
         }
         self.note_pushed(count, offset);
         first as u32
@@ -411,7 +403,6 @@ impl RumorStore {
     /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
     #[inline(always)]
     fn note_pushed(&mut self, count: usize, head: usize) {
-        self.has_wrapped |= head < self.head;
         (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
         debug_assert!(
             self.len == count || self.head != self.entries[self.oldest].offset as usize,
@@ -435,6 +426,28 @@ impl RumorStore {
         };
         self.entries.resize(len.next_multiple_of(ENTRIES_AT_ONCE).min(self.capacity), RetainedRumor::new(&blank, 0, 0));
     }
+}
+
+/// Copies a payload into a slice of the same length. Short payloads are copied inline, which is faster than calling `memcpy`.
+#[inline(always)]
+fn copy(from: &[u8], to: &mut [u8]) {
+    match from.len() {
+        32..=64 => copy_both_ends::<32>(from, to),
+        16..32 => copy_both_ends::<16>(from, to),
+        65..=128 => copy_both_ends::<64>(from, to),
+        _ => {
+            cold_path();
+            to.copy_from_slice(from);
+        }
+    }
+}
+
+/// Copies the first and the last `N` bytes, which may overlap.
+#[inline(always)]
+fn copy_both_ends<const N: usize>(from: &[u8], to: &mut [u8]) {
+    let last = from.len() - N;
+    to[..N].copy_from_slice(&from[..N]);
+    to[last..].copy_from_slice(&from[last..]);
 }
 
 #[cfg(test)]
@@ -504,6 +517,16 @@ mod tests {
         // The store numbers its rumors. In this test the numbers wrap around, so one rumor gets the number 0, which
         // empty hash cells hold too.
         agrees_with_a_queue(store, 32, 3, 7, 8);
+    }
+
+    #[test]
+    fn payloads_of_every_length_are_copied() {
+        let bytes: Vec<u8> = (1..=u8::MAX).collect();
+        for len in 0..=bytes.len() {
+            let mut copied = vec![0; len];
+            copy(&bytes[..len], &mut copied);
+            assert_eq!(copied, bytes[..len]);
+        }
     }
 
     #[test]

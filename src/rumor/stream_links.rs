@@ -11,7 +11,6 @@
 //! stream to the node.
 
 use crate::bounded::NONE;
-use crate::hint::cold_path;
 use crate::time::{Instant, Span};
 
 /// The maximum number of links that a node has for one stream.
@@ -84,9 +83,9 @@ pub struct StreamLinks {
     has_other_peers: bool,
     /// The number of links in `list`.
     len: u8,
+    parent: Parent,
     /// The links, followed by unused entries, which are 0.
     list: [StreamLink; LINKS_MAX],
-    parent: Parent,
 }
 
 impl StreamLinks {
@@ -96,16 +95,19 @@ impl StreamLinks {
         self.in_succession >= STREAM_AFTER
     }
 
-    /// Notes a new rumor of the origin. `pause` is the time since the previous rumor. If it is longer than `pause_max`,
-    /// the origin no longer counts as a steady publisher. `from` is the slot of the peer that sent the rumor, and the
-    /// number of hops that the rumor took to this node.
+    /// Forgets the links and the parent, because the origin has paused for too long to count as a steady publisher.
     #[inline(always)]
-    pub fn note_rumor(&mut self, now: Instant, pause: Span, pause_max: Span, from: Option<(u32, u8)>) {
-        if pause > pause_max {
-            cold_path();
-            *self = Self { version: self.version, ..Self::default() };
+    pub fn end_stream(&mut self) {
+        *self = Self { version: self.version, ..Self::default() };
+    }
+
+    /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that the
+    /// rumor took to this node.
+    #[inline(always)]
+    pub fn note_rumor(&mut self, now: Instant, from: Option<(u32, u8)>) {
+        if !self.is_stream() {
+            self.in_succession += 1;
         }
-        self.in_succession += u8::from(!self.is_stream());
         let Some((slot, hops)) = from else { return };
         if self.parent.slot == slot {
             (self.parent.hops, self.parent.misses) = (hops, 0);
@@ -262,7 +264,7 @@ mod tests {
 
     fn stream(from: u32) -> StreamLinks {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Span::millis(1), Span::secs(1), Some((from, 2))));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((from, 2))));
         links.update(1, &[10, 11, 12], |_| true);
         links
     }
@@ -298,23 +300,24 @@ mod tests {
     #[test]
     fn a_pause_ends_the_stream() {
         let mut links = stream(5);
-        links.note_rumor(NOW, Span::secs(2), Span::secs(1), Some((5, 2)));
+        links.end_stream();
+        links.note_rumor(NOW, Some((5, 2)));
         assert!(!links.is_stream() && links.eager_peers().count() == 0);
     }
 
     #[test]
     fn a_faster_peer_replaces_the_parent() {
         let mut links = stream(5);
-        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Span::millis(1), Span::secs(1), Some((6, 2))));
+        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((6, 2))));
         assert!(!links.may_prune(NOW, (5, 2), Span::millis(50)), "late a few times");
-        links.note_rumor(NOW, Span::millis(1), Span::secs(1), Some((6, 2)));
+        links.note_rumor(NOW, Some((6, 2)));
         assert!(links.may_prune(NOW, (5, 2), Span::millis(50)) && !links.may_prune(NOW, (6, 2), Span::millis(50)));
     }
 
     #[test]
     fn shorter_paths_are_pruned_only_later() {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Span::millis(1), Span::secs(1), Some((5, 3))));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((5, 3))));
         let settled = Span::millis(50);
         let cases = [
             // A peer sends a second copy of a rumor. The first copy came from the parent, after 3 hops. The columns

@@ -126,9 +126,12 @@ pub(crate) struct RumorView {
 
 impl RumorView {
     /// Returns [`Rumor::id`].
-    pub const fn id(&self) -> RumorId {
+    #[inline(always)]
+    pub fn id(&self) -> RumorId {
         let (origin, boot) = (NodeId::from_u64(self.raw.origin.get()), self.raw.boot.get());
-        RumorId { origin, boot, sequence: self.raw.sequence.get() }
+        // Reading the sequence number together with the length after it takes one load instead of two.
+        let bytes = self.raw.as_bytes()[offset_of!(RawRumor, sequence)..].first_chunk().expect("the length follows");
+        RumorId { origin, boot, sequence: u64::from_le_bytes(*bytes) & RawSequence::MAX }
     }
 
     /// Returns [`Rumor::topic`].
@@ -167,7 +170,7 @@ impl RumorView {
 
     /// Returns all fields.
     #[inline]
-    pub const fn get(&self) -> Rumor<'_> {
+    pub fn get(&self) -> Rumor<'_> {
         let (id, topic, class) = (self.id(), self.topic(), self.class());
         Rumor { id, topic, class, age_us: self.age_us(), hops: self.hops(), asks: self.asks(), payload: &self.payload }
     }

@@ -1,6 +1,8 @@
 //! Finds the rumors that this node misses. Digests show which rumors other members have. This node requests the missing
 //! ones, and finally gives them up.
 
+use core::num::NonZeroU64;
+
 use crate::RumorStart;
 use crate::id::NodeId;
 use crate::membership::{Capacity, LOCAL_SLOT, RepairKind};
@@ -298,7 +300,7 @@ impl Rumors {
         let due = if record.window.has_gap() {
             let (after, mut due) = (record.window.complete(), now + interval);
             if record.gap.is_none_or(|gap| gap.after != after) {
-                record.gap = Some(Gap { since: now, after, highest: record.window.highest() });
+                record.gap = NonZeroU64::new(record.window.highest()).map(|highest| Gap { since: now, after, highest });
                 if record.requests.note_new_gap(now, after, due) {
                     due = now;
                 }
@@ -350,8 +352,8 @@ impl Rumors {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
                 // Only rumors that were known to exist when the gap was noticed are given up. Later ones may still
                 // arrive.
-                self.note_if_before_join(cx, members, origin, gap.highest);
-                self.give_up(cx, members, origin, gap.highest);
+                self.note_if_before_join(cx, members, origin, gap.highest.get());
+                self.give_up(cx, members, origin, gap.highest.get());
                 return;
             }
             Some(_) => Some(self.request_missing(cx, members, origin, drawn)),

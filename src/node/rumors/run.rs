@@ -6,12 +6,10 @@
 use arrayvec::ArrayVec;
 
 use crate::class::Class;
-use crate::id::{NodeId, RumorId};
+use crate::id::NodeId;
 use crate::node::context::Context;
 use crate::node::rumors::publish::payload_max;
-use crate::node::rumors::receive::stream_pause_max;
-use crate::node::rumors::spread::has_fixed_links;
-use crate::rumor::{FreshOrigins, Origin, Origins};
+use crate::rumor::{Origins, SequenceWindow};
 use crate::time::{Instant, Span};
 use crate::wire::{RumorView, Rumors as RumorSection};
 
@@ -24,15 +22,62 @@ const ONE_ORIGIN_MIN: usize = 4;
 #[derive(Clone, Copy)]
 pub(super) struct Accepted<'a> {
     pub rumor: &'a RumorView,
-    pub sequence: u64,
     /// The estimated time of its publication.
     pub published_at: Instant,
     /// The slot of its origin.
     pub origin: u32,
-    /// The number of hops that it took to this node.
-    pub hops: u8,
-    /// Whether its origin counted as a stream after this rumor. A later rumor of the run can change that.
-    pub is_of_stream: bool,
+}
+
+impl Accepted<'_> {
+    /// Returns the number of hops that the rumor took to this node.
+    pub(super) const fn hops(&self) -> u8 {
+        self.rumor.hops() + 1
+    }
+}
+
+/// The conditions under which a rumor needs no special handling.
+pub(super) struct Conditions {
+    class: Class,
+    /// The estimated time at which the datagram was sent.
+    sent_at: Instant,
+    /// A rumor needs special handling if its age in the datagram is at least this.
+    too_old_us: u32,
+    /// The maximum length of a payload.
+    len_max: usize,
+    /// The id of this node. Its own rumors need special handling.
+    own_id: NodeId,
+}
+
+impl Conditions {
+    /// Returns the conditions for rumors of a class that are younger than `age_max`. Their datagram took `travel_time`.
+    #[inline(always)]
+    pub(super) fn new(cx: &Context, class: Class, travel_time: Span, age_max: Span) -> Self {
+        Self {
+            class,
+            sent_at: cx.now - travel_time,
+            too_old_us: u32::try_from(age_max.saturating_sub(travel_time).as_micros()).unwrap_or(u32::MAX),
+            len_max: payload_max(&cx.params.limits),
+            own_id: cx.me.id,
+        }
+    }
+
+    /// Marks a rumor as received if it meets the conditions, and is the next one in the `window` of its origin. `origin`
+    /// is the slot of the origin.
+    ///
+    /// An empty payload is excluded: it takes one byte in the store, which the run would not count.
+    #[inline(always)]
+    fn accept<'a>(&self, rumor: &'a RumorView, origin: u32, window: &mut SequenceWindow) -> Option<Accepted<'a>> {
+        let is_usual = rumor.is_of(self.class)
+            && rumor.hops() < u8::MAX
+            && rumor.payload.len().wrapping_sub(1) < self.len_max
+            && rumor.age_us() < self.too_old_us
+            && window.is_next(rumor.id().sequence);
+        if !is_usual {
+            return None;
+        }
+        window.mark_next();
+        Some(Accepted { rumor, published_at: self.sent_at.minus_micros(rumor.age_us()), origin })
+    }
 }
 
 /// The rumors of a run, and what they have in common.
@@ -41,128 +86,63 @@ pub(super) struct Run<'a> {
     pub class: Class,
     /// The slot of the member that has sent the datagram.
     pub sender: u32,
-    /// Whether any rumor may have another route than [`Route::FixedLinks`](super::spread::Route::FixedLinks).
-    pub has_other_routes: bool,
-    /// The amount that the origins added to the fingerprint of the rumors before the run. The caller must subtract it.
-    pub leaves_fingerprint: u64,
-    now: Instant,
-    /// The estimated time at which the datagram was sent.
-    sent_at: Instant,
-    /// See [`stream_pause_max`].
-    pause_max: Span,
-    /// A rumor needs special handling if its age in the datagram is at least this.
-    too_old_us: u64,
-    /// The maximum length of a payload.
-    len_max: usize,
-    /// The id of this node. Its own rumors need special handling.
-    own_id: NodeId,
+    /// The estimated time that the datagram took to this node.
+    pub travel_time: Span,
+    /// If this is set, all rumors have the same origin.
+    pub has_one_origin: bool,
 }
 
 impl<'a> Run<'a> {
-    /// Creates an empty run for rumors that are younger than `age_max`. Their datagram came from the member at the slot
-    /// `sender`, and took `travel_time`.
+    /// Creates an empty run for rumors from the member at the slot `sender`.
     #[inline(always)]
-    pub(super) fn new(cx: &Context, class: Class, (sender, travel_time): (u32, Span), age_max: Span) -> Self {
-        Self {
-            rumors: ArrayVec::new_const(),
-            class,
-            sender,
-            has_other_routes: !has_fixed_links(cx, class, true),
-            leaves_fingerprint: 0,
-            now: cx.now,
-            sent_at: cx.now - travel_time,
-            pause_max: stream_pause_max(cx),
-            too_old_us: age_max.saturating_sub(travel_time).as_micros(),
-            len_max: payload_max(&cx.params.limits),
-            own_id: cx.me.id,
-        }
+    pub(super) const fn new(class: Class, sender: u32, travel_time: Span) -> Self {
+        Self { rumors: ArrayVec::new_const(), class, sender, travel_time, has_one_origin: false }
     }
 
-    /// Moves rumors into the run until one needs special handling. Marks them as received, and updates their origins.
+    /// Moves rumors into the run until one needs special handling, and marks them as received.
     #[inline(always)]
-    pub(super) fn accept(&mut self, rumors: &mut RumorSection<'a>, origins: &mut Origins, fresh: &mut FreshOrigins) {
-        match rumors.first() {
-            Some(first) if rumors.begins_with_one_origin(ONE_ORIGIN_MIN) => {
-                self.accept_of_one_origin(first.id(), rumors, origins, fresh);
-            }
-            _ => self.accept_of_any_origin(rumors, origins, fresh),
+    pub(super) fn accept(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
+        self.has_one_origin = rumors.begins_with_one_origin(ONE_ORIGIN_MIN);
+        if self.has_one_origin {
+            self.accept_of_one_origin(conditions, rumors, origins);
+        } else {
+            self.accept_of_any_origin(conditions, rumors, origins);
         }
     }
 
     #[inline(never)]
-    fn accept_of_any_origin(&mut self, rumors: &mut RumorSection<'a>, origins: &mut Origins, fresh: &mut FreshOrigins) {
-        rumors.take_leading(|rumor| {
+    fn accept_of_any_origin(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
+        self.fill(rumors, |rumor| {
             let id = rumor.id();
-            if !self.admits(rumor) || id.origin == self.own_id {
+            let (slot, origin) = origins.find_mut(id.origin, id.boot).filter(|_| id.origin != conditions.own_id)?;
+            conditions.accept(rumor, slot, &mut origin.window)
+        });
+    }
+
+    /// Accepts only rumors of the same origin as the first one, which is looked up only once.
+    #[inline(never)]
+    fn accept_of_one_origin(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
+        let Some(first) = rumors.first().map(RumorView::id).filter(|id| id.origin != conditions.own_id) else { return };
+        let Some((slot, origin)) = origins.find_mut(first.origin, first.boot) else { return };
+        let mut window = origin.window;
+        self.fill(rumors, |rumor| {
+            let is_alike = (rumor.id().origin, rumor.id().boot) == (first.origin, first.boot);
+            if is_alike { conditions.accept(rumor, slot, &mut window) } else { None }
+        });
+        origin.window = window;
+    }
+
+    /// Moves rumors into the run until it is full, or until `accept` refuses one.
+    #[inline(always)]
+    fn fill(&mut self, rumors: &mut RumorSection<'a>, mut accept: impl FnMut(&'a RumorView) -> Option<Accepted<'a>>) {
+        self.rumors.clear();
+        rumors.take_leading(|rumor| {
+            if self.rumors.len() >= RUN_MAX {
                 return false;
             }
-            let Some((slot, origin)) = origins.find_mut(id.origin, id.boot) else { return false };
-            if !self.add_if_next(rumor, slot, origin) {
-                return false;
-            }
-            self.note_origin(fresh, slot, origin);
+            let Some(accepted) = accept(rumor) else { return false };
+            self.rumors.push(accepted);
             true
         });
-    }
-
-    /// Accepts only rumors of the same origin as `first`, which is looked up only once.
-    #[inline(never)]
-    fn accept_of_one_origin(
-        &mut self,
-        first: RumorId,
-        rumors: &mut RumorSection<'a>,
-        origins: &mut Origins,
-        fresh: &mut FreshOrigins,
-    ) {
-        if first.origin == self.own_id {
-            return;
-        }
-        let Some((slot, origin)) = origins.find_mut(first.origin, first.boot) else { return };
-        rumors.take_leading(|rumor| {
-            let is_alike = (rumor.id().origin, rumor.id().boot) == (first.origin, first.boot);
-            is_alike && self.admits(rumor) && self.add_if_next(rumor, slot, origin)
-        });
-        if !self.rumors.is_empty() {
-            self.note_origin(fresh, slot, origin);
-        }
-    }
-
-    /// Whether there is room for a rumor, and its class, length, age and hops need no special handling. An empty payload
-    /// is excluded: it takes one byte in the store, which the run would not count.
-    #[inline(always)]
-    fn admits(&self, rumor: &RumorView) -> bool {
-        self.rumors.len() < RUN_MAX
-            && rumor.is_of(self.class)
-            && rumor.payload.len().wrapping_sub(1) < self.len_max
-            && u64::from(rumor.age_us()) < self.too_old_us
-            && rumor.hops() < u8::MAX
-    }
-
-    /// Adds a rumor that the run [admits](Self::admits), if it is the next one of an origin without gaps. The origin is
-    /// at `slot`.
-    #[inline(always)]
-    fn add_if_next(&mut self, rumor: &'a RumorView, slot: u32, origin: &mut Origin) -> bool {
-        let sequence = rumor.id().sequence;
-        if !origin.window.is_next(sequence) {
-            return false;
-        }
-        debug_assert!(origin.lacks_none(), "the record of a gap ends with the gap");
-        origin.window.mark_next();
-        let (hops, published_at) = (rumor.hops() + 1, self.sent_at.minus_micros(rumor.age_us()));
-        origin.note_rumor(self.now, published_at, self.pause_max, Some((self.sender, hops)));
-        let is_of_stream = origin.links.is_stream();
-        self.rumors.push(Accepted { rumor, sequence, published_at, origin: slot, hops, is_of_stream });
-        true
-    }
-
-    /// Notes that rumors of the origin at `slot` were added.
-    #[inline(always)]
-    fn note_origin(&mut self, fresh: &mut FreshOrigins, slot: u32, origin: &mut Origin) {
-        self.leaves_fingerprint = self.leaves_fingerprint.wrapping_add(fresh.add(slot, origin));
-        // The route is surely `FixedLinks` in two cases: for a stream with more than two eager links, and for an urgent
-        // rumor of an origin that is no stream.
-        if !origin.links.branches() && (origin.links.is_stream() || self.class != Class::Urgent) {
-            self.has_other_routes = true;
-        }
     }
 }

@@ -7,16 +7,41 @@
 use crate::RumorStart;
 use crate::bounded::NONE;
 use crate::class::Class;
-use crate::id::RumorId;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::deliver::emit_rumor;
-use crate::node::rumors::run::{Accepted, RUN_MAX, Run};
+use crate::node::rumors::receive::stream_pause_max;
+use crate::node::rumors::run::{Conditions, RUN_MAX, Run};
 use crate::node::rumors::spread::{Route, has_fixed_links};
-use crate::rumor::{NewRumor, Room, RumorRef};
+use crate::rumor::{NewRumor, Origin, Room, RumorRef};
 use crate::time::{Instant, Span};
 use crate::wire::{RawRumor, Rumors as RumorSection};
+
+/// Each rumor of a run prefetches the memory in the store for the rumor that comes this many after it.
+const PREFETCH_AHEAD: usize = 16;
+
+/// The state of the origins that decides how the rumors of a run are forwarded.
+#[derive(Clone, Copy, Default)]
+struct Routes {
+    /// One bit for each rumor, which is set if its origin did not count as a stream after this rumor.
+    outside_streams: u64,
+    /// Whether this node may be a leaf in the tree of any of the streams.
+    may_end_here: bool,
+}
+
+const _: () = assert!(RUN_MAX <= u64::BITS as usize, "`Routes` has a bit for each rumor");
+
+impl Routes {
+    /// Adds the rumor at position `nth` of the run, which `origin` has just noted. `version` is the membership version.
+    #[inline(always)]
+    fn add(&mut self, nth: usize, origin: &Origin, version: u32) {
+        if !origin.links.branches() {
+            self.outside_streams |= u64::from(!origin.links.is_stream()) << nth;
+            self.may_end_here |= origin.links.is_up_to_date(version);
+        }
+    }
+}
 
 impl Rumors {
     /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the
@@ -34,20 +59,21 @@ impl Rumors {
         if self.starting || !self.has_room_for_run(rumors) {
             return false;
         }
-        let mut run = Run::new(cx, first.class(), (sender, travel_time), self.age_max(cx));
+        let conditions = Conditions::new(cx, first.class(), travel_time, self.age_max(cx));
+        let mut run = Run::new(first.class(), sender, travel_time);
         let bytes_before = rumors.bytes();
-        run.accept(rumors, &mut self.origins, &mut self.fresh_origins);
+        run.accept(&conditions, rumors, &mut self.origins);
         if run.rumors.is_empty() {
             return false;
         }
-        self.subtract_from_fingerprint(cx.now, run.leaves_fingerprint);
+        let routes = self.update_origins(cx, &run);
         let payload_bytes = bytes_before - rumors.bytes() - run.rumors.len() * size_of::<RawRumor>();
         let room = self.evict_for_run(cx, members, run.rumors.len(), payload_bytes);
         let first = room.index;
         self.deliver_run(cx, first, &run);
-        self.spread_run(cx, members, first, &run);
+        self.spread_run(cx, members, first, &run, routes);
         count_run(cx, &run);
-        // The memory for the payloads is rarely in the cache. Writes to it would hold up all later ones, so they come
+        // The memory for the payloads may not be in the cache. Writes to it would hold up all later ones, so they come
         // last.
         self.store_run(room, cx.now, &run);
         true
@@ -69,6 +95,37 @@ impl Rumors {
     fn has_room_for_run(&self, rumors: &RumorSection<'_>) -> bool {
         let (count_max, bytes_max) = self.store.run_max();
         rumors.len_max().min(RUN_MAX) <= count_max && rumors.bytes() <= bytes_max
+    }
+
+    /// Notes the rumors in the records of their origins. Also prefetches the memory in the store for later rumors.
+    #[inline(never)]
+    fn update_origins(&mut self, cx: &Context, run: &Run<'_>) -> Routes {
+        let (now, stream_since, version) = (cx.now, cx.now - stream_pause_max(cx), cx.eager.version());
+        let (mut routes, mut leaves_fingerprint) = (Routes::default(), 0_u64);
+        if run.has_one_origin {
+            let slot = run.rumors[0].origin;
+            let origin = self.origins.get_mut(slot);
+            leaves_fingerprint = self.fresh_origins.add(slot, origin);
+            for (nth, new) in run.rumors.iter().enumerate() {
+                self.store.prefetch(PREFETCH_AHEAD + nth);
+                origin.note_rumor(now, new.published_at, stream_since, Some((run.sender, new.hops())));
+                routes.add(nth, origin, version);
+            }
+        } else {
+            for (nth, new) in run.rumors.iter().enumerate() {
+                self.store.prefetch(PREFETCH_AHEAD + nth);
+                let origin = self.origins.get_mut(new.origin);
+                origin.note_rumor(now, new.published_at, stream_since, Some((run.sender, new.hops())));
+                routes.add(nth, origin, version);
+                leaves_fingerprint = leaves_fingerprint.wrapping_add(self.fresh_origins.add(new.origin, origin));
+            }
+        }
+        debug_assert!(
+            run.rumors.iter().all(|new| self.origins.get(new.origin).lacks_none()),
+            "the record of a gap ends with the gap"
+        );
+        self.subtract_from_fingerprint(now, leaves_fingerprint);
+        routes
     }
 
     /// Evicts the oldest rumors until there is room for `count` more with payloads of `bytes` bytes, and returns this room.
@@ -94,13 +151,12 @@ impl Rumors {
     /// store.
     #[inline(never)]
     fn deliver_run(&self, cx: &mut Context, first: u32, run: &Run<'_>) {
-        let now = cx.now;
         let rumors = run.rumors.iter().enumerate().map(|(nth, new)| RumorRef {
-            id: RumorId { sequence: new.sequence, ..new.rumor.id() },
+            id: new.rumor.id(),
             topic: new.rumor.topic(),
             class: run.class,
-            age: now.since(new.published_at),
-            hops: new.hops,
+            age: Span::nanos(u64::from(new.rumor.age_us()) * 1_000 + run.travel_time.as_nanos()),
+            hops: new.hops(),
             len: new.rumor.payload.len() as u16,
             index: first + nth as u32,
         });
@@ -117,13 +173,15 @@ impl Rumors {
 
     /// Queues each rumor for its route. `first` is the index of the first rumor in the store.
     #[inline(always)]
-    fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>) {
+    fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: Routes) {
         let indexes = first..first + run.rumors.len() as u32;
-        if !run.has_other_routes && self.push_queue.push_all(indexes.clone()) {
+        let are_all_pushed = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
+        if are_all_pushed && self.push_queue.push_all(indexes.clone()) {
             self.push_now = true;
         } else {
             for (index, new) in indexes.zip(&run.rumors) {
-                let route = if has_fixed_links(cx, run.class, new.is_of_stream) {
+                let is_of_stream = routes.outside_streams >> (index - first) & 1 == 0;
+                let route = if has_fixed_links(cx, run.class, is_of_stream) {
                     Route::of(cx, members, self.origins.get(new.origin), run.class, Some(run.sender))
                 } else {
                     Route::GossipRounds
@@ -139,16 +197,16 @@ impl Rumors {
     /// Retains the rumors.
     #[inline(never)]
     fn store_run(&mut self, room: Room, now: Instant, run: &Run<'_>) {
-        let drafts = run.rumors.iter().map(|&Accepted { rumor, sequence, published_at, origin, hops, .. }| NewRumor {
-            sequence,
-            origin,
-            topic: rumor.topic(),
-            published_at,
+        let drafts = run.rumors.iter().map(|new| NewRumor {
+            sequence: new.rumor.id().sequence,
+            origin: new.origin,
+            topic: new.rumor.topic(),
+            published_at: new.published_at,
             arrived_at: now,
             sender: Some(run.sender),
             class: run.class,
-            hops,
-            payload: &rumor.payload,
+            hops: new.hops(),
+            payload: &new.rumor.payload,
         });
         self.store.push_run(room, drafts);
     }

@@ -115,7 +115,7 @@ impl Rumors {
         debug_assert!(origin.window.is_next(rumor.sequence) && origin.lacks_none(), "no rumor of it is missing");
         origin.window.mark_next();
         let from = rumor.sender.map(|slot| (slot, rumor.hops));
-        origin.note_rumor(cx.now, rumor.published_at, stream_pause_max(cx), from);
+        origin.note_rumor(cx.now, rumor.published_at, cx.now - stream_pause_max(cx), from);
         let route = Route::of(cx, members, origin, rumor.class, rumor.sender);
         let amount = self.fresh_origins.add(rumor.origin, origin);
         self.subtract_from_fingerprint(cx.now, amount);
