@@ -118,12 +118,11 @@ impl Lists {
     }
 
     /// Takes slots from the front of the list `from` for as long as `takes` returns `true`. Appends them to the list
-    /// `to`, or leaves them in no list. Returns their number.
+    /// `to`, which may be the same list, or leaves them in no list. Returns their number.
     ///
     /// The slots stay linked with each other, so this is faster than moving them one by one.
     #[inline]
     pub fn move_while(&mut self, from: u8, to: Option<u8>, mut takes: impl FnMut(u32) -> bool) -> u32 {
-        debug_assert_ne!(Some(from), to);
         let (own, new_list) = (self.own_link(from), to.map_or(UNLISTED, |to| to + 1));
         let (links, list_of) = (&mut *self.links, &mut *self.list_of);
         let first = links[own][NEXT];

@@ -190,36 +190,46 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     pub fn send_least_sent(&mut self, class: usize, sends_max: u32, mut send: impl FnMut(u32) -> Offer) {
         debug_assert!(sends_max <= TRANSMISSIONS_MAX);
         while let Some((_, sends)) = self.least_sent(class) {
-            let (from, to) = (list(class, sends), (sends + 1 < sends_max).then(|| list(class, sends + 1)));
-            let (in_burst, mut refused) = (&mut *self.in_burst, None);
-            let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();
-            let sent = self.lists.move_while(from, to, |slot| {
-                let (word, bit) = (&mut in_burst[slot as usize / 64], 1 << (slot % 64));
-                if *word & bit != 0 {
-                    return false;
-                }
+            let mut refused = None;
+            self.send_while((class, sends), (sends + 1 < sends_max).then_some((class, sends + 1)), |slot| {
                 let offer = send(slot);
                 if offer != Offer::Sent {
                     refused = Some((slot, offer));
-                    return false;
                 }
-                *word |= bit;
-                if let Some(next) = noted.next() {
-                    *next = slot;
-                }
-                true
+                offer == Offer::Sent
             });
-            self.burst_len += sent;
-            self.levels[class] &= !(u64::from(self.lists.front(from).is_none()) << sends);
-            match to {
-                Some(_) => self.levels[class] |= u64::from(sent > 0) << (sends + 1),
-                None => self.waiting[class] -= sent,
-            }
             match refused {
                 Some((slot, Offer::Obsolete)) => self.remove(slot),
                 Some((_, Offer::Full)) => return,
                 Some((_, Offer::Sent)) | None => {}
             }
+        }
+    }
+
+    /// Offers the items with the [status](TransmitQueue::status) `from` to `send`, until it returns `false` or an item is
+    /// already in the burst. The sent items are added to the burst. They get the status `to`, or leave the queue if that is
+    /// `None`. They move in one step, which is faster than [`TransmitQueue::put`] for each.
+    #[inline(always)]
+    pub fn send_while(&mut self, from: (usize, u32), to: Option<(usize, u32)>, mut send: impl FnMut(u32) -> bool) {
+        let ((class, sends), in_burst) = (from, &mut *self.in_burst);
+        let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();
+        let sent = self.lists.move_while(list(class, sends), to.map(|(class, sends)| list(class, sends)), |slot| {
+            let (word, bit) = (&mut in_burst[slot as usize / 64], 1 << (slot % 64));
+            if *word & bit != 0 || !send(slot) {
+                return false;
+            }
+            *word |= bit;
+            if let Some(next) = noted.next() {
+                *next = slot;
+            }
+            true
+        });
+        self.burst_len += sent;
+        self.waiting[class] -= sent;
+        self.levels[class] &= !(u64::from(self.lists.front(list(class, sends)).is_none()) << sends);
+        if let Some((class, sends)) = to {
+            self.waiting[class] += sent;
+            self.levels[class] |= u64::from(sent > 0) << sends;
         }
     }
 

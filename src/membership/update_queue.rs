@@ -216,6 +216,29 @@ impl UpdateQueue {
         self.count(slot, limits, priority);
     }
 
+    /// Sends a group of updates, beginning with the [least sent](UpdateQueue::least_sent) one of a form. The updates of a
+    /// group have the same form and count, both before and after this transmission. The result is the same as that of
+    /// [`UpdateQueue::note_sent`] for each of them.
+    ///
+    /// `write` gets the slot and the count of each update, and returns whether it has written the update. The group ends at
+    /// the first one that it has not.
+    #[inline(always)]
+    pub fn send_group(
+        &mut self,
+        form: Form,
+        limits: [u32; 2],
+        priority_of: impl Fn(u32) -> UpdatePriority,
+        mut write: impl FnMut(u32, u32) -> bool,
+    ) {
+        let Some((first, sends)) = self.least_sent(form) else { return };
+        let (priority, after) = (priority_of(first), |priority| self.after_count((form, sends), limits, priority));
+        let priority_matters = after(UpdatePriority::Urgent) != after(UpdatePriority::Refutation);
+        let to = after(priority).map(|(form, sends)| (form as usize, sends));
+        self.waiting.send_while((form as usize, sends), to, |slot| {
+            (!priority_matters || priority_of(slot) == priority) && write(slot, sends)
+        });
+    }
+
     /// Notes that this node has received an update that may also wait in its own queue. Since other members spread the
     /// update too, this node then sends it less often: a receipt counts like a transmission. Receipts do not count for
     /// profiles, nor for urgent claims that wait for gossip rounds.
@@ -247,15 +270,29 @@ impl UpdateQueue {
     // Always inlined, since it runs for each claim in each datagram.
     #[inline(always)]
     fn count(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
-        let Some((form, times)) = self.get(slot) else { return };
+        let Some(status) = self.get(slot) else { return };
+        match self.after_count(status, limits, priority) {
+            Some((form, times)) => self.waiting.put(slot, form as usize, times),
+            None => self.forget(slot),
+        }
+    }
+
+    /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves the
+    /// queue.
+    #[inline(always)]
+    fn after_count(
+        &self,
+        (form, times): (Form, u32),
+        limits: [u32; 2],
+        priority: UpdatePriority,
+    ) -> Option<(Form, u32)> {
         let times = times + 1;
         let limit = match form {
             Form::Claim | Form::Piggyback => limits[Form::Claim as usize],
             Form::Profile => limits[Form::Profile as usize],
         };
         if limit == ENDLESS {
-            self.waiting.put(slot, form as usize, times.min(SENDS_MAX));
-            return;
+            return Some((form, times.min(SENDS_MAX)));
         }
         // Gossip rounds miss a few members. These members have to receive the update with pings and acks, so an update
         // that is only piggybacked is sent a quarter more often than the limit says. The factor was found by
@@ -263,8 +300,7 @@ impl UpdateQueue {
         // later. With twice the limit, these updates take half of all bytes at 30 % packet loss.
         let limit = if form == Form::Piggyback && priority != UpdatePriority::Urgent { limit * 5 / 4 } else { limit };
         if times >= limit.min(SENDS_MAX) {
-            self.forget(slot);
-            return;
+            return None;
         }
         let form = match form {
             // If claims have no limit, an update that changed from a profile to a claim would stay in the queue for
@@ -276,7 +312,7 @@ impl UpdateQueue {
             Form::Profile | Form::Claim => Form::Claim,
             Form::Piggyback => Form::Piggyback,
         };
-        self.waiting.put(slot, form as usize, times);
+        Some((form, times))
     }
 }
 
@@ -303,6 +339,45 @@ mod tests {
         queue.announce(3, Form::Claim, UpdatePriority::Refutation);
         assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [3, 2, 0, 1]);
         assert_eq!(queue.waiting(Form::Claim), 2, "0 and 1 were sent three times");
+    }
+
+    #[test]
+    fn sending_groups_equals_sending_one_by_one() {
+        const SLOTS: u32 = 40;
+        let priorities = [UpdatePriority::Urgent, UpdatePriority::Refutation, UpdatePriority::SuspicionRefutation];
+        let priority_of = |slot: u32| priorities[slot as usize % priorities.len()];
+        let mut rng = crate::rng::Rng::from_seed(1);
+        for (limits, quiet_after) in [([8, 8], 0), ([8, 8], 4), ([200, 200], 4), ([ENDLESS, 8], 4)] {
+            let mut queues = [(); 2].map(|()| UpdateQueue::new(SLOTS as usize, 3));
+            queues.iter_mut().for_each(|queue| queue.set_quiet_after(quiet_after, 2));
+            for step in 0..5_000 {
+                // The long pauses between new updates let the counts reach their maximum.
+                for _ in 0..if step % 1_000 < 300 { rng.below(5) } else { 0 } {
+                    let (slot, form) = (rng.below(SLOTS), Form::ALL[rng.below(3) as usize]);
+                    queues.iter_mut().for_each(|queue| queue.announce(slot, form, priority_of(slot)));
+                }
+                if rng.below(3) > 0 {
+                    queues.iter_mut().for_each(UpdateQueue::begin_burst);
+                }
+                let [grouped, single] = &mut queues;
+                let (form, room) = (Form::ALL[rng.below(3) as usize], rng.below(SLOTS) as usize);
+                let (mut sent, mut expected) = (Vec::new(), Vec::new());
+                for _ in 0..room {
+                    grouped.send_group(form, limits, priority_of, |slot, sends| {
+                        let fits = sent.len() < room;
+                        sent.extend(fits.then_some((slot, sends)));
+                        fits
+                    });
+                    if let Some((slot, sends)) = single.least_sent(form) {
+                        single.note_sent(slot, limits, priority_of(slot));
+                        expected.push((slot, sends));
+                    }
+                }
+                assert_eq!(sent, expected, "{limits:?}, step {step}");
+                assert!((0..SLOTS).all(|slot| grouped.get(slot) == single.get(slot)), "{limits:?}, step {step}");
+                grouped.check_invariants();
+            }
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use arrayvec::ArrayVec;
 
 use crate::config::{FANOUT_MAX, Sends};
-use crate::membership::{DATAGRAMS_IN_A_BURST, ENDLESS, Form, LOCAL_SLOT, UpdatePriority};
+use crate::membership::{DATAGRAMS_IN_A_BURST, ENDLESS, Form, LOCAL_SLOT, Member, Suspicions, UpdatePriority};
 use crate::node::context::Context;
 use crate::node::members::{Bridges, Members};
 use crate::node::messages::Message;
@@ -77,19 +77,23 @@ impl Context {
     }
 }
 
-impl Members {
-    /// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If
-    /// the member is suspected, successive transmissions name its accusers in turn.
-    pub(super) fn claim_to_send(&self, slot: u32, sends: u32) -> Claim {
-        let claim = self.table.get(slot).claim();
-        match claim.state {
-            State::Suspect => Claim { accuser: self.suspicion(slot).accuser_to_name(sends), ..claim },
-            State::Alive | State::Dead | State::Left => claim,
-        }
+/// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If the member
+/// is suspected, successive transmissions name its accusers in turn.
+#[inline(always)]
+fn claim_about(member: &Member, suspicions: &Suspicions, sends: u32) -> Claim {
+    let claim = member.claim();
+    match claim.state {
+        State::Suspect => Claim { accuser: suspicions.get(member.suspicion).accuser_to_name(sends), ..claim },
+        State::Alive | State::Dead | State::Left => claim,
     }
 }
 
 impl Members {
+    /// Returns the [claim to send](claim_about) about the member at a slot.
+    pub(super) fn claim_to_send(&self, slot: u32, sends: u32) -> Claim {
+        claim_about(self.table.get(slot), &self.suspicions, sends)
+    }
+
     /// Returns two limits for the number of times that an update is sent. The first applies while the update is sent as
     /// a claim, the second while it is sent as a profile.
     pub(super) fn sends(&self, cx: &Context) -> [u32; 2] {
@@ -152,16 +156,42 @@ impl Members {
     fn fill_form(&mut self, cx: &mut Context, writer: &mut Writer<'_>, form: Form, reserved: usize, limits: [u32; 2]) {
         while writer.remaining() > reserved {
             let Some((slot, sends)) = self.gossip.least_sent(form) else { return };
-            if !self.write_update(cx, writer, slot, form, sends, limits) {
+            let is_written = match form {
+                Form::Claim | Form::Piggyback => self.write_claims(cx, writer, form, reserved, limits),
+                Form::Profile => self.write_update(cx, writer, slot, form, sends, limits),
+            };
+            if !is_written {
                 return;
             }
         }
     }
 
+    /// Writes the next group of claims. After the first claim, it stops when at most `reserved` bytes remain free. Returns
+    /// `false` if no claim fits.
+    #[inline(never)]
+    fn write_claims(
+        &mut self,
+        cx: &mut Context,
+        writer: &mut Writer<'_>,
+        form: Form,
+        reserved: usize,
+        limits: [u32; 2],
+    ) -> bool {
+        let Self { gossip, table, suspicions, .. } = self;
+        let priority_of = |slot| UpdatePriority::of(table.get(slot).state, table.get(slot).incarnation);
+        let written = writer.push_records(Kind::Claims, |records| {
+            let reserved = reserved.min(records.remaining().saturating_sub(1));
+            gossip.send_group(form, limits, priority_of, |slot, sends| {
+                debug_assert!(table.at(slot).is_some(), "the updates of a removed member are removed too");
+                records.remaining() > reserved
+                    && records.push(&RawClaim::new(&claim_about(table.get(slot), suspicions, sends)), &[])
+            });
+        });
+        cx.counters.sent_many(Kind::Claims, u64::from(written));
+        written > 0
+    }
+
     /// Writes one update. Returns `false` if it does not fit.
-    // Always inlined: a datagram has room for 47 claims, and two calls for each would take about 6 % of the
-    // instructions for a full datagram.
-    #[inline(always)]
     fn write_update(
         &mut self,
         cx: &mut Context,
