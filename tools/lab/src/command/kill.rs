@@ -68,7 +68,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let mut progress = Progress::new();
     let config = Config { kernel_evidence: !args.no_evidence, ..Config::new(args.profile) };
     let plan = Plan { what: "crash", runs: args.runs, seed: args.seed, probe_interval: config.probe_interval };
-    let mut moments = Moments { runs: args.runs, drawn: 0 };
+    let mut moments = Moments::new(args.runs);
     let measured = if args.processes {
         let binary = binary::find(args.bin.as_deref())?;
         let setup = agents::Setup {
@@ -92,22 +92,26 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 
 /// The moments of the crashes within the probe intervals of their victims.
 ///
-/// The time until a crash is noticed depends mostly on this moment. So the interval is divided into one part for each run,
-/// and each crash gets a random moment in a part of its own (stratified sampling). All moments are still equally likely,
+/// The time until a crash is noticed depends mostly on this moment. For n runs, the interval is therefore divided into n
+/// equal parts, and each part gets one crash, in random order (stratified sampling). All moments are still equally likely,
 /// but the median varies less than with independent ones.
 #[derive(Debug)]
 struct Moments {
     runs: usize,
-    drawn: usize,
+    /// The parts that have had no crash yet.
+    unused: Vec<usize>,
 }
 
 impl Moments {
-    /// Returns the moment of the next crash, as a fraction of the interval.
+    fn new(runs: usize) -> Self {
+        Self { runs, unused: (0..runs).collect() }
+    }
+
+    /// Returns the moment of the next crash, as a fraction of the interval. May be called once for each run.
     fn draw(&mut self, rng: &mut Rng) -> f64 {
+        let part = self.unused.swap_remove(rng.below(self.unused.len() as u32) as usize);
         let within_part = f64::from(rng.next_u32()) / (f64::from(u32::MAX) + 1.0);
-        let moment = (self.drawn as f64 + within_part) / self.runs as f64;
-        self.drawn += 1;
-        moment
+        (part as f64 + within_part) / self.runs as f64
     }
 }
 
@@ -201,9 +205,11 @@ mod tests {
     #[test]
     fn each_part_of_the_interval_gets_one_crash() {
         for runs in [1, 2, 50] {
-            let (mut moments, mut rng) = (Moments { runs, drawn: 0 }, Rng::from_seed(1));
-            let parts = (0..runs).map(|_| (moments.draw(&mut rng) * runs as f64) as usize);
-            assert!(parts.eq(0..runs), "{runs} runs");
+            let (mut moments, mut rng) = (Moments::new(runs), Rng::from_seed(1));
+            let mut parts: Vec<usize> = (0..runs).map(|_| (moments.draw(&mut rng) * runs as f64) as usize).collect();
+            assert!(runs < 50 || !parts.is_sorted(), "the order is random");
+            parts.sort_unstable();
+            assert!(parts.into_iter().eq(0..runs), "{runs} runs");
         }
     }
 
@@ -211,7 +217,7 @@ mod tests {
     fn a_single_crash_can_come_at_any_moment() {
         let (mut tenths, mut rng) = ([0; 10], Rng::from_seed(1));
         for _ in 0..10_000 {
-            tenths[(Moments { runs: 1, drawn: 0 }.draw(&mut rng) * 10.0) as usize] += 1;
+            tenths[(Moments::new(1).draw(&mut rng) * 10.0) as usize] += 1;
         }
         assert!(tenths.iter().all(|count| (900..1_100).contains(count)), "{tenths:?}");
     }
