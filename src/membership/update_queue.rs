@@ -216,12 +216,11 @@ impl UpdateQueue {
         self.count(slot, limits, priority);
     }
 
-    /// Sends a group of updates, beginning with the [least sent](UpdateQueue::least_sent) one of a form. The updates of a
-    /// group have the same form and count, both before and after this transmission. The result is the same as that of
-    /// [`UpdateQueue::note_sent`] for each of them.
+    /// Sends a group of updates: the [least sent](UpdateQueue::least_sent) one of a form, and those after it that move from
+    /// the same list to the same next list. The result is the same as that of [`UpdateQueue::note_sent`] for each of them.
     ///
-    /// `write` gets the slot and the count of each update, and returns whether it has written the update. The group ends at
-    /// the first one that it has not.
+    /// `write` gets the slot of each update and the number of times that it was sent before. If it returns `false`, that
+    /// update stays where it is, and the group ends.
     #[inline(always)]
     pub fn send_group(
         &mut self,
@@ -232,6 +231,7 @@ impl UpdateQueue {
     ) {
         let Some((first, sends)) = self.least_sent(form) else { return };
         let (priority, after) = (priority_of(first), |priority| self.after_count((form, sends), limits, priority));
+        debug_assert_eq!(after(UpdatePriority::Refutation), after(UpdatePriority::SuspicionRefutation));
         let priority_matters = after(UpdatePriority::Urgent) != after(UpdatePriority::Refutation);
         let to = after(priority).map(|(form, sends)| (form as usize, sends));
         self.waiting.send_while((form as usize, sends), to, |slot| {

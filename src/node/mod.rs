@@ -512,7 +512,7 @@ impl Node {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         // Drivers ask this before they sleep, so the next rumor usually finds its memory in the cache.
-        self.rumors.store.load_next();
+        self.rumors.store.prefetch_next();
         self.cx.timers.first().map(|(due, _)| due)
     }
 }

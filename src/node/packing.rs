@@ -180,6 +180,7 @@ impl Members {
         let Self { gossip, table, suspicions, .. } = self;
         let priority_of = |slot| UpdatePriority::of(table.get(slot).state, table.get(slot).incarnation);
         let written = writer.push_records(Kind::Claims, |records| {
+            // The first claim is written even if the header of the section has used up the share.
             let reserved = reserved.min(records.remaining().saturating_sub(1));
             gossip.send_group(form, limits, priority_of, |slot, sends| {
                 debug_assert!(table.at(slot).is_some(), "the updates of a removed member are removed too");

@@ -29,7 +29,7 @@ pub struct Gap {
 }
 
 /// One instance of an origin.
-// The fields that each new rumor needs come first, and fill two cache lines.
+// The fields that the fast paths need for a new rumor are in the first two cache lines.
 #[derive(Clone, Debug)]
 #[repr(C, align(64))]
 pub struct Origin {
@@ -76,7 +76,7 @@ pub struct Origin {
     pub loss_reports: LossReports,
 }
 
-const _: () = assert!(size_of::<Origin>() <= 256, "a further field would cost 64 bytes");
+const _: () = assert!(size_of::<Origin>() <= 256, "an origin must fit into four cache lines");
 
 impl Origin {
     /// Whether no rumor is missing, and no gap or request is still recorded.
@@ -87,11 +87,11 @@ impl Origin {
     }
 
     /// Notes that a new rumor of this origin arrives at `now`, and is retained. A stream ends if the previous rumor arrived
-    /// before `stream_since`. See [`StreamLinks::note_rumor`] for `from`.
+    /// before `pause_cutoff`. See [`StreamLinks::note_rumor`] for `from`.
     #[inline(always)]
-    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, stream_since: Instant, from: Option<(u32, u8)>) {
+    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<(u32, u8)>) {
         self.retained += 1;
-        if self.last_arrival < stream_since {
+        if self.last_arrival < pause_cutoff {
             cold_path();
             self.links.end_stream();
         }
@@ -303,6 +303,19 @@ mod tests {
     use super::*;
     use crate::rng::Rng;
     use std::collections::BTreeMap;
+
+    #[test]
+    fn only_a_long_pause_ends_a_stream() {
+        let (last, now) = (Instant::from_nanos(100), Instant::from_nanos(200));
+        for (cutoff, goes_on) in [(100, true), (101, false)] {
+            let mut origins = Origins::new(1, 64);
+            let slot = origins.add(NodeId::from_u64(1), 1, SequenceWindow::default(), last).expect("there is room");
+            let origin = origins.get_mut(slot);
+            (0..20).for_each(|_| origin.note_rumor(last, last, Instant::ZERO, None));
+            origin.note_rumor(now, now, Instant::from_nanos(cutoff), None);
+            assert_eq!(origin.links.is_stream(), goes_on, "cutoff at {cutoff} ns");
+        }
+    }
 
     #[test]
     fn matches_an_ordered_map() {

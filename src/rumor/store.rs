@@ -348,14 +348,14 @@ impl RumorStore {
 
     /// Prefetches the memory that the next two rumors need. The rings are too large to stay in the processor's cache.
     #[inline(always)]
-    pub fn load_next(&self) {
+    pub fn prefetch_next(&self) {
         if self.len > 0 {
             (0..3).for_each(|nth| self.prefetch(nth));
         }
     }
 
-    /// Prefetches the entry that comes `nth` after the oldest one, and the `nth` cache line after the newest payload. A
-    /// prefetch beyond the end of a ring has no effect.
+    /// Prefetches the entry that comes `nth` after the oldest one, and the `nth` cache line after the newest payload. In a
+    /// full store, new rumors overwrite these. The positions do not wrap around: a prefetch past the end is harmless.
     #[inline(always)]
     pub fn prefetch(&self, nth: usize) {
         prefetch_index(&self.entries, self.oldest + nth);
@@ -428,7 +428,8 @@ impl RumorStore {
     }
 }
 
-/// Copies a payload into a slice of the same length. Short payloads are copied inline, which is faster than calling `memcpy`.
+/// Copies a payload into a slice of the same length. Payloads of 16 to 128 bytes are copied inline, which is faster than
+/// calling `memcpy`.
 #[inline(always)]
 fn copy(from: &[u8], to: &mut [u8]) {
     match from.len() {

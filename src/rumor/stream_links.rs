@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_ends_the_stream() {
+    fn ending_a_stream_forgets_its_links() {
         let mut links = stream(5);
         links.end_stream();
         links.note_rumor(NOW, Some((5, 2)));

@@ -373,9 +373,9 @@ impl Rumors {
     #[inline(always)]
     fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now, rumor.origin);
-        let stream_since = now - stream_pause_max(cx);
+        let pause_cutoff = now - stream_pause_max(cx);
         let record = self.origins.get_mut(origin);
-        record.note_rumor(now, rumor.published_at, stream_since, rumor.sender.map(|slot| (slot, rumor.hops)));
+        record.note_rumor(now, rumor.published_at, pause_cutoff, rumor.sender.map(|slot| (slot, rumor.hops)));
         let lacks_none = record.lacks_none();
         let amount = self.fresh_origins.add(origin, record);
         self.subtract_from_fingerprint(now, amount);

@@ -66,7 +66,12 @@ impl Conditions {
     ///
     /// An empty payload is excluded: it takes one byte in the store, which the run would not count.
     #[inline(always)]
-    fn accept<'a>(&self, rumor: &'a RumorView, origin: u32, window: &mut SequenceWindow) -> Option<Accepted<'a>> {
+    fn mark_if_usual<'a>(
+        &self,
+        rumor: &'a RumorView,
+        origin: u32,
+        window: &mut SequenceWindow,
+    ) -> Option<Accepted<'a>> {
         let is_usual = rumor.is_of(self.class)
             && rumor.hops() < u8::MAX
             && rumor.payload.len().wrapping_sub(1) < self.len_max
@@ -115,7 +120,7 @@ impl<'a> Run<'a> {
         self.fill(rumors, |rumor| {
             let id = rumor.id();
             let (slot, origin) = origins.find_mut(id.origin, id.boot).filter(|_| id.origin != conditions.own_id)?;
-            conditions.accept(rumor, slot, &mut origin.window)
+            conditions.mark_if_usual(rumor, slot, &mut origin.window)
         });
     }
 
@@ -127,12 +132,12 @@ impl<'a> Run<'a> {
         let mut window = origin.window;
         self.fill(rumors, |rumor| {
             let is_alike = (rumor.id().origin, rumor.id().boot) == (first.origin, first.boot);
-            if is_alike { conditions.accept(rumor, slot, &mut window) } else { None }
+            if is_alike { conditions.mark_if_usual(rumor, slot, &mut window) } else { None }
         });
         origin.window = window;
     }
 
-    /// Moves rumors into the run until it is full, or until `accept` refuses one.
+    /// Empties the run. Then moves rumors into it until it is full, or until `accept` refuses one.
     #[inline(always)]
     fn fill(&mut self, rumors: &mut RumorSection<'a>, mut accept: impl FnMut(&'a RumorView) -> Option<Accepted<'a>>) {
         self.rumors.clear();

@@ -18,24 +18,25 @@ use crate::rumor::{NewRumor, Origin, Room, RumorRef};
 use crate::time::{Instant, Span};
 use crate::wire::{RawRumor, Rumors as RumorSection};
 
-/// Each rumor of a run prefetches the memory in the store for the rumor that comes this many after it.
+/// How far ahead a run prefetches the store, in entries and in cache lines of payload.
 const PREFETCH_AHEAD: usize = 16;
 
 /// The state of the origins that decides how the rumors of a run are forwarded.
 #[derive(Clone, Copy, Default)]
-struct Routes {
-    /// One bit for each rumor, which is set if its origin did not count as a stream after this rumor.
+struct RouteHints {
+    /// Bit `n` is set if rumor `n` is not part of a stream. A later rumor of the run can still make its origin a stream.
     outside_streams: u64,
     /// Whether this node may be a leaf in the tree of any of the streams.
     may_end_here: bool,
 }
 
-const _: () = assert!(RUN_MAX <= u64::BITS as usize, "`Routes` has a bit for each rumor");
+const _: () = assert!(RUN_MAX <= u64::BITS as usize, "`RouteHints` has a bit for each rumor");
 
-impl Routes {
+impl RouteHints {
     /// Adds the rumor at position `nth` of the run, which `origin` has just noted. `version` is the membership version.
     #[inline(always)]
     fn add(&mut self, nth: usize, origin: &Origin, version: u32) {
+        debug_assert!(origin.links.is_stream() || !origin.links.branches(), "only a stream has links");
         if !origin.links.branches() {
             self.outside_streams |= u64::from(!origin.links.is_stream()) << nth;
             self.may_end_here |= origin.links.is_up_to_date(version);
@@ -99,32 +100,32 @@ impl Rumors {
 
     /// Notes the rumors in the records of their origins. Also prefetches the memory in the store for later rumors.
     #[inline(never)]
-    fn update_origins(&mut self, cx: &Context, run: &Run<'_>) -> Routes {
-        let (now, stream_since, version) = (cx.now, cx.now - stream_pause_max(cx), cx.eager.version());
-        let (mut routes, mut leaves_fingerprint) = (Routes::default(), 0_u64);
+    fn update_origins(&mut self, cx: &Context, run: &Run<'_>) -> RouteHints {
+        let (now, pause_cutoff, version) = (cx.now, cx.now - stream_pause_max(cx), cx.eager.version());
+        let (mut routes, mut to_subtract) = (RouteHints::default(), 0_u64);
         if run.has_one_origin {
             let slot = run.rumors[0].origin;
             let origin = self.origins.get_mut(slot);
-            leaves_fingerprint = self.fresh_origins.add(slot, origin);
+            to_subtract = self.fresh_origins.add(slot, origin);
             for (nth, new) in run.rumors.iter().enumerate() {
                 self.store.prefetch(PREFETCH_AHEAD + nth);
-                origin.note_rumor(now, new.published_at, stream_since, Some((run.sender, new.hops())));
+                origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
                 routes.add(nth, origin, version);
             }
         } else {
             for (nth, new) in run.rumors.iter().enumerate() {
                 self.store.prefetch(PREFETCH_AHEAD + nth);
                 let origin = self.origins.get_mut(new.origin);
-                origin.note_rumor(now, new.published_at, stream_since, Some((run.sender, new.hops())));
+                origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
                 routes.add(nth, origin, version);
-                leaves_fingerprint = leaves_fingerprint.wrapping_add(self.fresh_origins.add(new.origin, origin));
+                to_subtract = to_subtract.wrapping_add(self.fresh_origins.add(new.origin, origin));
             }
         }
         debug_assert!(
             run.rumors.iter().all(|new| self.origins.get(new.origin).lacks_none()),
             "the record of a gap ends with the gap"
         );
-        self.subtract_from_fingerprint(now, leaves_fingerprint);
+        self.subtract_from_fingerprint(now, to_subtract);
         routes
     }
 
@@ -173,7 +174,7 @@ impl Rumors {
 
     /// Queues each rumor for its route. `first` is the index of the first rumor in the store.
     #[inline(always)]
-    fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: Routes) {
+    fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: RouteHints) {
         let indexes = first..first + run.rumors.len() as u32;
         let are_all_pushed = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
         if are_all_pushed && self.push_queue.push_all(indexes.clone()) {
