@@ -37,19 +37,19 @@ mod counts {
     /// 20 datagrams with 48 claims that accuse living members.
     pub const SUSPICIONS: u64 = 1_106_280;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 134_068;
+    pub const FULL_ACKS: u64 = 56_431;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
     pub const QUIET_MINUTE: u64 = 526_582;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 8_600;
+    pub const KNOWN_RUMORS: u64 = 8_074;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 50_912;
+    pub const NEW_RUMORS: u64 = 48_838;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 121_700;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 79_894;
+    pub const LONE_RUMORS: u64 = 77_203;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 65_281;
+    pub const PUBLICATIONS: u64 = 63_162;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
     /// A datagram with one ping, without a node.
