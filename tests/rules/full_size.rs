@@ -7,12 +7,13 @@ use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Profile, Span};
 
+use crate::large_cluster;
 use crate::rules::support::{cluster, conflicts, incarnation_at, name, own_incarnation, params, run_until_all_see};
 
 /// How long the two sides of the cluster cannot reach each other.
 const APART: Span = if cfg!(debug_assertions) { Span::secs(1_800) } else { Span::secs(24 * 3_600) };
 /// The number of nodes. Each node has a record of every other, so memory and time grow with the square: 5,000 nodes
-/// take 4.4 GB.
+/// take 7 GB.
 const NODES: usize = if cfg!(debug_assertions) { 100 } else { 5_000 };
 /// The number of nodes that are cut off from all others at the same time. To cut them off one after the other would
 /// take much longer. It would also be easier for the cluster, because nodes try to reach their dead members one at a
@@ -48,6 +49,7 @@ fn long_partition_with_restarts_heals() {
 /// on the number of members (R18).
 #[test]
 fn false_deaths_end_within_3_s() {
+    let _turn = large_cluster::wait_for_turn();
     let bounds = Bounds { hosts: NODES as u32, in_flight: 1 << 20, events: 0, ..Bounds::default() };
     let mut world = World::with_bounds(92, bounds);
     let params = params(Profile::Lan, NODES as u32);

@@ -7,6 +7,8 @@ use bruit::sim::{Bounds, Death, HostId, Observer, Passing, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
 
+use crate::large_cluster;
+
 /// The probe interval of the default configuration.
 const INTERVAL: Span = Span::secs(1);
 
@@ -69,6 +71,7 @@ fn crash(world: &mut World<Watch>, host: HostId) {
 
 #[test]
 fn crashes_are_noticed_within_an_interval() {
+    let _turn = large_cluster::wait_for_turn();
     let cases: &[(u32, usize)] = if cfg!(debug_assertions) { &[(100, 40)] } else { &[(100, 1_000), (1_000, 200)] };
     for (nodes, crashes) in cases {
         let (mut world, hosts) = cluster(1, *nodes);
@@ -102,6 +105,7 @@ fn crashes_are_noticed_within_an_interval() {
 /// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs about 20 GB of memory.
 #[test]
 fn neighbours_notice_a_thousand_crashes_within_an_interval() {
+    let _turn = large_cluster::wait_for_turn();
     let (default, crashes) = if cfg!(debug_assertions) { (100, 25) } else { (1_000, 1_000) };
     let nodes = std::env::var("BRUIT_TEST_NODES").map_or(default, |nodes| nodes.parse().expect("a number of nodes"));
     let (mut first_pings, mut seed) = (Vec::new(), 0);
@@ -177,6 +181,7 @@ fn a_death_is_pushed_on_with_a_fanout_of_one() {
 
 #[test]
 fn half_of_all_members_may_die_at_once() {
+    let _turn = large_cluster::wait_for_turn();
     let nodes: u32 = if cfg!(debug_assertions) { 120 } else { 1_000 };
     for (seed, neighbours) in [(2, false), (2, true), (3, false), (3, true)] {
         let (mut world, hosts) = cluster(seed, nodes);

@@ -5,6 +5,7 @@
 mod aggregate;
 #[path = "../fences/mod.rs"]
 mod fences;
+mod large_cluster;
 #[path = "../common/pair.rs"]
 mod pair;
 #[path = "../rules/mod.rs"]
