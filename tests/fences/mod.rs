@@ -9,15 +9,16 @@ mod checker;
 use std::sync::Arc;
 
 use bruit::sim::{Bounds, Fate, HostId, Spec};
-use bruit::{Config, Limits, Params, Phase, Profile, Rng, Span, Voters};
+use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
 
 use crate::rules::graphs::{Graph, NODES, shapes};
+use crate::rules::support::small_limits;
 use checker::{Checker, Cluster};
 
 const TTL: Span = Span::secs(3);
 
 fn params(voters: Voters, ttl: Span) -> Arc<Params> {
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent");
+    let params = Params::new(&Config::new(Profile::Local), &small_limits(8)).expect("consistent");
     Arc::new(params.with_fence(voters, ttl.into()).expect("long enough"))
 }
 

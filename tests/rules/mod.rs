@@ -19,7 +19,7 @@ mod probe_rounds;
 mod recovery;
 mod standing;
 mod storms;
-mod support;
+pub mod support;
 mod suspension;
 mod tags;
 mod world;

@@ -7,10 +7,10 @@
 //! and declared dead. The test then only demands that all nodes see each other once the links are restored.
 
 use bruit::sim::World;
-use bruit::{Event, Profile, Span};
+use bruit::{Config, Event, Params, Profile, Span};
 
 use crate::rules::graphs::{Graph, NODES, pairs, shapes};
-use crate::rules::support::{cluster, events, params, run_until_all_see};
+use crate::rules::support::{cluster, events, run_until_all_see, small_limits};
 
 /// Returns whether every node can probe every other one, directly or through a third node.
 fn can_probe(graph: Graph) -> bool {
@@ -22,10 +22,11 @@ fn can_probe(graph: Graph) -> bool {
 #[test]
 fn probeable_members_survive_one_way_links() {
     let step = if cfg!(debug_assertions) { 97 } else { 1 };
+    let params = Params::new(&Config::new(Profile::Local), &small_limits(8)).expect("consistent");
     let (mut safe, mut fell) = (0, 0);
     for (nth, graph) in shapes().into_iter().enumerate().step_by(step) {
         let mut world = World::new(nth as u64);
-        let hosts = cluster(&mut world, NODES, &params(Profile::Local, 8));
+        let hosts = cluster(&mut world, NODES, &params);
         world.run_for(Span::secs(2));
         graph.cut_others(&mut world.network, &hosts);
         world.run_for(Span::secs(20));

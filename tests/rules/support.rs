@@ -9,6 +9,12 @@ pub fn params(profile: Profile, members: u32) -> Params {
     tuned(profile, members, |_| ())
 }
 
+/// Returns limits with little room for rumors and keys. Tests that start many thousands of nodes would otherwise spend a
+/// third of their time on clearing memory.
+pub fn small_limits(members: u32) -> Limits {
+    Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 64, state_bytes: 32 << 10, ..Limits::for_members(members) }
+}
+
 /// Returns the parameters for a configuration profile after `change` has changed some fields.
 pub fn tuned(profile: Profile, members: u32, change: impl FnOnce(&mut Config)) -> Params {
     let mut config = Config::new(profile);

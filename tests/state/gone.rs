@@ -12,7 +12,7 @@ use super::support::{Cluster, Watch, cluster, converged, durable, params, value_
 const PERMANENT: u32 = 3;
 
 fn small() -> Params {
-    params(&Config::default(), &Limits::for_members(PERMANENT + 8))
+    params(&Config::default(), &Limits { rumors: 64, rumor_bytes: 32 << 10, ..Limits::for_members(PERMANENT + 8) })
 }
 
 /// Returns a cluster of the members that stay up. The simulation also has room for all writers, which join later.
