@@ -16,6 +16,7 @@ mod member;
 pub(crate) mod nonce;
 mod past_instances;
 mod path;
+mod ping_margin;
 mod probe;
 mod probe_phase;
 mod profile;
@@ -42,6 +43,9 @@ pub(crate) use member::{Introduction, Member, Rtt, protocols};
 pub(crate) use nonce::ProbeStep;
 pub(crate) use past_instances::PastInstances;
 pub(crate) use path::{PaddedPing, PathPeer, PathReport, PathStep, Paths};
+#[cfg(feature = "plan")]
+pub(crate) use ping_margin::MARGIN_MIN_PART;
+pub(crate) use ping_margin::PingMargin;
 pub(crate) use probe::{Probe, ProbeStage, Probes};
 pub(crate) use probe_phase::ProbePhase;
 #[cfg(feature = "plan")]

@@ -56,12 +56,14 @@ impl ProbePhase {
         self.pings[1]
     }
 
-    /// Notes that a ping has arrived from the member in this slot.
-    #[inline]
-    pub fn note_ping(&mut self, slot: u32, now: Instant) {
-        if self.predecessor == slot {
-            self.pings = [self.pings[1], Some(now)];
-        }
+    /// Whether the member in this slot is the predecessor.
+    pub const fn is_predecessor(&self, slot: u32) -> bool {
+        self.predecessor == slot
+    }
+
+    /// Notes that a ping of the predecessor has arrived.
+    pub const fn note_ping(&mut self, now: Instant) {
+        self.pings = [self.pings[1], Some(now)];
     }
 
     /// Returns the time of the next probe, which is planned for `planned`. The result is never later, and less than one
@@ -97,7 +99,7 @@ mod tests {
         let mut phase = ProbePhase::ALONE;
         phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
         for time in times {
-            phase.note_ping(7, at(*time));
+            phase.note_ping(at(*time));
         }
         phase
     }
@@ -133,7 +135,7 @@ mod tests {
     #[test]
     fn only_pings_of_the_predecessor_count() {
         let mut phase = after_pings(&[1_000, 2_000]);
-        phase.note_ping(8, at(2_100));
+        assert!(phase.is_predecessor(7) && !phase.is_predecessor(8));
         phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
         assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::ZERO), at(2_500));
         phase.set_predecessor(8, NodeId::from_u64(0), NodeId::from_u64(2));

@@ -65,7 +65,7 @@ use std::sync::Arc;
 
 pub use averaging::Estimate;
 #[cfg(feature = "plan")]
-pub(crate) use members::{LATE_PART, ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
+pub(crate) use members::{ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
 pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
 pub use view::MemberView;
 pub use zone_view::ZoneView;

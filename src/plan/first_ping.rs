@@ -10,8 +10,8 @@
 //! mean. (SWIM §3.1 has e/(e-1) intervals, for members whose probe intervals all begin at once.)
 
 use super::Watch;
-use crate::membership::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
-use crate::node::{LATE_PART, RANDOM_ONE_IN};
+use crate::membership::{FIXED_PHASE_ONE_IN, MARGIN_MIN_PART, TOLERANCE_PART};
+use crate::node::RANDOM_ONE_IN;
 
 /// The largest number of other members for which `not_pinged_by` adds up the chances of all possible times between two
 /// pings of one member. For more members it uses an approximate formula.
@@ -77,9 +77,11 @@ impl FirstPing {
 /// The next ping of the predecessor is due at a random time in the first interval. The host's own next ping, which the
 /// successor will miss, was due at an independent time if the host keeps its own phase. Otherwise it was due half an
 /// interval before or after the predecessor's, within a tolerance.
+///
+/// The successor is assumed to wait for the shortest margin. With much jitter, it waits up to 0.045 intervals longer.
 fn not_pinged_by_neighbours(predecessor: f64, successor: f64) -> f64 {
     // The predecessor's ping and the host's own are too late if they are due after these times.
-    let (theirs, own) = (predecessor.clamp(0.0, 1.0), (successor - 1.0 / f64::from(LATE_PART)).clamp(0.0, 1.0));
+    let (theirs, own) = (predecessor.clamp(0.0, 1.0), (successor - 1.0 / f64::from(MARGIN_MIN_PART)).clamp(0.0, 1.0));
     // Returns the chance that both pings are due too late, if the host's own comes `gap` intervals after the other.
     let both_late = |gap: f64| {
         let length = |from: f64, to: f64| (to.min(1.0) - from.max(theirs)).max(0.0);

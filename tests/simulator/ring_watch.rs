@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, HostId, Observer, Passing, Spec, World};
+use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
 
@@ -160,6 +160,46 @@ fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
     println!("{} crashes: all know after {median} in the median, and {latest} at most", times.len());
     assert!(times[0] >= Span::millis(50), "a suspect has time to refute: {}", times[0]);
     assert!(median <= Span::millis(350) && latest <= Span::millis(1_200), "median {median}, at most {latest}");
+}
+
+/// A node probes its predecessor if a ping is late. So it must wait longer if the latency varies.
+#[test]
+fn jitter_causes_hardly_any_probes() {
+    let probes_with = |latency| {
+        let (mut world, _) = cluster(1, 32);
+        world.network.set_all(Link { latency, ..Link::default() });
+        world.run_for(Span::secs(300));
+        world.running().map(|(_, node)| node.counters().probes).sum::<u64>()
+    };
+    let without_jitter = probes_with(Link::default().latency);
+    for latency in [
+        Latency::Uniform(Span::ZERO, Span::millis(10)),
+        Latency::Uniform(Span::ZERO, Span::millis(40)),
+        Latency::LogNormal { median: Span::millis(5), sigma_permille: 500 },
+    ] {
+        let probes = probes_with(latency);
+        println!("{latency:?}: {probes} probes, and {without_jitter} without jitter");
+        assert!(probes * 100 <= without_jitter * 102);
+    }
+}
+
+#[test]
+fn a_successor_misses_a_punctual_ping_after_5_ms() {
+    let (mut world, hosts) = cluster(1, 2);
+    let victim = hosts[0];
+    let probes = |world: &World<Watch>| world.node(victim).expect("it runs").counters().probes;
+    let before = probes(&world);
+    let has_probed = (0..2_000).any(|_| {
+        world.run_for(Span::millis(1));
+        probes(&world) > before
+    });
+    assert!(has_probed);
+    // The victim crashes 10 ms before its next ping.
+    world.run_for(Span::millis(990));
+    crash(&mut world, victim);
+    world.run_for(INTERVAL);
+    let margin = world.observer.first_pings[0].saturating_sub(Span::millis(10));
+    assert!((Span::millis(4)..=Span::millis(6)).contains(&margin), "{margin}");
 }
 
 #[test]

@@ -63,7 +63,7 @@ mod zones;
 pub(in crate::node) use anti_entropy::{Repair, listing_room};
 pub(in crate::node) use path_mtu::EMPTY_PART;
 #[cfg(feature = "plan")]
-pub(crate) use ring_watch::{LATE_PART, RANDOM_ONE_IN};
+pub(crate) use ring_watch::RANDOM_ONE_IN;
 #[cfg(feature = "plan")]
 pub(crate) use suspicions::{ONE_ACCUSER_AFTER, TWO_ACCUSERS_FROM};
 pub(in crate::node) use unopened::Unopened;
@@ -77,7 +77,7 @@ use crate::config::Params;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::membership::{
     CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, PastInstances, Paths,
-    ProbePhase, Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
+    PingMargin, ProbePhase, Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
 };
 use crate::node::changes::Changes;
 use crate::node::members::updates::ClusterTiming;
@@ -98,6 +98,7 @@ pub(in crate::node) struct Members {
     /// Probe rounds begin at multiples of this duration. With zero, they may begin at any time.
     pub probe_grid: Span,
     pub probe_phase: ProbePhase,
+    ping_margin: PingMargin,
     pub health: Health,
     /// Set if there are new updates that were not pushed to other members yet.
     pub unpushed: Option<UnpushedUpdates>,
@@ -242,6 +243,7 @@ impl Members {
             reads_old_until: now,
             probe_grid: Span::ZERO,
             probe_phase: ProbePhase::ALONE,
+            ping_margin: PingMargin::UNMEASURED,
             heard_anybody_at: now,
             reconnect_attempts: 0,
             admission: admission::Admission::default(),

@@ -207,7 +207,7 @@ impl Members {
         if let Some(slot) = sender.slot {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
-            self.probe_phase.note_ping(slot, cx.now);
+            self.note_ping(cx, slot);
         } else if !cx.admit_ping_of_stranger(sender.addr) {
             return Err(DropReason::OverBudget);
         }

@@ -53,9 +53,6 @@ const LARGE: usize = 128;
 /// probes of dead members take long. If random probes filled the table of probes, this node could not probe its
 /// neighbours, nor a suspect a last time.
 const RANDOM_PROBES_PART: u32 = 2;
-/// A node waits for the ping of its predecessor a little longer than one probe interval. The additional time is the
-/// probe interval divided by this number.
-pub(crate) const LATE_PART: u32 = 20;
 
 impl Members {
     /// Probes the members whose turn it is in this probe interval.
@@ -115,7 +112,17 @@ impl Members {
         self.roster.near().iter().filter(is_suspect).count() as u32
     }
 
-    /// Probes the predecessor if no ping from it has arrived for a little more than a probe interval.
+    /// Notes the time of a ping if the member in this slot is the predecessor.
+    #[inline]
+    pub(super) fn note_ping(&mut self, cx: &Context, slot: u32) {
+        if self.probe_phase.is_predecessor(slot) {
+            self.probe_phase.note_ping(cx.now);
+            self.ping_margin.note_ping(cx.now, cx.params.probe_interval);
+        }
+    }
+
+    /// Probes the predecessor if no ping from it has arrived for a probe interval and a
+    /// [margin](crate::membership::PingMargin).
     pub(in crate::node) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now, cx.params.probe_interval);
         let mut next = now + interval;
@@ -125,7 +132,7 @@ impl Members {
             // Count from the last ping, not from the last datagram: in a busy cluster, other datagrams arrive until the
             // crash, and would postpone the deadline. Without a recent ping, use any datagram.
             let last = self.probe_phase.last_ping().unwrap_or(member.heard_at);
-            let expected = last + interval + interval / LATE_PART;
+            let expected = last + interval + self.ping_margin.get(interval);
             if expected > now {
                 next = expected;
             } else {
