@@ -2,6 +2,7 @@
 //! refused.
 
 mod arena;
+mod bloom_filter;
 mod budget;
 mod compact_timers;
 mod deadlines;
@@ -13,6 +14,7 @@ mod slot_set;
 mod transmit_queue;
 
 pub use arena::Arena;
+pub(crate) use bloom_filter::BloomFilter;
 pub use budget::TokenBucket;
 pub use compact_timers::CompactTimers;
 pub use deadlines::Deadlines;

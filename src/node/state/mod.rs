@@ -7,7 +7,8 @@
 //! Writes and reads of the embedder:
 //!
 //! - `write`: writes of this node's own keys
-//! - `shared_keys`: keys that all members may write
+//! - `shared_keys`: writes of keys that all members may write
+//! - `shared_values`: merges the contributions to such a key into its value
 //! - `set_elements`: the elements of shared sets
 //! - `read`: reads keys, and reports changes to the embedder (the program that uses this library)
 //! - `reset`: the command that rebuilds the state of the whole cluster from what the owners hold
@@ -77,6 +78,7 @@ mod send_pages;
 mod serve;
 mod set_elements;
 mod shared_keys;
+mod shared_values;
 mod store_entries;
 mod sync;
 mod sync_session;
@@ -86,7 +88,8 @@ mod write;
 pub(super) use bootstrap::Walk;
 pub use read::StateView;
 pub use replication::Coverage;
-pub use shared_keys::{SharedContribution, SharedOp, SharedValue, SharedWrite};
+pub use shared_keys::{SharedOp, SharedWrite};
+pub use shared_values::{SharedContribution, SharedValue};
 pub use write::Write;
 
 use missing_ranges::MissingRanges;

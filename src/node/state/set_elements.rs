@@ -3,6 +3,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::BloomFilter;
 use crate::id::NodeId;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -29,15 +30,30 @@ fn has_inexact_removal(remover: &Contribution<'_>, holder: NodeId, dot: Dot) -> 
     dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
 }
 
+/// Returns the number that stands for the addition of an element in a Bloom filter.
+fn dot_hash(dot: Dot) -> u64 {
+    dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag))
+}
+
 impl States {
+    /// Returns a filter with the additions of elements that any contribution to a set removes.
+    pub(super) fn removed_elements(&self, key: &[u8]) -> BloomFilter {
+        let mut removed = BloomFilter::EMPTY;
+        for dot in self.contributions_to(key).flat_map(|(_, held)| Removals::of(held.content)) {
+            removed.insert(dot_hash(dot));
+        }
+        removed
+    }
+
     /// Whether an element of the contribution in `slot` is still in the set: no member has removed it. `dot` identifies
-    /// the addition of the element.
+    /// the addition of the element, and `removed` is the result of [`States::removed_elements`].
     ///
     /// If the contribution has the element only in a copy of what a departed member had contributed, `copy_counts` must
     /// also accept that copy.
     pub(super) fn is_element(
         &self,
         key: &[u8],
+        removed: &BloomFilter,
         slot: u32,
         dot: Dot,
         copy_counts: impl Fn(&AccountCopy) -> bool,
@@ -52,7 +68,10 @@ impl States {
         let mut with_removal = self.contributions_to(key).filter(|(_, held)| {
             Removals::of(held.content).any(|gone| gone == dot) || has_inexact_removal(held, writer.owner, dot)
         });
-        let is_removed = with_removal.any(|(slot, _)| !self.is_superseded(key, slot));
+        // Earlier builds name the writer in a removal: see `has_inexact_removal`.
+        let may_be_removed =
+            [owner, writer.owner].into_iter().any(|owner| removed.may_contain(dot_hash(Dot { owner, ..dot })));
+        let is_removed = may_be_removed && with_removal.any(|(slot, _)| !self.is_superseded(key, slot));
         !is_removed && (is_own || copy().is_none_or(|copy| copy_counts(&copy)))
     }
 
@@ -82,7 +101,7 @@ impl States {
         left_out: LeftOut,
         buf: &mut [u8],
     ) -> Option<usize> {
-        let me = cx.me.id;
+        let (me, removed_before) = (cx.me.id, self.removed_elements(key));
         let mut writer = ElementsWriter::new(buf)?;
         let stays =
             |element: &[u8]| added.is_none_or(|(_, new)| new != element) && removed.is_none_or(|gone| gone != element);
@@ -93,7 +112,8 @@ impl States {
             let is_own = (dot.owner, dot.life) == (writer.owner, writer.life);
             sources.contains(&slot)
                 && (is_own || !self.is_reliably_superseded(cx, key, slot))
-                && self.is_element(key, slot, dot, |copy| !self.is_reliably_outdated(cx, key, slot, copy))
+                && self
+                    .is_element(key, &removed_before, slot, dot, |copy| !self.is_reliably_outdated(cx, key, slot, copy))
         };
         let is_first = move |slot: u32, dot: Dot| {
             let mut before = self.contributions_to(key).take_while(|(other, _)| *other != slot);
@@ -163,12 +183,17 @@ impl States {
             }
         }
         if let Some(removed) = removed {
-            for (slot, held) in self.contributions_to(key).filter(|(slot, _)| !self.is_superseded(key, *slot)) {
+            let removed_before = self.removed_elements(key);
+            for (slot, held) in self.contributions_to(key) {
                 for (dot, element) in elements_of(self.stamp_of(slot).owner, held.content) {
                     // This node's own additions in `sources` need no removal: the new contribution replaces them, and
                     // leaves this element out.
                     let needs_removal = !sources.contains(&slot) || dot.owner != cx.me.id;
-                    let is_in_set = || self.is_element(key, slot, dot, |copy| self.copy_counts(key, slot, copy));
+                    let is_in_set = || {
+                        !self.is_superseded(key, slot)
+                            && self
+                                .is_element(key, &removed_before, slot, dot, |copy| self.copy_counts(key, slot, copy))
+                    };
                     if element == removed && needs_removal && is_in_set() {
                         writer.add_removal(dot)?;
                     }
