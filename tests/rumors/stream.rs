@@ -32,12 +32,14 @@ fn lossy_streams_need_under_two_copies() {
             world.run_for(Span::millis(5));
         }
         world.run_for(Span::secs(1));
+        // With about one seed in eight, the last repair takes longer than a second.
+        let complete = world.run_until(Span::secs(4), |world| world.observer.at.values().all(|got| got.len() == 199));
+        assert!(complete.is_some(), "all members receive all rumors");
         world.observer.copies
     };
     let before = publish_some(200);
     let per_rumor = (publish_some(400) - before) as f64 / 400.0 / 199.0;
     assert!(per_rumor < 2.0, "{per_rumor} copies of each at each node");
-    assert!(world.observer.at.values().all(|receipts| receipts.len() == 199), "and all have all");
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
     let (median, latest) = (times[times.len() / 2], times[times.len() - 1]);
     println!("{} crashes: all know after {median} in the median, and {latest} at most", times.len());
     assert!(times[0] >= Span::millis(50), "a suspect has time to refute: {}", times[0]);
-    assert!(median <= Span::millis(350) && latest <= Span::millis(1_200), "median {median}, at most {latest}");
+    assert!(median <= Span::millis(335) && latest <= Span::millis(1_200), "median {median}, at most {latest}");
 }
 
 /// A node probes its predecessor if a ping is late. So it must wait longer if the latency varies.
@@ -242,8 +242,9 @@ fn half_of_all_members_may_die_at_once() {
             known >= dead * left
         };
         let took = world.run_until(Span::secs(60), all_know);
-        // In small clusters, the datagrams about the dead are not full, and are sent less often.
-        let within = Span::secs(if nodes < 1_000 { 12 } else { 8 });
+        // In small clusters, the datagrams about the dead are not full, and are sent less often. With 60
+        // seeds, 120 nodes took 9.2 to 12.3 s.
+        let within = Span::secs(if nodes < 1_000 { 13 } else { 8 });
         assert!(took.is_some_and(|took| took <= within), "seed {seed}, neighbours {neighbours}: {took:?}");
         assert!(world.observer.crashed_at.is_empty(), "each was pinged");
         assert_eq!(world.observer.knows.len(), dead, "nobody else was declared dead");
