@@ -14,6 +14,7 @@ mod merge;
 mod modes;
 mod repair;
 mod shared;
+mod split_ring;
 mod spread;
 mod support;
 mod survey;

@@ -32,6 +32,8 @@ pub(super) struct SyncStatus {
     /// The time since which the fingerprints of all peers have differed from this node's. `None` if the last
     /// fingerprint that arrived was equal.
     differs_since: Option<Instant>,
+    /// The same, but only for the fingerprints of the predecessor in the ring.
+    predecessor_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
     agreed_at: Instant,
     /// The number of comparisons in succession that have brought no new entry.
@@ -52,6 +54,7 @@ impl SyncStatus {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             differs_since: None,
+            predecessor_differs_since: None,
             agreed_at: now,
             next_comparison_at: now,
             fruitless: 0,
@@ -98,6 +101,9 @@ impl States {
         if header.state == Header::part(self.root(), header.counter) {
             cx.differences.forget(FingerprintKind::State, || members.peer_at(slot));
             (self.sync.agreed_at, self.sync.differs_since) = (now, None);
+            if members.probe_phase.is_predecessor(slot) {
+                self.sync.predecessor_differs_since = None;
+            }
             self.end_pulling();
             self.sync.reset_wait();
             let _no_namesake = self.sync.take_namesake_witness(Some(slot));
@@ -132,7 +138,11 @@ impl States {
         // of its own zone, and `differs_since` is reset. So do not wait until a difference from a member of another
         // zone has lasted.
         let lasts = members.is_far(slot) || now.since(since) >= settle / 8;
-        if !(stable || restless) || !lasts || now < sync.next_comparison_at {
+        // If only one of the two neighbours differs, the datagrams of the other one keep resetting `differs_since`. So
+        // it is also enough if three successive pings from the predecessor differ.
+        let predecessor_differs = members.probe_phase.is_predecessor(slot)
+            && now.since(*sync.predecessor_differs_since.get_or_insert(now)) >= cx.params.probe_interval * 3 / 2;
+        if !(stable || restless) || !(lasts || predecessor_differs) || now < sync.next_comparison_at {
             return;
         }
         let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
