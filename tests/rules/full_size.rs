@@ -5,15 +5,17 @@ use std::collections::BTreeSet;
 
 use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
-use bruit::{Profile, Span};
+use bruit::{Config, Limits, Params, Profile, Span};
 
 use crate::large_cluster;
-use crate::rules::support::{cluster, conflicts, incarnation_at, name, own_incarnation, params, run_until_all_see};
+use crate::rules::support::{
+    cluster, conflicts, incarnation_at, name, own_incarnation, params, run_until_all_see, small_limits,
+};
 
 /// How long the two sides of the cluster cannot reach each other.
 const APART: Span = if cfg!(debug_assertions) { Span::secs(1_800) } else { Span::secs(24 * 3_600) };
 /// The number of nodes. Each node has a record of every other, so memory and time grow with the square: 5,000 nodes
-/// take 7 GB.
+/// take several gigabytes.
 const NODES: usize = if cfg!(debug_assertions) { 100 } else { 5_000 };
 /// The number of nodes that are cut off from all others at the same time. To cut them off one after the other would
 /// take much longer. It would also be easier for the cluster, because nodes try to reach their dead members one at a
@@ -52,7 +54,8 @@ fn false_deaths_end_within_3_s() {
     let _turn = large_cluster::wait_for_turn();
     let bounds = Bounds { hosts: NODES as u32, in_flight: 1 << 20, events: 0, ..Bounds::default() };
     let mut world = World::with_bounds(92, bounds);
-    let params = params(Profile::Lan, NODES as u32);
+    let limits = Limits { origins: 8, state_owners: 8, ..small_limits(NODES as u32) };
+    let params = Params::new(&Config::default(), &limits).expect("consistent");
     let specs: Vec<Spec> = (0..NODES).map(|n| Spec::new(&name(n), params.clone())).collect();
     let hosts = world.form(&specs).expect("good specs");
     world.run_for(Span::secs(5));

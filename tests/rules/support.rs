@@ -9,8 +9,8 @@ pub fn params(profile: Profile, members: u32) -> Params {
     tuned(profile, members, |_| ())
 }
 
-/// Returns limits with little room for rumors and keys. Tests that start many thousands of nodes would otherwise spend a
-/// third of their time on clearing memory.
+/// Returns limits with little room for rumors and keys, for tests that start thousands of nodes. If the allocator reuses
+/// memory, it must clear it. So even unused room would take time and memory.
 pub fn small_limits(members: u32) -> Limits {
     Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 64, state_bytes: 32 << 10, ..Limits::for_members(members) }
 }

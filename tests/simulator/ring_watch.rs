@@ -8,6 +8,7 @@ use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
 
 use crate::large_cluster;
+use crate::rules::support::small_limits;
 
 /// The probe interval of the default configuration.
 const INTERVAL: Span = Span::secs(1);
@@ -48,7 +49,7 @@ impl Observer for Watch {
 
 /// Returns a running cluster, and its hosts in the order of the ring.
 fn cluster(seed: u64, nodes: u32) -> (World<Watch>, Vec<HostId>) {
-    cluster_with(seed, nodes, &Config::default(), &Limits::for_members(nodes + 8))
+    cluster_with(seed, nodes, &Config::default(), &Limits { origins: 8, state_owners: 8, ..small_limits(nodes + 8) })
 }
 
 /// Returns a running cluster, and its hosts in the order of the ring.

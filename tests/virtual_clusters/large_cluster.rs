@@ -1,10 +1,10 @@
 //! Lets the tests with thousands of nodes take turns.
 //!
-//! Each of them needs 3 to 7 GB of memory. If they ran at the same time, the system could kill the test program.
+//! Each of them needs gigabytes of memory. If they ran at the same time, the system could kill the test program.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Waits until no other test has a large cluster. Keep the result until the cluster is dropped.
+/// Waits until no other test in this program has a large cluster. Hold the guard until the cluster is dropped.
 ///
 /// Debug builds run these tests with fewer nodes, and do not wait.
 #[must_use]
