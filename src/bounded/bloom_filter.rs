@@ -2,7 +2,7 @@
 
 const WORDS: usize = 128;
 
-/// A set of numbers that may wrongly report a number as present, but never as absent.
+/// A set of numbers with false positives, but without false negatives.
 ///
 /// Each number sets three bits of one word. With 1,000 numbers, about 4 % of all other numbers seem to be present.
 #[derive(Clone, Debug)]

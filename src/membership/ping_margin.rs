@@ -1,4 +1,4 @@
-//! Decides how late a ping of the predecessor in the [ring](super::ring) may be before a node probes the predecessor.
+//! Decides how late a ping from the predecessor in the [ring](super::ring) may be before a node probes the predecessor.
 //!
 //! This time is the *margin*. If it is too short, the node sends needless probes. If it is too long, the node notices a
 //! crash later than it could. So the margin follows the jitter of the pings: it rises at once when a ping is early or
@@ -12,7 +12,7 @@ pub(crate) const MARGIN_MIN_PART: u32 = 200;
 const MARGIN_MAX_PART: u32 = 20;
 /// Within its bounds, the margin is this many times the jitter.
 const JITTER_FACTOR: u32 = 3;
-/// Each punctual ping lowers the jitter by the jitter divided by this number.
+/// Each punctual ping lowers the jitter by this part of it: an eighth.
 const DECAY_PART: u32 = 8;
 
 /// The jitter of the predecessor's pings, from which the margin follows.
@@ -28,10 +28,11 @@ impl PingMargin {
     /// The state before the first ping.
     pub const UNMEASURED: Self = Self { last_ping: None, jitter: Span::ZERO };
 
-    /// Notes that a ping of the predecessor has arrived.
+    /// Notes that a ping from the predecessor has arrived.
     ///
-    /// A difference above the longest margin does not count as jitter, because no margin would cover it. Usually a ping
-    /// was lost, or the predecessor has sent an additional one.
+    /// A ping that is early or late by more than the longest margin does not count as jitter. Usually a ping was lost,
+    /// the predecessor has sent an additional one, or the predecessor has changed. If such a ping counts by chance, the
+    /// margin is only longer for a while.
     pub fn note_ping(&mut self, now: Instant, interval: Span) {
         let Some(last) = self.last_ping.replace(now) else { return };
         let difference = Span::nanos(now.since(last).as_nanos().abs_diff(interval.as_nanos()));

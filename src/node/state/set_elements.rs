@@ -36,8 +36,8 @@ fn dot_hash(dot: Dot) -> u64 {
 }
 
 impl States {
-    /// Returns a filter with the additions of elements that any contribution to a set removes.
-    pub(super) fn removed_elements(&self, key: &[u8]) -> BloomFilter {
+    /// Returns a Bloom filter of the [`Dot`]s in all removals of a set.
+    pub(super) fn removal_filter(&self, key: &[u8]) -> BloomFilter {
         let mut removed = BloomFilter::EMPTY;
         for dot in self.contributions_to(key).flat_map(|(_, held)| Removals::of(held.content)) {
             removed.insert(dot_hash(dot));
@@ -46,14 +46,14 @@ impl States {
     }
 
     /// Whether an element of the contribution in `slot` is still in the set: no member has removed it. `dot` identifies
-    /// the addition of the element, and `removed` is the result of [`States::removed_elements`].
+    /// the addition of the element, and `removal_filter` comes from [`States::removal_filter`].
     ///
     /// If the contribution has the element only in a copy of what a departed member had contributed, `copy_counts` must
     /// also accept that copy.
     pub(super) fn is_element(
         &self,
         key: &[u8],
-        removed: &BloomFilter,
+        removal_filter: &BloomFilter,
         slot: u32,
         dot: Dot,
         copy_counts: impl Fn(&AccountCopy) -> bool,
@@ -68,9 +68,9 @@ impl States {
         let mut with_removal = self.contributions_to(key).filter(|(_, held)| {
             Removals::of(held.content).any(|gone| gone == dot) || has_inexact_removal(held, writer.owner, dot)
         });
-        // Earlier builds name the writer in a removal: see `has_inexact_removal`.
+        // Removals from earlier builds name the member that holds the element, not the one that added it. Look up both.
         let may_be_removed =
-            [owner, writer.owner].into_iter().any(|owner| removed.may_contain(dot_hash(Dot { owner, ..dot })));
+            [owner, writer.owner].into_iter().any(|owner| removal_filter.may_contain(dot_hash(Dot { owner, ..dot })));
         let is_removed = may_be_removed && with_removal.any(|(slot, _)| !self.is_superseded(key, slot));
         !is_removed && (is_own || copy().is_none_or(|copy| copy_counts(&copy)))
     }
@@ -101,7 +101,7 @@ impl States {
         left_out: LeftOut,
         buf: &mut [u8],
     ) -> Option<usize> {
-        let (me, removed_before) = (cx.me.id, self.removed_elements(key));
+        let (me, removal_filter) = (cx.me.id, self.removal_filter(key));
         let mut writer = ElementsWriter::new(buf)?;
         let stays =
             |element: &[u8]| added.is_none_or(|(_, new)| new != element) && removed.is_none_or(|gone| gone != element);
@@ -113,7 +113,7 @@ impl States {
             sources.contains(&slot)
                 && (is_own || !self.is_reliably_superseded(cx, key, slot))
                 && self
-                    .is_element(key, &removed_before, slot, dot, |copy| !self.is_reliably_outdated(cx, key, slot, copy))
+                    .is_element(key, &removal_filter, slot, dot, |copy| !self.is_reliably_outdated(cx, key, slot, copy))
         };
         let is_first = move |slot: u32, dot: Dot| {
             let mut before = self.contributions_to(key).take_while(|(other, _)| *other != slot);
@@ -183,7 +183,7 @@ impl States {
             }
         }
         if let Some(removed) = removed {
-            let removed_before = self.removed_elements(key);
+            let removal_filter = self.removal_filter(key);
             for (slot, held) in self.contributions_to(key) {
                 for (dot, element) in elements_of(self.stamp_of(slot).owner, held.content) {
                     // This node's own additions in `sources` need no removal: the new contribution replaces them, and
@@ -192,7 +192,7 @@ impl States {
                     let is_in_set = || {
                         !self.is_superseded(key, slot)
                             && self
-                                .is_element(key, &removed_before, slot, dot, |copy| self.copy_counts(key, slot, copy))
+                                .is_element(key, &removal_filter, slot, dot, |copy| self.copy_counts(key, slot, copy))
                     };
                     if element == removed && needs_removal && is_in_set() {
                         writer.add_removal(dot)?;

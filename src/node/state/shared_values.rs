@@ -2,8 +2,8 @@
 //! that are used here, such as *account*, *superseded* and *outdated*.
 //!
 //! Any contribution may replace any other one, but most replace none. To compare all pairs would take long if a key has
-//! many writers. So a read first collects in a Bloom filter what the contributions replace or remove. It then compares
-//! only those contributions and elements with all others that the filter may contain.
+//! many writers. So a read first collects in a Bloom filter what the contributions replace or remove. A contribution
+//! or an element is compared with all contributions only if the filter may contain it.
 
 use crate::bounded::BloomFilter;
 use crate::event::Event;
@@ -78,16 +78,19 @@ impl States {
 
     /// Returns the same as [`States::contributions_to`], and for each contribution whether it
     /// [is superseded](States::is_superseded).
-    fn checked_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (u32, Contribution<'a>, bool)> + 'a {
-        let mut named = BloomFilter::EMPTY;
+    fn contributions_with_superseded_flag<'a>(
+        &'a self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = (u32, Contribution<'a>, bool)> + 'a {
+        let mut replaced = BloomFilter::EMPTY;
         for (slot, held) in self.contributions_to(key) {
-            // A generation has only one contribution to a key, which cannot supersede itself.
+            // Skip the writer's own generation. It has only this contribution, which cannot supersede itself.
             for write in held.named_stamps().filter(|write| !write.has_same_generation(&self.stamp_of(slot))) {
-                named.insert(generation_hash(&write));
+                replaced.insert(generation_hash(&write));
             }
         }
         self.contributions_to(key).map(move |(slot, held)| {
-            let needs_check = named.may_contain(generation_hash(&self.stamp_of(slot))) || held.has_only_copies();
+            let needs_check = replaced.may_contain(generation_hash(&self.stamp_of(slot))) || held.has_only_copies();
             debug_assert!(needs_check || !self.is_superseded(key, slot));
             (slot, held, needs_check && self.is_superseded(key, slot))
         })
@@ -139,7 +142,7 @@ impl States {
         &'a self,
         key: &'a [u8],
     ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.checked_contributions(key).map(move |(slot, held, is_superseded)| SharedContribution {
+        self.contributions_with_superseded_flag(key).map(move |(slot, held, is_superseded)| SharedContribution {
             stamp: self.stamp_of(slot),
             rule: held.head.rule,
             absent: held.head.absent,
@@ -208,7 +211,7 @@ impl States {
     /// Returns the sum of a counter. The sum is computed in 128 bits and limited to 64 bits only at the end, so it does
     /// not depend on the order of the contributions.
     fn sum_of(&self, key: &[u8]) -> i64 {
-        let counting = self.checked_contributions(key).filter(|(_, _, is_superseded)| !is_superseded);
+        let counting = self.contributions_with_superseded_flag(key).filter(|(_, _, is_superseded)| !is_superseded);
         clamped(counting.map(|(slot, held, _)| self.counted_amount(key, slot, &held)).sum())
     }
 
@@ -254,12 +257,12 @@ impl Node {
     /// Returns the elements of a set, in no particular order. An element that several members have added may occur
     /// repeatedly.
     pub fn shared_elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
-        let (states, removed) = (&self.states, self.states.removed_elements(key));
+        let (states, removals) = (&self.states, self.states.removal_filter(key));
         let all = states.counting(key).flat_map(|held| {
             elements_of(held.stamp.owner, held.said).map(move |(dot, element)| (held.slot, dot, element))
         });
         all.filter_map(move |(slot, dot, element)| {
-            states.is_element(key, &removed, slot, dot, |copy| states.copy_counts(key, slot, copy)).then_some(element)
+            states.is_element(key, &removals, slot, dot, |copy| states.copy_counts(key, slot, copy)).then_some(element)
         })
     }
 }
