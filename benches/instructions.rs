@@ -17,13 +17,14 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use bruit::wire::{Binding, Kind};
-use bruit::{Class, Counters, Input, Order, Publication, Rng, Span, Topic, Transmit};
+use bruit::{Class, Counters, Input, Order, Publication, Rng, SharedValue, Span, Topic, Transmit};
 use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
 
 use support::cluster::{Batch, CLAIMS_BESIDE_ACK, CLAIMS_IN_FULL, Cluster, DATAGRAM, RUMORS_IN_FULL};
 use support::read::read;
+use support::state::key_of;
 
 /// The measured counts. To renew them, run the command above and copy the numbers of `Instructions`. If another compiler
 /// made them, change [`COMPILER`] too.
@@ -39,7 +40,7 @@ mod counts {
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 56_431;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 526_582;
+    pub const QUIET_MINUTE: u64 = 540_148;
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 8_074;
     /// 10 datagrams with 11 rumors that are new to the node.
@@ -52,6 +53,10 @@ mod counts {
     pub const PUBLICATIONS: u64 = 63_162;
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
+    /// A read of a counter to which 500 members have added.
+    pub const READ_COUNTER: u64 = 814_528;
+    /// A read of a set to which 500 members have added one element each.
+    pub const READ_SET: u64 = 999_063;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 276;
     /// A datagram with 48 claims, without a node.
@@ -312,6 +317,42 @@ fn minute() -> Box<Work> {
     Work::new(cluster, batch, |counters| counters.sent(Kind::Ack), 60)
 }
 
+/// The number of members that have written the shared key that is read.
+const WRITERS: usize = 500;
+/// The numbers of two merge rules in `docs/wire.md`.
+const RULE_COUNTER: u8 = 4;
+const RULE_SET: u8 = 5;
+
+/// Makes a node that holds a shared key of many writers. [`Cluster::contribute`] explains the arguments.
+fn with_shared_key(rule: u8, content: &[u8]) -> Box<Cluster> {
+    let mut cluster = Box::new(Cluster::quiet(1_000));
+    cluster.contribute(WRITERS, rule, content);
+    cluster
+}
+
+fn counter() -> Box<Cluster> {
+    with_shared_key(RULE_COUNTER, &1_i64.to_le_bytes())
+}
+
+fn set() -> Box<Cluster> {
+    let (elements, removals, generation, version) = (1, 0, 1_u32.to_le_bytes(), 1_u32.to_le_bytes());
+    with_shared_key(RULE_SET, &[&[elements, removals][..], &generation, &version, b"\x01x"].concat())
+}
+
+#[library_benchmark]
+#[bench::counter(setup = counter, config = near(counts::READ_COUNTER))]
+#[bench::set(setup = set, config = near(counts::READ_SET))]
+fn read_shared(cluster: Box<Cluster>) -> Box<Cluster> {
+    let key = key_of(0);
+    let count = match cluster.node.shared(key.as_bytes()) {
+        Some((_, SharedValue::Number(sum))) => sum as usize,
+        Some((_, SharedValue::Set)) => cluster.node.shared_elements(key.as_bytes()).count(),
+        other => panic!("neither a counter nor a set: {other:?}"),
+    };
+    assert_eq!(count, WRITERS);
+    cluster
+}
+
 /// Writes a datagram to decode, and returns it with the values that its checksum covers.
 fn datagram(write: impl FnOnce(&mut Cluster, &mut Rng) -> Batch) -> (Vec<u8>, Binding) {
     let mut cluster = Cluster::quiet(100);
@@ -336,5 +377,5 @@ fn decode((bytes, binding): (Vec<u8>, Binding)) -> (Vec<u8>, usize) {
     (bytes, records)
 }
 
-library_benchmark_group!(name = paths, benchmarks = [answer, publish, receive, send, live, decode]);
+library_benchmark_group!(name = paths, benchmarks = [answer, publish, receive, send, live, read_shared, decode]);
 main!(library_benchmark_groups = paths);

@@ -27,6 +27,8 @@ pub struct Page<'a> {
     pub value: &'a [u8],
     /// The age of the entries in milliseconds; `None` for entries so old that all members should have them.
     pub age_ms: Option<u32>,
+    /// Whether the values are contributions to shared keys.
+    pub shared: bool,
 }
 
 impl Page<'_> {
@@ -40,7 +42,7 @@ impl Page<'_> {
         }
         (self.base + 1..).zip(self.keys).all(|(version, key)| {
             let key = key_of(*key);
-            let nature = Nature { class: Class::Normal, durable: false, shared: false, removed: false };
+            let nature = Nature { class: Class::Normal, durable: self.shared, shared: self.shared, removed: false };
             let draft = Draft { version, check: 0, nature, ttl_ms: 0, key: key.as_bytes(), value: self.value };
             let draft = Draft { check: draft.hash(owner, life), ..draft };
             StateEntry { draft, age_ms: self.age_ms }.write(version - 1, writer)
@@ -62,12 +64,25 @@ impl Cluster {
         for owner in owners {
             let base = round * ENTRIES_IN_FULL as u64;
             let value = [round as u8; VALUE];
-            let page = Page { owner, base, keys: &keys, value: &value, age_ms: Some(FRESH_MS) };
+            let page = Page { owner, base, keys: &keys, value: &value, age_ms: Some(FRESH_MS), shared: false };
             // Send it from a peer that is not the owner.
             let from = (owner + 1) % self.peers.len();
             self.page(&mut batch, from, &page);
         }
         batch
+    }
+
+    /// Lets the first `writers` peers contribute to the shared key 0. `rule` is the number of the merge rule, and
+    /// `content` the content of each contribution, as in `docs/wire.md`.
+    pub fn contribute(&mut self, writers: usize, rule: u8, content: &[u8]) {
+        // The rest of the head is zero: no flags, no stamps and no clock.
+        let value = [&[rule][..], &[0; 11], content].concat();
+        let mut batch = Batch::default();
+        for owner in 0..writers {
+            let page = Page { owner, base: 0, keys: &[0], value: &value, age_ms: Some(FRESH_MS), shared: true };
+            self.page(&mut batch, owner, &page);
+        }
+        batch.inputs().for_each(|input| self.input(input));
     }
 
     /// Adds a datagram to a batch, in which the peer `from` sends entries of one owner to the node.

@@ -39,7 +39,8 @@ impl BruitStates {
     /// Hands entries of one owner to one or both nodes. The entries count as old, so the nodes do not gossip them.
     fn tell(&mut self, to: &[usize], owner: usize, keys: &[usize], round: u64) {
         let value = value_of(round);
-        let page = Page { owner, base: self.versions[owner], keys, value: value.as_bytes(), age_ms: None };
+        let page =
+            Page { owner, base: self.versions[owner], keys, value: value.as_bytes(), age_ms: None, shared: false };
         for to in to {
             let mut batch = Batch::default();
             self.nodes[*to].page(&mut batch, (owner + 1) % self.versions.len(), &page);
