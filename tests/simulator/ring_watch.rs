@@ -103,7 +103,7 @@ fn crashes_are_noticed_within_an_interval() {
 /// random probes than usual. These could hide a late neighbour, so a crash counts as noticed only when one of
 /// the two neighbours pings the member, or hears that it is suspected.
 ///
-/// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs about 20 GB of memory.
+/// `BRUIT_TEST_NODES=10000` plays the crashes in a cluster of that size, which needs up to 20 GB of memory.
 #[test]
 fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     let _turn = large_cluster::wait_for_turn();
