@@ -40,7 +40,7 @@ mod counts {
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 56_431;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 540_148;
+    pub const QUIET_MINUTE: u64 = 526_582;
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 8_074;
     /// 10 datagrams with 11 rumors that are new to the node.
