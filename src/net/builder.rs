@@ -6,8 +6,9 @@ use std::io;
 
 use super::address::source_towards;
 use super::error::StartError;
-use super::event_loop::{fresh_boot, start};
+use super::event_loop::fresh_boot;
 use super::handle::Handle;
+use super::loops::{Loops, start_with};
 use super::options::Options;
 use crate::config::{Config, Params, Profile};
 use crate::id::Name;
@@ -40,6 +41,7 @@ pub struct Builder {
     seeds: Vec<SocketAddr>,
     params: Option<Params>,
     options: Options,
+    loops: Loops,
     leaves: bool,
 }
 
@@ -58,6 +60,7 @@ impl Builder {
             seeds: Vec::new(),
             params: None,
             options: Options::default(),
+            loops: Loops::ONE,
             leaves: true,
         })
     }
@@ -129,6 +132,12 @@ impl Builder {
         self
     }
 
+    /// Sets how many event loops work for the node, and whether they are pinned to cores. Default: one, on any core.
+    pub fn loops(mut self, loops: Loops) -> Self {
+        self.loops = loops;
+        self
+    }
+
     /// Sets whether the node leaves the cluster when its last [`Handle`] is dropped. Default: yes. Otherwise the node
     /// ends at once, and the other members take that for a crash.
     ///
@@ -140,7 +149,7 @@ impl Builder {
         self
     }
 
-    /// Starts the node on a thread of its own. The node draws a new boot id each time.
+    /// Starts the node, with a thread for each event loop. The node draws a new boot id each time.
     ///
     /// Returns before the node has joined; [`Handle::wait_joined`] waits for that.
     ///
@@ -160,7 +169,7 @@ impl Builder {
             zone: &self.zone,
             tags: &tags,
         };
-        let handle = start(params, &identity, &self.seeds, &self.options)?;
+        let handle = start_with(self.loops, params, &identity, &self.seeds, &self.options)?;
         handle.0.leaves.store(self.leaves, Relaxed);
         Ok(handle)
     }

@@ -12,6 +12,7 @@ use super::address::reaches;
 use super::backlog::{Backlog, Full};
 use super::buffers::Buffers;
 use super::counters::IoCounters;
+use super::deliveries::{self, Deliveries};
 use super::error::StartError;
 use super::event_loop::random;
 use super::handle::Handle;
@@ -22,7 +23,6 @@ use super::publications::{self, Publications};
 use super::ranges_board::RangesBoard;
 use super::replay::Replay;
 use super::round::Waiting;
-use super::rumors::{self, Deliveries};
 use super::shared::{Clock, Command, Fixed, Shared};
 use super::snapshot::{self, Snapshot};
 use super::socket::{BoundSocket, os};
@@ -160,7 +160,7 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
-    let (deliveries, mut reader) = rumors::deliveries(options.rumors, payload_max);
+    let (deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
     reader.loop_spins = options.spin > Duration::ZERO;
     let (state_client, state) = state::channel(options.changes);
     let receivers = (event_receiver, notice_receiver);
@@ -282,7 +282,7 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + options.events * (size_of::<Event>() + size_of::<usize>())
         + notices_max * (size_of::<Notice>() + size_of::<usize>())
         + Publications::memory_bytes(options.publications, payload_max)
-        + Deliveries::memory_bytes(options.rumors, payload_max)
+        + deliveries::memory_bytes(options.rumors, payload_max)
         + state::LoopSide::memory_bytes(options.changes)
 }
 

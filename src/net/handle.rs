@@ -14,6 +14,7 @@ use arrayvec::ArrayVec;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError};
 
 use super::advertised::{self, SetAddrError};
+use super::deliveries::{Delivery, Reader};
 use super::ending;
 use super::error::{CommandError, SetSealingError};
 use super::fence::Fence;
@@ -22,7 +23,6 @@ use super::loop_group::LoopGroup;
 use super::publications::{NotQueued, Publisher, Reply};
 use super::replay;
 use super::round::PUBLICATIONS_PER_ROUND;
-use super::rumors::{Delivery, Reader};
 use super::shared::{Command, Request, SEEDS_PER_COMMAND, Shared, wait};
 use super::state::Client;
 use super::stats::{Info, Member, Ranges, Stats};
@@ -58,7 +58,8 @@ pub(super) struct Inner {
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
     publisher: Publisher,
-    pub rumors: Reader,
+    /// Reads the rumors that this event loop delivers.
+    pub own_rumors: Reader,
     pub state: Client,
     /// The queue at which the next call of [`Handle::next`] looks first.
     pub turn: AtomicU8,
@@ -66,18 +67,27 @@ pub(super) struct Inner {
     pub leaves: AtomicBool,
     /// The event loops that handle only rumors, if several work for the node.
     rumor_loops: OnceLock<Box<[Handle]>>,
+    /// Reads the rumors of all event loops, if several work for the node.
+    all_rumors: OnceLock<Reader>,
 }
 
 impl Inner {
-    /// Adds the event loops that handle only rumors. Called once, before they run.
-    pub(super) fn add_loops(&self, loops: Vec<Handle>) {
-        let is_first_call = self.rumor_loops.set(loops.into()).is_ok();
+    /// Adds the event loops that handle only rumors, and the reader of all event loops. Called once, before they run.
+    pub(super) fn add_loops(&self, loops: Vec<Handle>, mut all_rumors: Reader) {
+        all_rumors.loop_spins = self.own_rumors.loop_spins;
+        let is_first_call = self.rumor_loops.set(loops.into()).is_ok() && self.all_rumors.set(all_rumors).is_ok();
         debug_assert!(is_first_call, "the event loops of a node never change");
     }
 
     /// Returns the event loops that handle only rumors.
-    fn rumor_loops(&self) -> &[Handle] {
+    pub(super) fn rumor_loops(&self) -> &[Handle] {
         self.rumor_loops.get().map_or(&[], |loops| loops)
+    }
+
+    /// Returns the reader of all rumors of the node.
+    #[inline]
+    pub(super) fn rumors(&self) -> &Reader {
+        self.all_rumors.get().unwrap_or(&self.own_rumors)
     }
 }
 
@@ -107,12 +117,22 @@ impl Handle {
         shared: Arc<Shared>,
         commands: Sender<Command>,
         (events, notices): (Receiver<Event>, Receiver<Notice>),
-        (publisher, rumors): (Publisher, Reader),
+        (publisher, own_rumors): (Publisher, Reader),
         state: Client,
     ) -> Self {
-        let (turn, leaves) = (AtomicU8::new(0), AtomicBool::new(false));
-        let rumor_loops = OnceLock::new();
-        Self(Arc::new(Inner { shared, commands, events, notices, publisher, rumors, state, turn, leaves, rumor_loops }))
+        Self(Arc::new(Inner {
+            shared,
+            commands,
+            events,
+            notices,
+            publisher,
+            own_rumors,
+            state,
+            turn: AtomicU8::new(0),
+            leaves: AtomicBool::new(false),
+            rumor_loops: OnceLock::new(),
+            all_rumors: OnceLock::new(),
+        }))
     }
 
     /// The node's name.
@@ -438,28 +458,31 @@ impl Handle {
     /// Returns the next delivery, a rumor or a report about rumors; waits up to `timeout` for it. Returns `None` if
     /// nothing comes in time. If the event loop has ended and everything is read, returns `None` at once. If several
     /// handles read deliveries, each delivery goes to only one of them.
+    ///
+    /// This call reads the rumors of all event loops of the node. To read them on several cores, use
+    /// [`Handle::rumor_readers`].
     #[must_use]
     pub fn next_rumor(&self, timeout: Duration) -> Option<Delivery> {
-        self.let_reread(self.0.rumors.next(timeout))
+        self.let_reread(self.0.rumors().next(timeout, &mut Vec::new()))
     }
 
     /// Returns the next delivery (a rumor, or a report that rumors were lost) if one is waiting, and `None` otherwise.
     #[must_use]
     pub fn try_rumor(&self) -> Option<Delivery> {
-        self.let_reread(self.0.rumors.try_next())
+        self.try_rumor_reusing(&mut Vec::new())
     }
 
     /// Like [`Handle::try_rumor`], but allocates no memory: the payload takes the memory of `spare`, as with
     /// [`Handle::try_next_reusing`]. This is the fastest way to read many rumors.
     #[must_use]
     pub fn try_rumor_reusing(&self, spare: &mut Vec<u8>) -> Option<Delivery> {
-        self.let_reread(self.0.rumors.try_read(spare).ok())
+        self.let_reread(self.0.rumors().try_read(spare).ok())
     }
 
     /// When too many deliveries wait for the reader, the event loop stops repeating old rumors. If the reader has now
     /// read enough, this call wakes the loop, so that it goes on. Returns `read` unchanged.
     pub(super) fn let_reread<T>(&self, read: T) -> T {
-        if self.0.rumors.lets_reread() {
+        if self.0.rumors().lets_reread() {
             self.0.shared.wake();
             self.0.rumor_loops().iter().for_each(|other| other.0.shared.wake());
         }

@@ -11,10 +11,10 @@ use std::time::Instant;
 
 use crossbeam_channel::{TryRecvError, select};
 
+use super::deliveries::Delivery;
 use super::handle::Handle;
 #[cfg(unix)]
 use super::readiness::Readiness;
-use super::rumors::Delivery;
 use super::shared::wait;
 use super::state::Change;
 use super::waiting;
@@ -151,8 +151,8 @@ impl Handle {
         late.ok_or(if has_ended { TryRecvError::Disconnected } else { TryRecvError::Empty })
     }
 
-    /// Whether it is worth trying to take an item from the queue with this number. For rumors it always is: to see that
-    /// their queue is empty, the reader would have to load a cache line that the event loop writes for each rumor.
+    /// Whether it is worth trying to take an item from the queue with this number. For rumors it always is, because to
+    /// see that their queue is empty takes as long as to try.
     fn may_have_any_in(&self, kind: u8) -> bool {
         let inner = &*self.0;
         match kind {
@@ -171,7 +171,7 @@ impl Handle {
             0 => inner.events.try_recv().map(Incoming::Event),
             1 => inner.notices.try_recv().map(Incoming::Notice),
             2 => inner.state.try_change().map(Incoming::Change),
-            _ => self.let_reread(inner.rumors.try_read(spare)).map(Incoming::Delivery),
+            _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);
         Ok(incoming)
@@ -181,16 +181,26 @@ impl Handle {
     /// the node has ended and everything is read.
     fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
         let inner = &*self.0;
-        let open = |queued| inner.rumors.open(queued, &mut Vec::new());
         let began = Instant::now();
-        let taken = select! {
-            recv(inner.events) -> event => event.map(Incoming::Event),
-            recv(inner.notices) -> notice => notice.map(Incoming::Notice),
-            recv(inner.state.changes()) -> change => change.map(Incoming::Change),
-            recv(inner.rumors.queue()) -> queued => self.let_reread(queued.map(open)).map(Incoming::Delivery),
-            default(timeout) => return None,
-        };
-        taken.ok().or_else(|| self.take_last(timeout.saturating_sub(began.elapsed())))
+        let mut left = timeout;
+        loop {
+            let taken = select! {
+                recv(inner.events) -> event => event.map(Incoming::Event).map_err(TryRecvError::from),
+                recv(inner.notices) -> notice => notice.map(Incoming::Notice).map_err(TryRecvError::from),
+                recv(inner.state.changes()) -> change => change.map(Incoming::Change).map_err(TryRecvError::from),
+                recv(inner.rumors().doorbell()) -> _ => {
+                    self.let_reread(inner.rumors().answer_doorbell(&mut Vec::new())).map(Incoming::Delivery)
+                }
+                default(left) => return None,
+            };
+            if let Ok(incoming) = taken {
+                return Some(incoming);
+            }
+            left = timeout.saturating_sub(began.elapsed());
+            if taken == Err(TryRecvError::Disconnected) {
+                return self.take_last(left);
+            }
+        }
     }
 
     /// Takes an item after one of the queues has ended. The node is ending, but the others may still get items.

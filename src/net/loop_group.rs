@@ -181,7 +181,7 @@ impl GroupedLoop {
     }
 
     /// Returns the memory that the first event loop shares with the handles.
-    fn first(&self) -> Option<&Arc<Shared>> {
+    pub(super) fn first(&self) -> Option<&Arc<Shared>> {
         self.group.loops().first()
     }
 }
@@ -263,10 +263,6 @@ impl Endpoint {
         }
         if let Some(member) = self.node.take_unmeasured() {
             grouped.group.unmeasured.store(member.as_u64(), Release);
-        }
-        if let Some(first) = grouped.first() {
-            // The reader of the node sleeps on a signal of the first event loop.
-            first.signal.raise();
         }
     }
 }

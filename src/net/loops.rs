@@ -7,6 +7,7 @@ use core::sync::atomic::AtomicU64;
 use std::sync::Arc;
 use std::thread;
 
+use super::deliveries;
 use super::error::StartError;
 use super::event_loop::Loop;
 use super::handle::Handle;
@@ -22,7 +23,8 @@ use crate::rumor::LOOPS_MAX;
 ///
 /// With one event loop, a node receives some millions of rumors a second. If that is not enough, or if the core has
 /// other work, several event loops can share the work of receiving rumors. The first event loop still does everything
-/// else. Other members see one node with one address.
+/// else. Other members see one node with one address. If the program needs more than one core to read the rumors, it
+/// takes one of the [`Handle::rumor_readers`] for each event loop.
 ///
 /// Each event loop has its own memory for rumors: [`Limits::rumors`](crate::Limits::rumors) and the other limits on
 /// rumors apply to each of them. The limits on datagrams and bytes per second are divided among them. The rumors of one
@@ -207,11 +209,12 @@ impl Loop {
             }
         }
         group.introduce(core::iter::once(&handle).chain(&others).map(|one| Arc::clone(&one.0.shared)).collect());
-        handle.0.add_loops(others);
+        let writers = all.iter_mut().filter_map(Self::first).map(|endpoint| &mut endpoint.deliveries);
+        handle.0.add_loops(others, deliveries::reader_of_all(writers));
         Ok((all, handle))
     }
 
-    /// Makes another event loop for the node of this one. It delivers to the same handle.
+    /// Makes another event loop for the node of this one. Its events and notices go to the same handle.
     fn rumor_loop(
         &mut self,
         params: Params,
@@ -220,14 +223,13 @@ impl Loop {
     ) -> Result<(Self, Handle), StartError> {
         let first = self.first().expect("the event loop was made with a node");
         // These queues are replaced by those of the first event loop, or are never used.
-        let options = Options { events: 2, changes: 2, rumors: 2, publications: 1, ..options.clone() };
+        let options = Options { events: 2, changes: 2, publications: 1, ..options.clone() };
         let mut event_loop = Self::empty()?;
         let port = first.port.open_beside(&options)?;
         let handle = event_loop.add_at(port, params, identity, &[], &options)?;
         let endpoint = event_loop.first().expect("it has just been added");
         endpoint.events = first.events.clone();
         endpoint.notices = first.notices.clone();
-        endpoint.deliveries = first.deliveries.for_another_loop();
         Ok((event_loop, handle))
     }
 }

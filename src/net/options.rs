@@ -50,11 +50,11 @@ pub struct Options {
     pub changes: usize,
     /// The number of rumors that may wait for [`Handle::next_rumor`](super::Handle::next_rumor). Default: 1,024. When
     /// the queue is full, newer rumors are lost to the reader, and one [`Delivery::Resync`](super::Delivery::Resync)
-    /// says how many. Retained rumors can be read again.
+    /// says how many. Retained rumors can be read again. Each [event loop](super::Loops) of the node has such a queue.
     ///
-    /// With a longer queue readers may pause for longer. Each slot of the queue has
-    /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. They take physical memory only once the slot has
-    /// been used.
+    /// With a longer queue readers may pause for longer. Each slot of the queue has room for
+    /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been
+    /// used, and only 128 bytes while payloads have at most 72.
     pub rumors: usize,
     /// The number of publications that may wait for the event loop. Default: 256. When the queue is full, further
     /// publications are refused with [`CommandError::QueueFull`](super::CommandError::QueueFull). A longer queue

@@ -12,7 +12,7 @@ use crossbeam_channel::{Receiver, Sender};
 
 use super::seqlock;
 
-const WORD: usize = size_of::<u64>();
+pub(super) const WORD: usize = size_of::<u64>();
 
 /// Slots for payloads of limited length.
 #[derive(Debug)]
@@ -58,29 +58,14 @@ impl Payloads {
     pub(super) fn put(&self, payload: &[u8]) -> Option<Ticket> {
         debug_assert!(payload.len() <= self.stride * WORD, "longer ones are refused before");
         let place = self.free.try_recv().ok()?;
-        let (mut words, whole) = (self.place(place).iter(), payload.chunks_exact(WORD));
-        let rest = whole.remainder();
-        for (bytes, word) in whole.zip(&mut words) {
-            word.store(word_of(bytes), Relaxed);
-        }
-        if let Some(word) = words.next() {
-            word.store(word_of(rest), Relaxed);
-        }
+        store_bytes(self.place(place), payload);
         Some(Ticket { place, len: payload.len() })
     }
 
     /// Copies a payload into a buffer of the same length, and frees the slot of the payload.
     pub(super) fn take(&self, ticket: Ticket, into: &mut [u8]) {
         debug_assert_eq!(ticket.len, into.len());
-        // Copy whole words first. Their length is known to the compiler, so each takes one instruction and no call.
-        let (mut words, mut whole) = (self.place(ticket.place).iter(), into.chunks_exact_mut(WORD));
-        for (bytes, word) in (&mut whole).zip(&mut words) {
-            bytes.copy_from_slice(&word.load(Relaxed).to_le_bytes());
-        }
-        let rest = whole.into_remainder();
-        if let Some(word) = words.next() {
-            rest.copy_from_slice(&word.load(Relaxed).to_le_bytes()[..rest.len()]);
-        }
+        load_bytes(self.place(ticket.place), into);
         self.discard(ticket);
     }
 
@@ -92,6 +77,31 @@ impl Payloads {
 
     fn place(&self, place: u32) -> &[AtomicU64] {
         &self.words[place as usize * self.stride..][..self.stride]
+    }
+}
+
+/// Copies bytes into the first of these words. There must be enough words.
+#[inline]
+pub(super) fn store_bytes(words: &[AtomicU64], bytes: &[u8]) {
+    let (whole, rest) = bytes.split_at(bytes.len() / WORD * WORD);
+    for (word, bytes) in words.iter().zip(whole.chunks_exact(WORD)) {
+        word.store(word_of(bytes), Relaxed);
+    }
+    if !rest.is_empty() {
+        words[whole.len() / WORD].store(word_of(rest), Relaxed);
+    }
+}
+
+/// Fills `into` with the bytes of the first of these words. There must be enough words.
+#[inline]
+pub(super) fn load_bytes(words: &[AtomicU64], into: &mut [u8]) {
+    // Copy whole words first. Their length is known to the compiler, so each takes one instruction and no call.
+    let (whole, rest) = into.split_at_mut(into.len() / WORD * WORD);
+    for (word, bytes) in words.iter().zip(whole.chunks_exact_mut(WORD)) {
+        bytes.copy_from_slice(&word.load(Relaxed).to_le_bytes());
+    }
+    if !rest.is_empty() {
+        rest.copy_from_slice(&words[whole.len() / WORD].load(Relaxed).to_le_bytes()[..rest.len()]);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::rumors::{Deliveries, Marker};
+use super::deliveries::{Deliveries, Marker};
 use crate::id::NodeId;
 use crate::id::RumorId;
 use crate::limits::Limits;
@@ -61,7 +61,7 @@ impl Replay {
             let Some(run) = self.runs.first_mut().filter(|_| deliveries.may_reread()) else { break };
             match node.retained(now, run.next) {
                 Some((rumor, payload)) => {
-                    lost += deliveries.rumor(rumor, Some(payload));
+                    lost += deliveries.rumor(&rumor, Some(payload));
                     (run.last, run.absent) = (run.next.sequence, 0);
                 }
                 None => run.absent += 1,

@@ -16,9 +16,10 @@ use crossbeam_channel::TrySendError;
 use super::backlog::Full;
 use super::batch::Received;
 use super::buffers::Buffers;
+use super::deliveries::Marker;
 use super::endpoint::Endpoint;
 use super::error::CommandError;
-use super::rumors::Marker;
+use super::loop_group::GroupedLoop;
 use super::shared::{Command, Request};
 use super::state::Change;
 use super::system::Failure;
@@ -136,6 +137,7 @@ impl Endpoint {
                 self.pass_on(from, bytes);
                 self.take_output(now, buffers);
             }
+            self.deliveries.wake_readers();
             match received {
                 Received::More => {}
                 Received::Drained => {
@@ -260,6 +262,7 @@ impl Endpoint {
         }
         self.waiting.work |= !self.publications.is_empty();
         self.take_output(now, buffers);
+        self.deliveries.wake_readers();
         if !answers.is_empty() {
             // Send the rumors before the answers: an answer wakes its publisher up, which takes about as long as
             // sending a datagram.
@@ -302,6 +305,16 @@ impl Endpoint {
         while let Some(event) = self.node.poll_event() {
             self.queue_event(now, event);
         }
+        if self.deliveries.must_wake_readers() {
+            self.wake_readers();
+        }
+    }
+
+    /// Wakes the threads of the program that wait for rumors, or for the node's file descriptor.
+    fn wake_readers(&mut self) {
+        self.deliveries.wake_readers();
+        // The file descriptor belongs to the first event loop.
+        self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
     }
 
     /// Lets the node write its datagrams straight into the outgoing batch. Returns the number written since the batch
@@ -368,7 +381,7 @@ impl Endpoint {
     fn queue_event(&mut self, now: Instant, event: Event) {
         self.traces.report_event(now, &event);
         let lost = match event {
-            Event::Rumor(rumor) => self.deliveries.rumor(rumor, self.node.rumor(&rumor)),
+            Event::Rumor(rumor) => self.deliveries.rumor(&rumor, self.node.rumor(&rumor)),
             Event::RumorsLost { origin, boot, from, to } => {
                 self.deliveries.marker(Marker::Lost { origin, boot, from, to })
             }
@@ -452,7 +465,7 @@ impl Endpoint {
         if self.shared.ranges.refresh.is_asked() {
             self.shared.ranges.publish(&self.node, &self.histograms);
         }
-        self.shared.signal.raise();
+        self.wake_readers();
         now
     }
 

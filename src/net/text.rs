@@ -2,9 +2,9 @@
 
 use core::fmt;
 
+use super::deliveries::{Delivery, Rumor};
 use super::incoming::Incoming;
 use super::leaving::Shutdown;
-use super::rumors::{Delivery, Rumor};
 use super::state::{Change, Merged};
 use super::stats::{IoMode, Member, Usage};
 use crate::excerpt::Excerpt;

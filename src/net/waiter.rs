@@ -5,11 +5,12 @@
 
 use core::fmt;
 use core::time::Duration;
+use std::time::Instant;
 
 use crossbeam_channel::{Receiver, Select, Sender};
 
+use super::deliveries::Reader;
 use super::handle::Handle;
-use super::rumors::Queued;
 use super::state::Change;
 use crate::event::Event;
 use crate::notice::Notice;
@@ -22,7 +23,7 @@ pub struct Waiter {
     events: Receiver<Event>,
     notices: Receiver<Notice>,
     changes: Receiver<Change>,
-    deliveries: Receiver<Queued>,
+    deliveries: Reader,
     /// A queue that has an item once the waiter is closed. Nobody takes the item out.
     closed: (Sender<()>, Receiver<()>),
 }
@@ -37,7 +38,7 @@ impl Handle {
             events: inner.events.clone(),
             notices: inner.notices.clone(),
             changes: inner.state.changes().clone(),
-            deliveries: inner.rumors.queue().clone(),
+            deliveries: inner.rumors().clone(),
             closed: crossbeam_channel::bounded(1),
         }
     }
@@ -53,9 +54,17 @@ impl Waiter {
         queues.recv(&self.events);
         queues.recv(&self.notices);
         queues.recv(&self.changes);
-        queues.recv(&self.deliveries);
         queues.recv(&self.closed.1);
-        queues.ready_timeout(timeout).is_ok()
+        let doorbell = queues.recv(self.deliveries.doorbell());
+        let began = Instant::now();
+        // The doorbell may still ring for deliveries that have been read.
+        while !self.deliveries.is_ready_or_silence() {
+            let ready = queues.ready_timeout(timeout.saturating_sub(began.elapsed()));
+            if ready != Ok(doorbell) {
+                return ready.is_ok();
+            }
+        }
+        true
     }
 
     /// Makes all present and future calls of [`Waiter::wait`] return at once, so that their threads can end. The node

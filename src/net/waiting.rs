@@ -36,13 +36,7 @@ thread_local! {
 /// comes meanwhile, and the event loop need not wake the thread.
 #[inline]
 pub(super) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
-    for look in 0..SPINS {
-        match take() {
-            Err(TryRecvError::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
-            taken => return taken,
-        }
-    }
-    let mut taken = take();
+    let mut taken = spin_without_yields(&mut take);
     for _ in 0..YIELDS {
         if !matches!(taken, Err(TryRecvError::Empty)) {
             break;
@@ -55,6 +49,32 @@ pub(super) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Resu
         }
     }
     taken
+}
+
+/// Like [`spin`], but yields even if yields are slow. An event loop that spins on the same core yields too, so the two
+/// threads take turns.
+#[inline]
+pub(super) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+    let mut taken = spin_without_yields(&mut take);
+    for _ in 0..YIELDS {
+        if !matches!(taken, Err(TryRecvError::Empty)) {
+            break;
+        }
+        std::thread::yield_now();
+        taken = take();
+    }
+    taken
+}
+
+#[inline]
+fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+    for look in 0..SPINS {
+        match take() {
+            Err(TryRecvError::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
+            taken => return taken,
+        }
+    }
+    take()
 }
 
 /// Yields the core, and returns how long that took. During a pause, returns `None` at once.
@@ -86,7 +106,8 @@ pub(super) fn take_within<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T
     }
 }
 
-fn sleep_for<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
+/// Sleeps until a queue has an item, and takes it. Never yields.
+pub(super) fn sleep_for<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
     // Without the arm for `never`, the macro would call `recv_timeout`, which yields.
     select! {
         recv(queue) -> item => item.map_err(|_| RecvTimeoutError::Disconnected),

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options, Shutdown, start_with};
+use bruit::net::{self, Builder, Delivery, Handle, Incoming, Loop, Loops, Options, RumorReader, Shutdown, start_with};
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Class, Config, Event, Identity, Limits, Name, NodeId, Notice, Order, Params, Phase, Profile, Topic};
 
@@ -121,6 +121,83 @@ fn publish_and_read(nodes: &[Handle]) {
     for node in nodes {
         let lost = node.stats().counters.iter().find(|(name, _)| *name == "rumors_lost").expect("it is counted").1;
         assert_eq!(lost, 0, "{}", node.name());
+    }
+}
+
+/// Starts a node with three event loops and short queues, and enough publishers that each event loop has one.
+fn receiver_and_publishers() -> (Handle, Vec<Handle>) {
+    let builder = |name: &str| {
+        Builder::new(name).expect("a name").params(params(false)).options(Options {
+            bind: loopback(),
+            rumors: 4,
+            ..crate::defaults()
+        })
+    };
+    let receiver = builder("receiver").loops(Loops::new(3).expect("few")).start().expect("a free port");
+    assert!(receiver.wait_joined(PATIENCE));
+    receiver.subscribe(None, Order::Origin).expect("room");
+    // The ids from that of the receiver on are divided into equal parts.
+    let part_of =
+        |name: &str| (u128::from(NodeId::from_name(name).as_u64().wrapping_sub(receiver.id().as_u64())) * 3) >> 64;
+    let start_in = |part| {
+        let name = (0..1_000).map(|n| format!("node-{n}")).find(|name| part_of(name) == part).expect("ids are spread");
+        builder(&name).seed(receiver.addr()).start().expect("a free port")
+    };
+    let publishers: Vec<Handle> = (0..3).map(start_in).collect();
+    until("all see all", || publishers.iter().chain([&receiver]).all(|node| node.members().len() == 4));
+    assert!(publishers.iter().all(|node| node.wait_joined(PATIENCE)));
+    (receiver, publishers)
+}
+
+/// Returns the origin and the sequence of the next delivery, which must be a rumor.
+fn next_id(reader: &RumorReader) -> (NodeId, u64) {
+    match reader.next(PATIENCE) {
+        Some(Delivery::Rumor(rumor)) => (rumor.id.origin, rumor.id.sequence),
+        other => panic!("a rumor was to come: {other:?}"),
+    }
+}
+
+#[test]
+fn each_event_loop_has_a_queue_and_a_reader_of_its_own() {
+    let (receiver, publishers) = receiver_and_publishers();
+    let readers = receiver.rumor_readers();
+    assert_eq!((readers.len(), publishers[0].rumor_readers().len()), (3, 1));
+    let publish =
+        |nth: usize| publishers[nth].publish(Topic::new("t"), Class::Urgent, b"x").expect("a member publishes");
+    // Nobody reads the first queue, so it overflows. The others lose nothing.
+    (0..10).for_each(|_| _ = publish(0));
+    until("six rumors find no room", || io(&receiver, "rumors_unread") == 6);
+    for (nth, sequence) in (1..=10).flat_map(|sequence| [(1, sequence), (2, sequence)]) {
+        publish(nth);
+        assert_eq!(next_id(&readers[nth]), (publishers[nth].id(), sequence));
+    }
+    (1..=4).for_each(|sequence| assert_eq!(next_id(&readers[0]), (publishers[0].id(), sequence)));
+    assert_eq!(readers[0].next(PATIENCE), Some(Delivery::Resync { lost: 6 }));
+
+    // More rumors are read again than fit into the queue, so the reader has to wake its event loop.
+    let (origin, boot) = (publishers[2].id(), publishers[2].boot().tag());
+    receiver.reread(origin, boot, 1).expect("room");
+    (1..=10).for_each(|sequence| assert_eq!(next_id(&readers[2]), (origin, sequence)));
+    assert_eq!(readers[2].next(PATIENCE), Some(Delivery::Reread { origin, boot, to: 10 }));
+    assert_eq!(receiver.try_rumor(), None, "the handle reads the same queues");
+
+    // The readers do not keep the node running, so all of them see its end.
+    drop(receiver);
+    assert!(readers.iter().all(|reader| reader.next(Duration::MAX).is_none()));
+}
+
+#[test]
+fn every_event_loop_wakes_a_waiter() {
+    let (receiver, publishers) = receiver_and_publishers();
+    let waiter = receiver.waiter();
+    for publisher in &publishers {
+        let id = publisher.publish(Topic::new("t"), Class::Urgent, b"x").expect("a member publishes");
+        loop {
+            assert!(waiter.wait(PATIENCE), "the rumor of {} wakes nobody", publisher.name());
+            if matches!(receiver.try_next(), Some(Incoming::Delivery(Delivery::Rumor(rumor))) if rumor.id == id) {
+                break;
+            }
+        }
     }
 }
 
