@@ -1,15 +1,18 @@
 //! Searches the highest rate of rumors that a node receives without a loss, and within a limit on their age.
 //!
 //! Each event loop shares its core with the thread that sends its rumors, as it would with the interrupts of a queue of
-//! the network card. So a node with two event loops uses exactly two cores, and one with a single event loop one core.
+//! the network card, and with the thread that reads them. So a node with two event loops uses exactly two cores, and one
+//! with a single event loop one core.
 //!
 //! Two cores are rarely twice as fast as one: they share caches, and each must keep up for the whole trial. Separate
 //! nodes on the same cores show how much the machine permits.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use bruit::net::{Delivery, Handle, Loops};
+use bruit::net::{Delivery, Loops, RumorReader};
 use bruit::{Order, Topic};
 use bruit_nodes::Nodes;
 use serde_json::{Value, json};
@@ -120,9 +123,14 @@ fn search(
 /// Sends new nodes rumors at a rate. Returns `None` if they could not be sent in time, or if any is lost.
 fn trial(args: &Args, receivers: Receivers, rate: u64) -> Result<Option<Passed>, Failure> {
     let (count, loops) = (receivers.nodes as u64, receivers.loops);
-    let clusters = on_own_cores(receivers, |_| start(loops))?;
-    let (publishers, lasts) = (args.publishers.div_ceil(count), Duration::from_secs(args.seconds));
-    let ages = on_own_cores(receivers, |nth| feed_node(&clusters[nth], loops, publishers, (rate / count, lasts)))?;
+    let clusters = on_own_cores(receivers, |_| start(loops, args.read_all))?;
+    let load = Load {
+        publishers: args.publishers.div_ceil(count),
+        rate: rate / count,
+        lasts: Duration::from_secs(args.seconds),
+        reads_all: args.read_all,
+    };
+    let ages = on_own_cores(receivers, |nth| feed_node(&clusters[nth], loops, load))?;
     let Some(mut ages) = ages.into_iter().collect::<Option<Vec<_>>>().map(|ages| ages.concat()) else {
         return Ok(None);
     };
@@ -144,40 +152,69 @@ fn on_own_cores<T: Send>(
     })
 }
 
-/// Sends the first of `nodes` `rate` rumors a second for the time `lasts`, and returns the ages of the timed ones.
-/// Returns `None` if the rumors could not be sent in time, or if any is lost.
-fn feed_node(
-    nodes: &Nodes,
-    loops: Loops,
+/// The rumors that one node receives in a trial.
+#[derive(Clone, Copy)]
+struct Load {
     publishers: u64,
-    (rate, lasts): (u64, Duration),
-) -> Result<Option<Vec<Duration>>, Failure> {
-    let (receiver, sender) = (&nodes[0], &nodes[1]);
-    receiver.subscribe(Some(Topic::new(TIMED)), Order::Arrival).map_err(Failure::doing("subscribing"))?;
-    let feeds = Feed::all(receiver, sender, publishers, loops.count())?;
-    let each = Schedule { began: Instant::now(), lasts, rate: rate / feeds.len() as u64 };
-    let (sent, ages) = std::thread::scope(|scope| {
-        let threads: Vec<_> = feeds.into_iter().map(|feed| scope.spawn(move || each.send(feed))).collect();
-        let ages = read_ages(receiver, each.began, || threads.iter().all(|thread| thread.is_finished()));
-        let sent = threads.into_iter().map(|thread| thread.join().expect("a feed does not panic"));
-        (sent.sum::<Result<Option<u64>, Failure>>(), ages)
-    });
-    let Some(sent) = sent? else { return Ok(None) };
-    let is_complete = wait_for_rumors(receiver, sent, LAST_WITHIN)? >= sent && !ages.is_empty();
-    Ok(is_complete.then_some(ages))
+    /// The number of rumors in a second.
+    rate: u64,
+    lasts: Duration,
+    /// Whether the program reads all rumors. Otherwise it subscribes only to the timed ones.
+    reads_all: bool,
 }
 
-/// Returns the ages of the timed rumors. Reads until `have_ended` says that all are sent, and no more arrive.
-fn read_ages(receiver: &Handle, began: Instant, have_ended: impl Fn() -> bool) -> Vec<Duration> {
-    let mut ages = Vec::new();
+/// Sends the load to the first of `nodes`, and returns the ages of the timed rumors. Returns `None` if the rumors could
+/// not be sent in time, or if any is lost.
+fn feed_node(nodes: &Nodes, loops: Loops, load: Load) -> Result<Option<Vec<Duration>>, Failure> {
+    let (receiver, sender) = (&nodes[0], &nodes[1]);
+    let topic = (!load.reads_all).then(|| Topic::new(TIMED));
+    receiver.subscribe(topic, Order::Arrival).map_err(Failure::doing("subscribing"))?;
+    let feeds = Feed::all(receiver, sender, load.publishers, loops.count())?;
+    let each = Schedule { began: Instant::now(), lasts: load.lasts, rate: load.rate / feeds.len() as u64 };
+    let is_all_sent = &AtomicBool::new(false);
+    let (sent, read) = std::thread::scope(|scope| {
+        let read_on = |(core, reader): (usize, RumorReader)| {
+            scope.spawn(move || cores::limit_to(core..core + 1).map(|()| read_rumors(&reader, each.began, is_all_sent)))
+        };
+        let readers: Vec<_> = receiver.rumor_readers().into_iter().enumerate().map(read_on).collect();
+        let senders: Vec<_> = feeds.into_iter().map(|feed| scope.spawn(move || each.send(feed))).collect();
+        let sent: Vec<_> = senders.into_iter().map(|thread| thread.join().expect("a feed does not panic")).collect();
+        is_all_sent.store(true, Relaxed);
+        let read = readers.into_iter().map(|thread| thread.join().expect("a reader does not panic"));
+        (sent.into_iter().sum::<Result<Option<u64>, Failure>>(), read.collect::<Result<Vec<Read>, Failure>>())
+    });
+    let (Some(sent), read) = (sent?, read?) else { return Ok(None) };
+    let arrived = match load.reads_all {
+        true => read.iter().map(|read| read.rumors).sum(),
+        false => wait_for_rumors(receiver, sent, LAST_WITHIN)?,
+    };
+    let ages: Vec<Duration> = read.into_iter().flat_map(|read| read.ages).collect();
+    Ok((arrived >= sent && !ages.is_empty()).then_some(ages))
+}
+
+/// The rumors that one thread of the program has read.
+#[derive(Default)]
+struct Read {
+    rumors: u64,
+    /// The ages of the timed rumors.
+    ages: Vec<Duration>,
+}
+
+/// Reads rumors until all are sent, and no more arrive.
+fn read_rumors(reader: &RumorReader, began: Instant, is_all_sent: &AtomicBool) -> Read {
+    let (mut read, mut spare, timed) = (Read::default(), Vec::new(), Topic::new(TIMED));
     loop {
-        match receiver.next_rumor(Duration::from_millis(50)) {
+        match reader.next_reusing(Duration::from_millis(50), &mut spare) {
             Some(Delivery::Rumor(rumor)) => {
-                ages.extend(feed::time_in(&rumor.payload).map(|due| began.elapsed().saturating_sub(due)));
+                read.rumors += 1;
+                if rumor.topic == timed {
+                    read.ages.extend(feed::time_in(&rumor.payload).map(|due| began.elapsed().saturating_sub(due)));
+                }
+                spare = rumor.payload;
             }
-            // The caller finds a loss by the node's counter of rumors.
+            // The caller finds a loss by the number of rumors.
             Some(Delivery::Lost { .. } | Delivery::Resync { .. } | Delivery::Reread { .. }) => {}
-            None if have_ended() => return ages,
+            None if is_all_sent.load(Relaxed) => return read,
             None => {}
         }
     }
@@ -246,13 +283,18 @@ fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) ->
         list.push(json!({ "loops": loops, "rate": rate, "rates": rates, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
     }
     report.table(&table);
-    report.line("each event loop shares its core with the thread that sends its rumors");
+    report.line("each event loop shares its core with the threads that send and read its rumors");
+    report.line(match args.read_all {
+        true => "the program reads every rumor",
+        false => "the program subscribes only to a sample of the rumors; with --read-all, it reads all",
+    });
     if args.separate {
         report.line("separate nodes have one event loop each and share nothing: their ratio is the most that this machine permits");
         report.key("separate", Value::from(separate));
     }
     report.key("publishers", args.publishers);
     report.key("age_ms", args.age_ms);
+    report.key("read_all", args.read_all);
     report.key("runs", Value::from(runs));
     report
 }
@@ -275,7 +317,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_rate_that_nobody_reaches_fails() {
+    fn a_low_rate_passes_and_one_that_nobody_reaches_fails() {
         let args = Args {
             loops: Vec::new(),
             rate: RATE_MAX,
@@ -285,9 +327,13 @@ mod tests {
             age_ms: 500.0,
             runs: 1,
             separate: false,
+            read_all: false,
         };
         let receivers = Receivers { nodes: 1, loops: Loops::new(2).expect("a few") };
         assert!(trial(&args, receivers, args.rate).expect("the nodes start").is_none());
+        // A trial fails if the machine holds up its sender, so there are several.
+        let args = Args { read_all: true, ..args };
+        assert!((0..60).any(|_| trial(&args, receivers, RATE_MIN).expect("the nodes start").is_some()));
     }
 
     #[test]

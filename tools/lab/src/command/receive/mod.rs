@@ -35,6 +35,9 @@ const SENDER: &str = "sender";
 const PAYLOAD: usize = 64;
 /// The lowest rate that can be measured, in rumors a second.
 const RATE_MIN: u64 = 10_000;
+/// The number of rumors of each event loop that may wait for a program that reads all of them. The reader shares its
+/// core with the event loop, and must wait for the end of its time slice.
+const QUEUED_MAX: usize = 1 << 15;
 /// How long the two nodes may take to join.
 const JOIN_WITHIN: Duration = Duration::from_secs(60);
 /// How long the node may take to read what waits in its socket at the end.
@@ -68,6 +71,9 @@ pub struct Args {
     /// With --find-max: for each --loops N, also measure N nodes with one event loop each, as a bound for this machine
     #[arg(long, requires = "find_max")]
     separate: bool,
+    /// With --find-max: subscribe to all rumors and read them, and not only a sample that shows their age
+    #[arg(long, requires = "find_max")]
+    read_all: bool,
 }
 
 fn age_ms(text: &str) -> Result<f64, &'static str> {
@@ -117,7 +123,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 }
 
 fn measure(args: &Args, loops: Loops, progress: &mut Progress) -> Result<Received, Failure> {
-    let nodes = start(loops)?;
+    let nodes = start(loops, false)?;
     let (receiver, sender) = (&nodes[0], &nodes[1]);
     let mut feeds = Feed::all(receiver, sender, args.publishers, loops.count())?;
     let before = usage::threads(RECEIVER);
@@ -161,7 +167,8 @@ fn wait_for_rumors(receiver: &Handle, sent: u64, within: Duration) -> Result<u64
 }
 
 /// Starts the measured node, and the member in whose name the rumors are sent. Waits until both have joined.
-fn start(loops: Loops) -> Result<Nodes, Failure> {
+/// With `reads_all`, the queues to the program are long enough for all rumors.
+fn start(loops: Loops, reads_all: bool) -> Result<Nodes, Failure> {
     let config = Config {
         // Otherwise the other member would learn which rumors it lacks, and request them all.
         rumor_digests: false,
@@ -170,11 +177,12 @@ fn start(loops: Loops) -> Result<Nodes, Failure> {
         ..Config::new(Profile::Local)
     };
     let limits = Limits { origins: 512, ..Limits::for_members(8) };
+    let rumors = if reads_all { QUEUED_MAX } else { Options::default().rumors };
     let setup = Setup {
         cluster: CLUSTER,
         tags: &[],
         params: Params::new(&config, &limits).map_err(Failure::new)?,
-        options: Options { recv_buffer: 64 << 20, ..Options::default() },
+        options: Options { recv_buffer: 64 << 20, rumors, ..Options::default() },
         loops: loops.pinned(),
         run: |event_loop| drop(event_loop.run()),
     };
