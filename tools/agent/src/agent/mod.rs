@@ -82,7 +82,7 @@ use leaving::LeaveReply;
 use listeners::Listeners;
 use load::Loads;
 use log::Log;
-use monitor::{Monitor, Recent};
+use monitor::Monitor;
 use names::Names;
 use partitions::Partitions;
 use resolver::{Found, Resolver};
@@ -126,8 +126,7 @@ struct Shared {
     /// The address at which the agent answers HTTP requests, if it does.
     http: Option<SocketAddr>,
     monitor: Monitor,
-    /// The last lines of the log.
-    recent: Arc<Recent>,
+    log: Log,
     subscribers: Subscribers,
     listeners: Listeners,
     watchers: Watchers,
@@ -265,7 +264,7 @@ impl Agent {
             control: listening.sockets.path(),
             http: listening.http,
             monitor: Monitor::new(&settings),
-            recent: log.recent(),
+            log: log.clone(),
             subscribers: Subscribers::default(),
             listeners: Listeners::default(),
             watchers: Watchers::default(),
@@ -302,8 +301,8 @@ impl Agent {
         thread("events", move || hear(&heard, &to)).map_err(no_thread)?;
         let (noticed, to) = (Arc::clone(&shared), log.clone());
         thread("notices", move || log_notices(&noticed, &to)).map_err(no_thread)?;
-        let (changed, to) = (Arc::clone(&shared), log.clone());
-        thread("changes", move || state::tell_changes(&changed, &to)).map_err(no_thread)?;
+        let changed = Arc::clone(&shared);
+        thread("changes", move || state::tell_changes(&changed)).map_err(no_thread)?;
         keyring::start(&shared, join_patience(&settings), &log).map_err(no_thread)?;
         let listened = Arc::clone(&shared);
         thread("rumors", move || listen(&listened)).map_err(no_thread)?;

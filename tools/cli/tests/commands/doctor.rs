@@ -1,11 +1,13 @@
 //! Tests `bruit doctor` with agents on loopback. The tests that need a resolver or a network of their own are in `hosts`.
 
+use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
+use std::process::Stdio;
 
-use bruit::net::Builder;
+use bruit::net::{Builder, Handle};
 use bruit::{Class, Profile, Write};
 
-use crate::support::{Agent, Outcome, bruit, cluster, scratch, until};
+use crate::support::{Agent, Outcome, bruit, cluster, command, scratch, until};
 
 /// Returns the results of one check in the output of `doctor --json`, each as a line `severity: text -> advice`.
 pub fn said(out: &Outcome, check: &str) -> String {
@@ -69,20 +71,55 @@ fn doctor_names_settings_that_differ() {
     until("question and reply expire", || keys() == "[]");
 }
 
+/// Starts a node that joins the agent.
+fn asker_at(agent: &Agent) -> Handle {
+    let builder = Builder::new("asker").expect("a name").cluster("test").profile(Profile::Local);
+    let bind = "127.0.0.1:0".parse().expect("an address");
+    let asker = builder.bind(bind).seed(agent.addr.parse().expect("an address")).start().expect("it starts");
+    until("the asker has joined", || asker.phase() == bruit::Phase::Joined);
+    asker
+}
+
+/// Asks the agents for their settings, as `bruit doctor` does. The settings in the question are not those of any agent.
+fn ask(asker: &Handle, nonce: u64, sample_max: u32) {
+    let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":{sample_max},"turn_ms":300}}"#);
+    let (key, value) = (b"bruit.doctor.question", Some(question.as_bytes()));
+    asker.write(&Write { key, value, class: Class::Urgent, durable: false, ttl: None }).expect("room");
+}
+
+fn has_reply(asker: &Handle) -> bool {
+    asker.values(b"bruit.doctor.reply").expect("it runs").len() == 1
+}
+
 #[test]
 fn an_agent_outside_of_the_sample_replies_in_its_turn() {
     let a = Agent::start(&scratch("doctor-turn"), "a", &[]);
-    let builder = Builder::new("asker").expect("a name").cluster("test").profile(Profile::Local);
-    let bind = "127.0.0.1:0".parse().expect("an address");
-    let asker = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
-    until("the asker has joined", || asker.phase() == bruit::Phase::Joined);
+    let asker = asker_at(&a);
     for nonce in 0..6 {
-        // The sample is so small that the agent is not in it, and the settings are not the agent's.
-        let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":1000000,"turn_ms":300}}"#);
-        let (key, value) = (b"bruit.doctor.question", Some(question.as_bytes()));
-        asker.write(&Write { key, value, class: Class::Urgent, durable: false, ttl: None }).expect("room");
+        // The sample is so small that the agent is not in it.
+        ask(&asker, nonce, 1_000_000);
     }
-    until("the agent replies", || asker.values(b"bruit.doctor.reply").expect("it runs").len() == 1);
+    until("the agent replies", || has_reply(&asker));
+}
+
+#[test]
+fn an_agent_replies_to_a_question_that_came_before_it_watched() {
+    let dir = scratch("doctor-early");
+    let config = dir.join("a.toml");
+    std::fs::write(&config, "[limits]\nwatches = 3\n").expect("a folder of our own");
+    let a = Agent::start_with(&dir, "a", &[], &["--config", config.to_str().expect("a path")]);
+    // The agent gives up its watch for questions while a client needs one.
+    let args = ["watch", "x", "--json", "--control", &a.control];
+    let mut watch = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
+    let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
+    assert!(lines.next().expect("a line").expect("text").contains("\"subscribed\""));
+
+    let asker = asker_at(&a);
+    ask(&asker, 1, u32::MAX);
+    let holds_question = || a.ask(&["keys", "bruit.doctor", "--json"]).stdout.contains("bruit.doctor.question");
+    until("the agent holds the question", holds_question);
+    watch.kill().and_then(|()| watch.wait()).expect("our child");
+    until("the agent replies", || has_reply(&asker));
 }
 
 #[test]

@@ -80,15 +80,16 @@ impl Loads {
     }
 }
 
-/// Handles a change of a load test. `owner` is the member that runs the test. It is `None` if the node has lost
-/// changes, because then the test of any member may have changed.
+/// Handles a change of a load test. `owner` is the member that runs the test. It is `None` if the agent may have
+/// missed changes, because then the test of any member may have changed.
 pub fn on_change(shared: &Arc<Shared>, owner: Option<NodeId>) {
     if owner == Some(shared.handle.id()) {
         return;
     }
+    let is_quiet = owner.is_none() && any_run(&shared.handle).is_none();
     let mut following = locked(&shared.loads.following);
     following.has_news = true;
-    if !following.runs {
+    if !following.runs && !is_quiet {
         let follower = Arc::clone(shared);
         // Without a thread, this agent does not reply, and the publisher reports that.
         following.runs = thread("load", move || follow(&follower)).is_ok();

@@ -62,11 +62,11 @@ pub fn status(shared: &Shared) -> Status {
         drops: dropped(&snapshot, &lost, &window),
         limits: snapshot.info.limits.iter().map(limit).collect(),
         conflicts: snapshot.conflicts.clone(),
-        recent: shared.recent.lines(),
+        recent: shared.log.recent().lines(),
         seed_names: shared.seeds.names(),
         ..empty(about(shared, &snapshot))
     };
-    let problems = problems::find(&status, &snapshot, &shared.monitor, &shared.recent);
+    let problems = problems::find(&status, &snapshot, &shared.monitor, &shared.log.recent());
     judged(status, problems)
 }
 

@@ -17,25 +17,15 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 use serde_json::Value;
 
-use super::super::departures;
-use super::super::examine::{self, QUESTION_KEY};
 use super::super::lines::{Reader, Taken, Waiting, Writer, queue};
-use super::super::load;
-use super::super::log::Log;
 use super::super::unread::Room;
 use super::super::{Shared, answers};
+use super::own_keys;
 use super::reading::{self, Listing};
 use super::who::Who;
 use crate::event::{self, timestamp};
-use crate::keyring::WANTED;
-use crate::load::RUN_KEY;
 use crate::state::documents::Key;
 
-/// The prefixes of the keys that the agent watches for itself. Other agents write such keys to begin a load test, to
-/// announce a departure, to change the encryption keys of the cluster, and to ask for settings. Only an agent with a key
-/// file watches the one for encryption keys. If clients need more watches than the limit allows, the agent stops watching these
-/// keys, the last in the list first.
-const OWN: [&str; 4] = [RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
 /// The most changes that wait for one watcher.
 const WAITING_MAX: usize = 256;
 
@@ -88,37 +78,25 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Takes changes from the node as they come, and passes them to the watchers. The node reports conflicts of all shared
 /// keys, watched or not. These conflicts are also sent to the subscribers of events, and logged.
-pub fn tell_changes(shared: &Arc<Shared>, log: &Log) {
-    // Make the node watch the keys with which other agents announce load tests and departures. Ignore an error: the
-    // agent tries again when a watcher comes or goes.
+pub fn tell_changes(shared: &Arc<Shared>) {
+    // Make the node watch the agent's own keys. Ignore an error: the agent tries again when a watcher comes or goes.
     let _ = shared.watchers.tell_node(shared);
     loop {
         match shared.handle.next_change(Duration::from_secs(60)) {
             Some(Change::Changed(changed)) => {
                 shared.watchers.tell(News::Changed(changed));
-                let key = changed.key.as_bytes();
-                if key == RUN_KEY.as_bytes() && !changed.shared {
-                    load::on_change(shared, Some(changed.owner));
-                } else if key == QUESTION_KEY.as_bytes() && !changed.shared {
-                    examine::on_question(shared, changed.owner);
-                } else if key == departures::KEY.as_bytes() {
-                    departures::look(shared, log);
-                } else if key.starts_with(WANTED.as_bytes()) {
-                    shared.following.wake(false);
-                }
+                own_keys::on_change(shared, &changed);
             }
             Some(Change::Conflict(changed)) => {
                 shared.watchers.tell(News::Changed(changed));
                 let conflict = Event::Conflict(changed);
                 shared.subscribers.tell(1, || event::document(&conflict));
                 let (level, sentence) = event::sentence(&conflict);
-                log.event(level, conflict.name(), event::fields(&conflict), &sentence);
+                shared.log.event(level, conflict.name(), event::fields(&conflict), &sentence);
             }
             Some(Change::Resync { lost }) => {
                 shared.watchers.tell(News::Lost(lost));
-                load::on_change(shared, None);
-                departures::look(shared, log);
-                shared.following.wake(false);
+                own_keys::catch_up(shared);
             }
             None if shared.ended.load(std::sync::atomic::Ordering::Relaxed) => return,
             None => {}
@@ -163,13 +141,12 @@ impl Watchers {
     }
 
     /// Changes the prefixes that the node watches to match what all watchers want together. The agent itself watches
-    /// the keys in [`OWN`], as long as the limit on watches leaves room for that.
-    fn tell_node(&self, shared: &Shared) -> Result<(), CommandError> {
+    /// [its own keys](own_keys), as long as the limit on watches leaves room for that.
+    fn tell_node(&self, shared: &Arc<Shared>) -> Result<(), CommandError> {
         let mut watched = locked(&self.watched);
         let wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
         let handle = &shared.handle;
-        let own = OWN.iter().filter(|key| **key != WANTED || shared.sealing().is_some());
-        let own: Vec<Vec<u8>> = own.map(|key| key.as_bytes().to_vec()).collect();
+        let own = own_keys::prefixes(shared);
         for prefix in watched.difference(&wanted).filter(|prefix| !own.contains(*prefix)).cloned().collect::<Vec<_>>() {
             handle.unwatch_prefix(&prefix)?;
             watched.remove(&prefix);
@@ -190,10 +167,15 @@ impl Watchers {
             }
             watched.insert(prefix.clone());
         }
+        let mut has_begun = false;
         for key in own {
             if !watched.contains(&key) && handle.watch_prefix(&key).is_ok() {
-                watched.insert(key);
+                has_begun |= watched.insert(key);
             }
+        }
+        drop(watched);
+        if has_begun {
+            own_keys::catch_up(shared);
         }
         Ok(())
     }
@@ -201,7 +183,7 @@ impl Watchers {
 
 /// One client that watches keys. Dropping this value ends the watch.
 pub struct Watcher<'a> {
-    shared: &'a Shared,
+    shared: &'a Arc<Shared>,
     number: u64,
     prefix: Vec<u8>,
     news: Reader<News>,
