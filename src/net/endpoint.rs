@@ -160,7 +160,8 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
-    let (deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
+    let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
+    deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
     let (state_client, state) = state::channel(options.changes);
     let receivers = (event_receiver, notice_receiver);

@@ -23,8 +23,10 @@ use crate::notice::Notice;
 
 /// Something that a node has for its program. [`Handle::next`] returns it.
 ///
-/// Items of one kind come in the order in which they occurred. Items of different kinds may not: a rumor can come
-/// before the event that its origin is up. Later releases may add variants: a `match` needs a wildcard arm.
+/// Items of one kind come in the order in which they occurred, rumors only within one [event loop](super::Loops). Items
+/// of different kinds may not: a rumor can come before the event that its origin is up.
+///
+/// Later releases may add variants: a `match` needs a wildcard arm.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
@@ -151,8 +153,8 @@ impl Handle {
         late.ok_or(if has_ended { TryRecvError::Disconnected } else { TryRecvError::Empty })
     }
 
-    /// Whether it is worth trying to take an item from the queue with this number. For rumors it always is, because to
-    /// see that their queue is empty takes as long as to try.
+    /// Whether it is worth trying to take an item from the queue with this number. This is always true for rumors,
+    /// because checking their queue costs as much as reading it.
     fn may_have_any_in(&self, kind: u8) -> bool {
         let inner = &*self.0;
         match kind {

@@ -203,6 +203,7 @@ impl Loop {
             endpoint.node.divide(index as u8, loops.count, Arc::clone(&packet_counter));
             endpoint.grouped = Some(GroupedLoop::new(Arc::clone(&group), index, endpoint.node.params().limits()));
             endpoint.only_rumors = index > 0;
+            endpoint.deliveries.set_signal(&handle.0.shared.signal);
             endpoint.end.group = Some((Arc::clone(&group), index));
             if index == 0 {
                 endpoint.port.deliver_by_loop()?;

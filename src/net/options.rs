@@ -54,7 +54,7 @@ pub struct Options {
     ///
     /// With a longer queue readers may pause for longer. Each slot of the queue has room for
     /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been
-    /// used, and only 128 bytes while payloads have at most 72.
+    /// used. A slot uses only 128 bytes if its payloads never exceed 72 bytes.
     pub rumors: usize,
     /// The number of publications that may wait for the event loop. Default: 256. When the queue is full, further
     /// publications are refused with [`CommandError::QueueFull`](super::CommandError::QueueFull). A longer queue

@@ -305,12 +305,10 @@ impl Endpoint {
         while let Some(event) = self.node.poll_event() {
             self.queue_event(now, event);
         }
-        if self.deliveries.must_wake_readers() {
-            self.wake_readers();
-        }
     }
 
-    /// Wakes the threads of the program that wait for rumors, or for the node's file descriptor.
+    /// Wakes the threads of the program that wait for rumors. Makes the node's file descriptor readable even if there
+    /// were no rumors, because the round may have queued events or changes.
     fn wake_readers(&mut self) {
         self.deliveries.wake_readers();
         // The file descriptor belongs to the first event loop.

@@ -117,7 +117,7 @@ pub(super) struct Shared {
     pub ranges: RangesBoard,
     pub vitals: Vitals,
     /// The signal to a reader that sleeps on a file descriptor.
-    pub signal: Signal,
+    pub signal: Arc<Signal>,
     pub departure: Departure,
     stop: AtomicBool,
     stopped: Mutex<bool>,
@@ -144,7 +144,7 @@ impl Shared {
             board,
             ranges: RangesBoard::new(),
             vitals: Vitals::default(),
-            signal: Signal::default(),
+            signal: Arc::default(),
             departure: Departure::default(),
             stop: AtomicBool::new(false),
             stopped: Mutex::new(false),

@@ -58,7 +58,7 @@ impl Waiter {
         let doorbell = queues.recv(self.deliveries.doorbell());
         let began = Instant::now();
         // The doorbell may still ring for deliveries that have been read.
-        while !self.deliveries.is_ready_or_silence() {
+        while !self.deliveries.is_ready_else_clear_doorbell() {
             let ready = queues.ready_timeout(timeout.saturating_sub(began.elapsed()));
             if ready != Ok(doorbell) {
                 return ready.is_ok();

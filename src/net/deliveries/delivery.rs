@@ -28,8 +28,8 @@ pub struct Rumor {
 
 debug_with_excerpt! { Rumor, "Rumor" { id, topic, class, age, hops; payload } }
 
-/// A rumor, or a report that rumors were lost or that all requested ones were delivered again. The reader gets them in
-/// the order in which they occur.
+/// A rumor, or a report that rumors were lost or that all requested ones were delivered again. The reader gets those of
+/// one [event loop](crate::net::Loops) in the order in which they occur.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Delivery {

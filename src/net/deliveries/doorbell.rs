@@ -24,7 +24,7 @@ impl Doorbell {
 
     /// Wakes a thread that sleeps, or the next one that tries to. While no reader sleeps, the token stays in the channel,
     /// and this call writes nothing.
-    pub(super) fn ring(&self) {
+    pub(super) fn notify(&self) {
         // The event loop writes a delivery before it looks for the token. A reader takes the token before it looks for
         // deliveries. This fence and the one below put these accesses into one order. So the event loop sees that the
         // token is gone, or the reader finds the delivery.
@@ -35,17 +35,17 @@ impl Doorbell {
         }
     }
 
-    /// Returns the channel on which a thread sleeps. A thread that takes the token must call [`Doorbell::ring_again_if`].
-    pub(super) const fn token(&self) -> &Receiver<()> {
+    /// Returns the channel on which a thread sleeps. A thread that takes the token must call [`Doorbell::notify_again_if`].
+    pub(super) const fn receiver(&self) -> &Receiver<()> {
         &self.receiver
     }
 
     /// Puts the token back if `is_ready` says that there is something to read. Returns that answer.
-    pub(super) fn ring_again_if(&self, is_ready: impl FnOnce() -> bool) -> bool {
+    pub(super) fn notify_again_if(&self, is_ready: impl FnOnce() -> bool) -> bool {
         fence(SeqCst);
         let is_ready = is_ready();
         if is_ready {
-            self.ring();
+            self.notify();
         }
         is_ready
     }

@@ -1,5 +1,5 @@
-//! Carries rumors from the event loops to the program. They have queues of their own, so that a flood of them displaces
-//! no membership event.
+//! Carries rumors from the event loops to the program. Rumors have queues of their own, so that a flood of them
+//! displaces no membership event.
 //!
 //! ```text
 //!   first event loop -- Deliveries --> Queue --+--> Reader of this queue    (a `RumorReader`)
@@ -9,8 +9,9 @@
 //! Each event loop has its own queue. If they shared one, its cache lines would move between their cores for each rumor,
 //! and two event loops would deliver no more than one.
 //!
-//! A reader that is too slow loses the newest rumors, and finds a marker in their place. Retained rumors can be read
-//! again. This re-reading pauses while more than half of the queue is in use, so it displaces no new rumor.
+//! A reader that is too slow loses the newest rumors, and finds a marker in their place. A
+//! [reread](super::Handle::reread) delivers retained rumors again. It pauses while more than half of the queue is in
+//! use, so it displaces no new rumor.
 
 mod delivery;
 mod doorbell;
@@ -39,13 +40,13 @@ struct Queue {
     ring: Ring,
     /// Whether the event loop has ended.
     is_closed: AtomicBool,
-    /// Whether the event loop has stopped repeating old rumors for the reader, because too many deliveries wait. When
-    /// the reader has read enough of them, it has to wake the event loop.
+    /// Whether the event loop has paused a reread, because too many deliveries wait. When the reader has
+    /// read enough of them, it has to wake the event loop.
     held_up: AtomicBool,
 }
 
 impl Queue {
-    /// Whether at most half of the queue is in use. Only then does the event loop repeat old rumors.
+    /// Whether at most half of the queue is in use. Only then does the event loop go on with a reread.
     fn is_half_empty(&self) -> bool {
         self.ring.len() <= self.ring.capacity() / 2
     }

@@ -82,23 +82,23 @@ impl Reader {
     /// Returns a channel on which a thread can sleep until a delivery may wait. A thread that takes the item out of this
     /// channel must call [`Reader::answer_doorbell`].
     pub(in crate::net) const fn doorbell(&self) -> &Receiver<()> {
-        self.doorbell.token()
+        self.doorbell.receiver()
     }
 
     /// Like [`Reader::try_read`], but also wakes the next sleeping thread if there is more to read.
     pub(in crate::net) fn answer_doorbell(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
         let read = self.try_read(spare);
-        self.doorbell.ring_again_if(|| self.is_ready());
+        self.doorbell.notify_again_if(|| self.is_ready());
         read
     }
 
-    /// Whether a delivery waits, or all event loops have ended. If not, silences the doorbell until that changes.
-    pub(in crate::net) fn is_ready_or_silence(&self) -> bool {
-        self.is_ready() || self.doorbell().try_recv().is_ok() && self.doorbell.ring_again_if(|| self.is_ready())
+    /// Whether a delivery waits, or all event loops have ended. If not, clears the doorbell until that changes.
+    pub(in crate::net) fn is_ready_else_clear_doorbell(&self) -> bool {
+        self.is_ready() || self.doorbell().try_recv().is_ok() && self.doorbell.notify_again_if(|| self.is_ready())
     }
 
-    /// Whether the reader has to wake the event loops now. This is the case if one of them has stopped repeating old
-    /// rumors, and the reader has read enough for it to go on.
+    /// Whether the reader has to wake the event loops now. This is the case if one of them has paused a reread,
+    /// and the reader has read enough for it to go on.
     #[inline]
     pub(in crate::net) fn lets_reread(&self) -> bool {
         let lets =

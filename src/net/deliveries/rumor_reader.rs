@@ -12,7 +12,8 @@ use crate::net::shared::Shared;
 /// Reads the rumors that one event loop of a node delivers. [`Handle::rumor_readers`] returns one for each event loop.
 ///
 /// One event loop delivers all rumors of a publisher, and all reports about them. So each reader sees the rumors of its
-/// publishers in the order that the subscription asks for. A [`Delivery::Resync`] concerns only the reader that gets it.
+/// publishers in the order that the subscription asks for. A [`Delivery::Resync`] counts only the losses in this event
+/// loop's queue.
 ///
 /// A reader does not keep the node from ending.
 pub struct RumorReader {

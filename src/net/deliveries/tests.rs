@@ -131,13 +131,29 @@ fn readers_are_woken_once_for_many_rumors() {
     for (capacity, due_after) in [(2, 1), (16, 4), (1_024, 256), (1 << 16, 256)] {
         let (mut writer, reader) = queue(capacity, 8);
         for n in 0..due_after {
-            assert!(!writer.must_wake_readers(), "{n} of {capacity}");
+            assert!(reader.doorbell().is_empty(), "{n} of {capacity}");
             writer.rumor(&rumor(n), Some(&[n as u8]));
         }
-        assert!(writer.must_wake_readers() && reader.doorbell().is_empty());
-        writer.wake_readers();
-        assert!(!writer.must_wake_readers() && !reader.doorbell().is_empty());
+        assert!(!reader.doorbell().is_empty(), "{capacity}");
     }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_reader_of_the_descriptor_is_woken_as_early_as_others() {
+    let (mut writer, _reader) = queue(16, 8);
+    let signal = Arc::new(crate::net::readiness::Signal::default());
+    signal.open().expect("a pipe");
+    writer.set_signal(&signal);
+    // `lower` returns whether the signal was raised.
+    assert!(signal.lower());
+    let raised_by = |n| {
+        writer.rumor(&rumor(n), Some(&[n as u8]));
+        signal.lower()
+    };
+    assert_eq!([1, 2, 3, 4, 5].map(raised_by), [false, false, false, true, false]);
+    writer.wake_readers();
+    assert!(signal.lower());
 }
 
 #[test]
@@ -153,9 +169,9 @@ fn the_doorbell_rings_until_all_is_read() {
 
     writer.rumor(&rumor(3), Some(&[3]));
     writer.wake_readers();
-    assert!(reader.is_ready_or_silence() && !reader.doorbell().is_empty());
+    assert!(reader.is_ready_else_clear_doorbell() && !reader.doorbell().is_empty());
     assert_eq!(sequences(&reader), [Ok(3)]);
-    assert!(!reader.is_ready_or_silence() && reader.doorbell().is_empty());
+    assert!(!reader.is_ready_else_clear_doorbell() && reader.doorbell().is_empty());
 
     drop(writer);
     for _sleeping_reader in 0..2 {

@@ -9,6 +9,7 @@ use super::Queue;
 use super::doorbell::Doorbell;
 use super::record::{self, Marker};
 use super::ring::{KnownHead, Record};
+use crate::net::readiness::Signal;
 use crate::rumor::RumorRef;
 
 /// Sleeping readers are woken at the latest after this many deliveries, or when a quarter of the queue is filled.
@@ -25,6 +26,8 @@ pub(in crate::net) struct Deliveries {
     known_head: KnownHead,
     /// The doorbell of the readers of this queue, and that of the readers of all queues of the node.
     doorbells: ArrayVec<Doorbell, 2>,
+    /// Wakes a reader that sleeps on the node's file descriptor.
+    signal: Option<Arc<Signal>>,
     /// The number of deliveries since the readers were last woken.
     since_wake: usize,
     /// The number of deliveries after which the readers must be woken.
@@ -37,7 +40,12 @@ impl Deliveries {
     pub(super) fn new(queue: Arc<Queue>, doorbell: Doorbell) -> Self {
         let wake_after = (queue.ring.capacity() / 4).clamp(1, WAKE_AFTER_MAX);
         let doorbells = [doorbell].into_iter().collect();
-        Self { queue, known_head: KnownHead::default(), doorbells, since_wake: 0, wake_after, lost: 0 }
+        Self { queue, known_head: KnownHead::default(), doorbells, signal: None, since_wake: 0, wake_after, lost: 0 }
+    }
+
+    /// Makes the writer raise this signal whenever it wakes the readers.
+    pub(in crate::net) fn set_signal(&mut self, signal: &Arc<Signal>) {
+        self.signal = Some(Arc::clone(signal));
     }
 
     /// Returns the queue for a second reader, which sleeps on this doorbell.
@@ -78,16 +86,14 @@ impl Deliveries {
     #[inline]
     pub(in crate::net) fn wake_readers(&mut self) {
         if core::mem::take(&mut self.since_wake) > 0 {
-            self.doorbells.iter().for_each(Doorbell::ring);
+            self.doorbells.iter().for_each(Doorbell::notify);
+            if let Some(signal) = &self.signal {
+                signal.raise();
+            }
         }
     }
 
-    /// Whether so many deliveries may wait for a sleeping reader that it should be woken before the next input.
-    pub(in crate::net) const fn must_wake_readers(&self) -> bool {
-        self.since_wake >= self.wake_after
-    }
-
-    /// Whether the event loop may now repeat old rumors that the reader has asked for. If not, too many deliveries wait
+    /// Whether the event loop may now go on with a [reread](crate::net::Handle::reread). If not, too many deliveries wait
     /// for the reader. The reader then wakes the event loop when it has read enough of them.
     pub(in crate::net) fn may_reread(&self) -> bool {
         self.queue.is_half_empty() || {
@@ -101,6 +107,9 @@ impl Deliveries {
     fn push(&mut self, record: Record, payload: &[u8]) -> bool {
         let is_queued = self.queue.ring.push(&mut self.known_head, record, payload);
         self.since_wake += usize::from(is_queued);
+        if self.since_wake >= self.wake_after {
+            self.wake_readers();
+        }
         is_queued
     }
 
@@ -115,6 +124,6 @@ impl Deliveries {
 impl Drop for Deliveries {
     fn drop(&mut self) {
         self.queue.is_closed.store(true, Release);
-        self.doorbells.iter().for_each(Doorbell::ring);
+        self.doorbells.iter().for_each(Doorbell::notify);
     }
 }
