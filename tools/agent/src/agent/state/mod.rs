@@ -1,11 +1,11 @@
 //! Answers requests about replicated state. `reading` returns keys that the node holds, `writing` changes them,
 //! `folding` aggregates them, `surveying` asks what other members hold, and `watching` reports changes. `averaging`
-//! answers requests about averages that the members compute by gossip, without replicated state. `own_keys` acts on
-//! the keys that the agent watches for itself.
+//! answers requests about averages that the members compute by gossip, without replicated state. `control_keys` acts
+//! on the keys that the agent watches for itself.
 
 mod averaging;
+mod control_keys;
 mod folding;
-mod own_keys;
 mod reading;
 mod surveying;
 mod watching;

@@ -20,7 +20,7 @@ use serde_json::Value;
 use super::super::lines::{Reader, Taken, Waiting, Writer, queue};
 use super::super::unread::Room;
 use super::super::{Shared, answers};
-use super::own_keys;
+use super::control_keys;
 use super::reading::{self, Listing};
 use super::who::Who;
 use crate::event::{self, timestamp};
@@ -79,13 +79,13 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Takes changes from the node as they come, and passes them to the watchers. The node reports conflicts of all shared
 /// keys, watched or not. These conflicts are also sent to the subscribers of events, and logged.
 pub fn tell_changes(shared: &Arc<Shared>) {
-    // Make the node watch the agent's own keys. Ignore an error: the agent tries again when a watcher comes or goes.
+    // Make the node watch the control keys. Ignore an error: the agent tries again when a watcher comes or goes.
     let _ = shared.watchers.tell_node(shared);
     loop {
         match shared.handle.next_change(Duration::from_secs(60)) {
             Some(Change::Changed(changed)) => {
                 shared.watchers.tell(News::Changed(changed));
-                own_keys::on_change(shared, &changed);
+                control_keys::on_change(shared, &changed);
             }
             Some(Change::Conflict(changed)) => {
                 shared.watchers.tell(News::Changed(changed));
@@ -96,7 +96,7 @@ pub fn tell_changes(shared: &Arc<Shared>) {
             }
             Some(Change::Resync { lost }) => {
                 shared.watchers.tell(News::Lost(lost));
-                own_keys::catch_up(shared);
+                control_keys::catch_up(shared);
             }
             None if shared.ended.load(std::sync::atomic::Ordering::Relaxed) => return,
             None => {}
@@ -141,12 +141,12 @@ impl Watchers {
     }
 
     /// Changes the prefixes that the node watches to match what all watchers want together. The agent itself watches
-    /// [its own keys](own_keys), as long as the limit on watches leaves room for that.
+    /// the [control keys](control_keys), as long as the limit on watches leaves room for that.
     fn tell_node(&self, shared: &Arc<Shared>) -> Result<(), CommandError> {
         let mut watched = locked(&self.watched);
         let wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
         let handle = &shared.handle;
-        let own = own_keys::prefixes(shared);
+        let own = control_keys::prefixes(shared);
         for prefix in watched.difference(&wanted).filter(|prefix| !own.contains(*prefix)).cloned().collect::<Vec<_>>() {
             handle.unwatch_prefix(&prefix)?;
             watched.remove(&prefix);
@@ -175,7 +175,7 @@ impl Watchers {
         }
         drop(watched);
         if has_begun {
-            own_keys::catch_up(shared);
+            control_keys::catch_up(shared);
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! Acts on the keys that the agent watches for itself. Other agents write them to begin a load test, to announce a
-//! departure, to change the encryption keys of the cluster, and to ask for settings.
+//! Acts on the control keys, which the agent watches for itself. Other agents write them to begin a load test, to
+//! announce a departure, to change the encryption keys of the cluster, and to ask for settings.
 
 use std::sync::Arc;
 
@@ -10,14 +10,16 @@ use super::super::{Shared, departures, load};
 use crate::keyring::WANTED;
 use crate::load::RUN_KEY;
 
-/// Returns the prefixes of the keys. If clients need more watches than the limit allows, the agent stops watching them,
-/// the last one first. Only an agent with a key file watches the one for encryption keys.
+/// Returns the prefixes of the keys. If clients need more watches than the limit allows, the agent gives up these
+/// prefixes, starting with the last.
+///
+/// Only an agent with a key file watches the prefix for encryption keys.
 pub fn prefixes(shared: &Shared) -> Vec<Vec<u8>> {
     let all = [RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
     all.iter().filter(|key| **key != WANTED || shared.sealing().is_some()).map(|key| key.as_bytes().to_vec()).collect()
 }
 
-/// Handles the change of a key. Does nothing if it is not one of the agent's own.
+/// Handles the change of a key. Does nothing if it is not a control key.
 pub fn on_change(shared: &Arc<Shared>, changed: &StateRef) {
     let key = changed.key.as_bytes();
     if key == RUN_KEY.as_bytes() && !changed.shared {
