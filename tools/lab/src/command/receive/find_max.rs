@@ -178,10 +178,12 @@ fn feed_node(nodes: &Nodes, loops: Loops, load: Load) -> Result<Option<Vec<Durat
         };
         let readers: Vec<_> = receiver.rumor_readers().into_iter().enumerate().map(read_on).collect();
         let senders: Vec<_> = feeds.into_iter().map(|feed| scope.spawn(move || each.send(feed))).collect();
-        let sent: Vec<_> = senders.into_iter().map(|thread| thread.join().expect("a feed does not panic")).collect();
+        let sent: Vec<_> = senders.into_iter().map(|thread| thread.join()).collect();
+        // Let the readers end even if a feed has panicked.
         is_all_sent.store(true, Relaxed);
+        let sent = sent.into_iter().map(|sent| sent.expect("a feed does not panic"));
         let read = readers.into_iter().map(|thread| thread.join().expect("a reader does not panic"));
-        (sent.into_iter().sum::<Result<Option<u64>, Failure>>(), read.collect::<Result<Vec<Read>, Failure>>())
+        (sent.sum::<Result<Option<u64>, Failure>>(), read.collect::<Result<Vec<Read>, Failure>>())
     });
     let (Some(sent), read) = (sent?, read?) else { return Ok(None) };
     let arrived = match load.reads_all {

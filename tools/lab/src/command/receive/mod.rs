@@ -36,7 +36,7 @@ const PAYLOAD: usize = 64;
 /// The lowest rate that can be measured, in rumors a second.
 const RATE_MIN: u64 = 10_000;
 /// The number of rumors of each event loop that may wait for a program that reads all of them. The reader shares its
-/// core with the event loop, and must wait for the end of its time slice.
+/// core with the event loop, and must wait for the end of the event loop's time slice.
 const QUEUED_MAX: usize = 1 << 15;
 /// How long the two nodes may take to join.
 const JOIN_WITHIN: Duration = Duration::from_secs(60);
@@ -167,7 +167,7 @@ fn wait_for_rumors(receiver: &Handle, sent: u64, within: Duration) -> Result<u64
 }
 
 /// Starts the measured node, and the member in whose name the rumors are sent. Waits until both have joined.
-/// With `reads_all`, the queues to the program are long enough for all rumors.
+/// With `reads_all`, each queue to the program holds [`QUEUED_MAX`] rumors.
 fn start(loops: Loops, reads_all: bool) -> Result<Nodes, Failure> {
     let config = Config {
         // Otherwise the other member would learn which rumors it lacks, and request them all.
