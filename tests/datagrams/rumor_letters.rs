@@ -338,6 +338,26 @@ fn wants_get_rumors_and_a_digest() {
 }
 
 #[test]
+fn rumors_that_are_not_missing_are_not_requested() {
+    let mut desk = Desk::new(limits());
+    let publish = |desk: &mut Desk| {
+        let publication = Publication { topic: Topic::from_u64(1), class: Class::Normal, payload: b"own" };
+        desk.node.handle_input(desk.now, Input::Publish(publication)).expect("room");
+        desk.node.published().expect("it has just been published")
+    };
+    desk.come(&[1], 8);
+    for RumorId { origin, boot, .. } in [id(1), publish(&mut desk)] {
+        // The digest names no rumor after the first, and yet claims to have the third.
+        let digest = Digest { origin, boot, complete: 1, ahead: 0, kept: 1, seen: 0b10 };
+        desk.hand(CAST[1], &[Record::Digest(digest)]);
+        let mut records = desk.drain().into_iter().flat_map(|(_, records)| records);
+        assert_eq!(desk.node.counters().rumors_asked, 0, "{origin}");
+        assert!(!records.any(|record| matches!(record, Record::RumorWant(_))), "{origin}");
+    }
+    assert_eq!(publish(&mut desk).sequence, 2);
+}
+
+#[test]
 fn each_gap_times_out_separately() {
     let mut desk = Desk::new(limits());
     assert_eq!(desk.come(&[1, 3], 8), [Came(1)]);

@@ -123,7 +123,8 @@ impl Rumors {
         let record = self.origins.get(origin);
         let complete = record.window.complete();
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
-        let can_help = suppliable_after(digest, complete) & !has_arrived != 0;
+        // A wrong digest may offer rumors beyond the highest number that it names. They are not missing.
+        let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
         if record.requests.expects_answer(now, sender.slot) {
             // An answer has a digest for each group of 64 rumors of which the member lacks any. The field `seen` may
             // show rumors that the member has evicted, so the digest must not cause another request to this member.
