@@ -8,7 +8,7 @@ use super::{
 };
 use crate::error::{ConfigError, in_range};
 use crate::limits::Limits;
-use crate::membership::SENDS_MAX;
+use crate::membership::{NEWEST_PROTOCOL, SENDS_MAX};
 use crate::rumor::Rule;
 use crate::seal::Sealing;
 use crate::time::Span;
@@ -79,6 +79,8 @@ pub struct Params {
     pub(crate) zone_links: ZoneLinks,
     pub(crate) fence: Option<FenceParams>,
     pub(crate) sealing: Option<Sealing>,
+    /// The newest protocol version that the node speaks. Only the simulator lowers it, to play older members.
+    pub(crate) newest_protocol: u8,
 }
 
 /// The settings of a node's fence, see [`Params::with_fence`].
@@ -190,6 +192,7 @@ impl Params {
             zone_links: ZoneLinks::default(),
             fence: None,
             sealing: None,
+            newest_protocol: NEWEST_PROTOCOL,
         })
     }
 

@@ -13,16 +13,20 @@ use crate::wire::{Claim, State, VERSION};
 /// member contains this version, or a later one if the member has a zone. The headers of datagrams still contain
 /// version 1, because their layout is the same.
 const LONG_DATAGRAMS_VERSION: u8 = 2;
-/// The protocol version from which on a member supports zones. Only the profiles of members with a zone contain it.
+/// The protocol version from which on a member supports zones. A member without a zone never names it as its newest.
 ///
 /// Members of other zones rarely probe such a member, and exchange little data with it. They leave this to the members
 /// of its own zone (see [`zones`](super::zones)).
 const ZONES_VERSION: u8 = 3;
 
-/// Returns the lowest and the highest protocol version in the profile of a node of this build.
+/// The newest protocol version of this build. `docs/wire.md` lists what each version adds.
+pub const NEWEST_PROTOCOL: u8 = 4;
+
+/// Returns the lowest and the highest protocol version in the profile of a node that speaks all versions up to
+/// `newest`.
 #[must_use]
-pub const fn protocols(zone: &str) -> (u8, u8) {
-    (VERSION, if zone.is_empty() { LONG_DATAGRAMS_VERSION } else { ZONES_VERSION })
+pub const fn protocols(newest: u8, zone: &str) -> (u8, u8) {
+    (VERSION, if newest == ZONES_VERSION && zone.is_empty() { LONG_DATAGRAMS_VERSION } else { newest })
 }
 
 /// The fields of a member that this node reads for each datagram and each claim, in one cache line.
@@ -138,8 +142,7 @@ impl Member {
         self.protocol.0 <= LONG_DATAGRAMS_VERSION && LONG_DATAGRAMS_VERSION <= self.protocol.1
     }
 
-    /// Whether the member supports zones, according to the protocol version in its profile. The profile of a node
-    /// without a zone contains a lower version.
+    /// Whether the member supports zones, according to the protocol version in its profile.
     #[must_use]
     pub const fn supports_zones(&self) -> bool {
         self.protocol.1 >= ZONES_VERSION

@@ -39,7 +39,7 @@ pub(crate) use fingerprint::Fingerprint;
 pub(crate) use forgotten::{ForgottenMember, ForgottenMembers};
 pub(crate) use health::Health;
 pub(crate) use join_targets::{JoinTarget, JoinTargets, LeadsBack, TargetKind};
-pub(crate) use member::{Introduction, Member, Rtt, protocols};
+pub(crate) use member::{Introduction, Member, NEWEST_PROTOCOL, Rtt, protocols};
 pub(crate) use nonce::ProbeStep;
 pub(crate) use past_instances::PastInstances;
 pub(crate) use path::{PaddedPing, PathPeer, PathReport, PathStep, Paths};

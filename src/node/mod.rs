@@ -338,7 +338,7 @@ impl Node {
             },
             boot: self.cx.me.boot,
             addr,
-            protocol: protocols(identity.zone),
+            protocol: protocols(self.cx.params.newest_protocol, identity.zone),
             name: self.cx.me.name.as_str(),
             zone: identity.zone,
             tags: &tags,

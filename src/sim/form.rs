@@ -19,7 +19,7 @@ use super::passing::sections_of;
 use super::world::World;
 use crate::error::ConfigError;
 use crate::id::{BootId, ClusterKey, Incarnation, NodeId};
-use crate::membership::{MEMBER_LIST_END, protocols};
+use crate::membership::{MEMBER_LIST_END, NEWEST_PROTOCOL, protocols};
 use crate::node::{Input, Node, Phase};
 use crate::time::Instant;
 use crate::wire::{
@@ -73,7 +73,7 @@ impl Member {
             },
             boot: self.boot,
             addr: self.addr,
-            protocol: protocols(&self.zone),
+            protocol: protocols(NEWEST_PROTOCOL, &self.zone),
             name: &self.name,
             zone: &self.zone,
             tags: &self.tags,

@@ -64,7 +64,7 @@ impl Members {
             },
             boot: member.boot,
             addr: member.addr,
-            protocol: protocols(member.zone),
+            protocol: protocols(cx.params.newest_protocol, member.zone),
             name: member.name,
             zone: member.zone,
             tags: member.raw_tags,
