@@ -7,7 +7,7 @@
 
 use core::fmt;
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
-use core::sync::atomic::{AtomicBool, fence};
+use core::sync::atomic::{AtomicBool, AtomicUsize, fence};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::sync::{Arc, OnceLock};
@@ -25,8 +25,12 @@ const BYTES: usize = 64;
 pub(super) struct Signal {
     /// The pipe. It exists only if the program has asked for the descriptor.
     pipe: OnceLock<(Sender, Receiver)>,
-    /// Whether the pipe is empty and the reader may sleep.
+    /// Whether a reader has found nothing, and so may sleep.
     asleep: AtomicBool,
+    /// The number of bytes that are in the pipe or about to be written.
+    /// A byte can arrive after a reader has set `asleep`. The next reader must take it out, or the descriptor
+    /// would stay readable although nothing waits.
+    unread: AtomicUsize,
 }
 
 impl Signal {
@@ -37,7 +41,10 @@ impl Signal {
             let (sender, receiver) = pipe::new()?;
             (&sender).write_all(&[0])?;
             // If another thread was faster, its pipe stays, and this one is closed.
-            let _ = self.pipe.set((sender, receiver));
+            self.pipe.get_or_init(|| {
+                self.unread.store(1, SeqCst);
+                (sender, receiver)
+            });
         }
         Ok(())
     }
@@ -52,8 +59,11 @@ impl Signal {
             let pipe = self.pipe.get();
             debug_assert!(pipe.is_some(), "only a reader of the pipe sets `asleep`");
             if let Some((sender, _)) = pipe {
+                self.unread.fetch_add(1, SeqCst);
                 // This fails only if the pipe is full, and then it is readable.
-                let _ = (&*sender).write(&[0]);
+                if (&*sender).write(&[0]).is_err() {
+                    self.unread.fetch_sub(1, SeqCst);
+                }
             }
         }
     }
@@ -63,11 +73,12 @@ impl Signal {
     /// descriptor, or it was unreadable already.
     pub(super) fn lower(&self) -> bool {
         let Some((_, receiver)) = self.pipe.get() else { return false };
-        if self.asleep.load(SeqCst) {
+        if self.asleep.load(SeqCst) && self.unread.load(SeqCst) == 0 {
             return false;
         }
         // This fails only if the pipe is empty already.
-        let _ = (&*receiver).read(&mut [0; BYTES]);
+        let read = (&*receiver).read(&mut [0; BYTES]).unwrap_or(0);
+        self.unread.fetch_sub(read, SeqCst);
         self.asleep.store(true, SeqCst);
         fence(SeqCst);
         true
@@ -148,6 +159,18 @@ mod tests {
         assert!(!signal.lower(), "it is unreadable already");
         signal.raise();
         signal.raise();
+        assert!(is_readable(&signal));
+        assert!(signal.lower() && !is_readable(&signal));
+    }
+
+    #[test]
+    fn a_late_byte_does_not_keep_the_descriptor_readable() {
+        let signal = Signal::default();
+        signal.open().expect("a pipe");
+        assert!(signal.lower());
+        signal.raise();
+        // A reader has emptied the pipe just before the byte came, and takes its next step only now.
+        signal.asleep.store(true, SeqCst);
         assert!(is_readable(&signal));
         assert!(signal.lower() && !is_readable(&signal));
     }

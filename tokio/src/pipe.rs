@@ -1,31 +1,35 @@
 //! Wakes tasks through the pipe of the node, which the runtime watches. Only Unix has this.
+//!
+//! Only the handle reads from the pipe, since it looks at the queues again after it has taken a signal out. A task that
+//! finds the queues empty makes the runtime forget the signals that it had seen before this look, and no later ones.
 
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::task::{Context, Poll, ready};
 
 use bruit::net::{Handle, Incoming};
-use tokio::net::unix::pipe::Receiver;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 
 use crate::look;
 
 /// The pipe through which the node signals that an item waits in one of its queues.
 #[derive(Debug)]
-pub(crate) struct Pipe(Receiver);
+pub(crate) struct Pipe(AsyncFd<OwnedFd>);
 
 impl Pipe {
     pub(crate) fn new(handle: &Handle) -> io::Result<Self> {
-        Receiver::from_owned_fd(handle.readiness()?.as_fd().try_clone_to_owned()?).map(Self)
+        AsyncFd::with_interest(handle.readiness()?.as_fd().try_clone_to_owned()?, Interest::READABLE).map(Self)
     }
 
     /// Waits for the next item. Any number of tasks may do so at the same time.
     pub(crate) async fn next(&self, handle: &Handle) -> Option<Incoming> {
         loop {
             // This fails only if the runtime ends, and then nobody awaits this future any more.
-            self.0.readable().await.ok()?;
+            let mut signal = self.0.readable().await.ok()?;
             match look(handle) {
                 Poll::Ready(incoming) => return incoming,
-                Poll::Pending => self.rest(),
+                Poll::Pending => signal.clear_ready(),
             }
         }
     }
@@ -33,22 +37,13 @@ impl Pipe {
     /// Polls for the next item. Wakes only the task that has called this last.
     pub(crate) fn poll_next(&self, handle: &Handle, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
         loop {
-            if ready!(self.0.poll_read_ready(cx)).is_err() {
+            let Ok(mut signal) = ready!(self.0.poll_read_ready(cx)) else {
                 return Poll::Ready(None); // the runtime ends
-            }
+            };
             match look(handle) {
                 Poll::Ready(incoming) => return Poll::Ready(incoming),
-                Poll::Pending => self.rest(),
+                Poll::Pending => signal.clear_ready(),
             }
         }
-    }
-
-    /// Makes the runtime wait for the next signal. Call this only when the queues are empty, because all tasks that
-    /// read from this node then wait.
-    fn rest(&self) {
-        // Read from the empty pipe, so that the runtime sees that it has to wait. If the node has just signalled again,
-        // this read takes the signal. The runtime then still considers the pipe readable, so the caller looks at the
-        // queues again.
-        let _ = self.0.try_read(&mut [0]);
     }
 }

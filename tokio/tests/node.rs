@@ -1,4 +1,4 @@
-//! Tests nodes in async code. Each test runs on one thread, as `#[tokio::test]` does by default. A future is cancelled
+//! Tests nodes in async code. Most tests run on one thread, as `#[tokio::test]` does by default. A future is cancelled
 //! by dropping it after it was polled once.
 
 use std::future::poll_fn;
@@ -11,7 +11,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown};
-use bruit::{Class, Event, Order, Profile, Topic};
+use bruit::{Class, Event, Order, Profile, Topic, Write};
 use bruit_tokio::Node;
 use futures_core::Stream;
 use tokio::task::coop::unconstrained;
@@ -371,4 +371,59 @@ fn the_helper_thread_needs_no_io_driver() {
         publish(&speaker, 1).await;
         assert_eq!(hear(&listener).await, 1);
     });
+}
+
+/// Changes keys about as fast as several tasks read the changes. So a change often arrives while tasks on other threads
+/// fall asleep. After each burst, a last change must wake one of them, and no timer helps.
+fn readers_on_several_threads_miss_no_wake_up(way: Way) {
+    const READERS: usize = 8;
+    const BURSTS: u32 = 10;
+    const CHANGES: u32 = 250;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(READERS).enable_all().build();
+    let runtime = runtime.expect("a runtime");
+    let node = Arc::new(runtime.block_on(start(way, "alone", &[])));
+    node.handle().watch_prefix(b"k").expect("room");
+    let changes = Arc::new(AtomicU32::new(0));
+    for _ in 0..READERS {
+        let (node, changes) = (Arc::clone(&node), Arc::clone(&changes));
+        runtime.spawn(async move {
+            while node.next().await.is_some() {
+                changes.fetch_add(1, Relaxed);
+            }
+        });
+    }
+    // These threads compete for the lock with which a reader checks for the end of the node. So readers are often held
+    // up just after they have found the queues empty.
+    for _ in 0..4 {
+        let handle = node.handle().clone();
+        std::thread::spawn(move || while !handle.wait_stopped(Duration::ZERO) {});
+    }
+    let write = |key: &[u8], nth: u32| {
+        let write = Write { key, value: Some(&nth.to_le_bytes()), class: Class::Normal, durable: false, ttl: None };
+        node.handle().write(&write).expect("a member may write");
+    };
+    for burst in 0..BURSTS {
+        std::thread::scope(|scope| {
+            for key in [b"k1", b"k2"] {
+                scope.spawn(|| (0..CHANGES).for_each(|nth| write(key, nth)));
+            }
+        });
+        let (before, began) = (changes.load(Relaxed), Instant::now());
+        write(b"k", burst);
+        while changes.load(Relaxed) == before {
+            assert!(began.elapsed() < PATIENCE, "no task was woken after burst {burst}");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+    node.handle().stop();
+}
+
+#[test]
+fn the_pipe_wakes_readers_on_several_threads() {
+    readers_on_several_threads_miss_no_wake_up(Node::new);
+}
+
+#[test]
+fn the_helper_thread_wakes_readers_on_several_threads() {
+    readers_on_several_threads_miss_no_wake_up(Node::with_thread);
 }
