@@ -21,6 +21,7 @@ pub struct Options {
     /// pause for longer without loss.
     ///
     /// Linux grants at most `net.core.rmem_max`, and counts its own overhead for each datagram as part of the buffer.
+    /// If a system refuses the size, as the BSDs do above `kern.ipc.maxsockbuf`, the node asks for less.
     /// [`Info`](super::Info) has the granted size. The buffer is not part of
     /// [`Info::memory_bytes`](super::Info::memory_bytes), because the kernel allocates it as datagrams wait.
     pub recv_buffer: usize,

@@ -16,6 +16,9 @@ use crate::wire::EVENT_LOOP_AT;
 /// The step in which starting several event loops for one node fails, unless the system is Linux.
 const SHARING: &str = "dividing a port among several event loops, which needs Linux";
 
+/// The smallest buffer to ask for, in bytes. It is the lower bound of the options too.
+const BUFFER_MIN: usize = 4_096;
+
 /// A bound socket.
 #[derive(Debug)]
 pub(super) struct BoundSocket {
@@ -64,13 +67,13 @@ impl BoundSocket {
             // Bound to [::] the socket takes IPv4 too, whatever `net.ipv6.bindv6only` says.
             socket.set_only_v6(false).map_err(os("taking IPv4 on an IPv6 socket"))?;
         }
-        let asked = "asking for buffers";
-        socket.set_recv_buffer_size(options.recv_buffer).map_err(os(asked))?;
-        socket.set_send_buffer_size(options.send_buffer).map_err(os(asked))?;
+        ask_for_buffer(options.recv_buffer, |bytes| socket.set_recv_buffer_size(bytes));
+        ask_for_buffer(options.send_buffer, |bytes| socket.set_send_buffer_size(bytes));
         socket.set_nonblocking(true).map_err(os("making the socket non-blocking"))?;
         system::prepare(&socket, family, options.mmsg).map_err(os("setting the options of the socket"))?;
         prepare(&socket)?;
         ending::bind_after(bind, || socket.bind(&bind.into()).map_err(|error| bind_error(bind, error)))?;
+        let asked = "asking for the sizes of the buffers";
         let recv_buffer = socket.recv_buffer_size().map_err(os(asked))?;
         let send_buffer = socket.send_buffer_size().map_err(os(asked))?;
         let socket = UdpSocket::from_std(socket.into());
@@ -82,6 +85,14 @@ impl BoundSocket {
     /// Sets whether fragmentation is forbidden for the next datagrams. The kernel then refuses those that are too long.
     pub(super) fn forbid_fragments(&self, forbid: bool) -> io::Result<()> {
         system::forbid_fragments(&self.socket, self.family, forbid)
+    }
+}
+
+/// Asks for a buffer of `bytes`, and for a quarter less after each refusal. Linux shortens a buffer that is too large, but
+/// the BSDs refuse it. If the system refuses every size, the socket keeps the buffer that it has.
+fn ask_for_buffer(mut bytes: usize, mut ask: impl FnMut(usize) -> io::Result<()>) {
+    while ask(bytes).is_err() && bytes > BUFFER_MIN {
+        bytes = (bytes - bytes / 4).max(BUFFER_MIN);
     }
 }
 
@@ -114,6 +125,24 @@ mod tests {
         assert!(port.recv_buffer > 0 && port.send_buffer > 0);
         let error = open(&port.local_addr.to_string()).expect_err("the port is taken");
         assert!(matches!(error, StartError::PortTaken(at) if at == port.local_addr), "{error}");
+    }
+
+    #[test]
+    fn refused_buffers_are_lowered() {
+        let cases = [
+            (4 << 20, Some(4 << 20), "the limit itself is granted"),
+            (2 << 20, Some(1_769_472), "three steps lower"),
+            (BUFFER_MIN, Some(BUFFER_MIN), "the last step"),
+            (BUFFER_MIN - 1, None, "the system's own size stays"),
+        ];
+        for (limit, expected, why) in cases {
+            let mut granted = None;
+            ask_for_buffer(4 << 20, |bytes| {
+                granted = (bytes <= limit).then_some(bytes);
+                granted.map(drop).ok_or_else(|| io::ErrorKind::OutOfMemory.into())
+            });
+            assert_eq!(granted, expected, "{why}");
+        }
     }
 
     #[test]
