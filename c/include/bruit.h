@@ -175,7 +175,8 @@ typedef struct {
   const char *name;
   // The label of the cluster. Nodes with different labels ignore each other. Default: "default".
   const char *cluster;
-  // The address to listen on. For port 0, the system chooses a port. Default: "0.0.0.0:4100".
+  // The address to listen on. For port 0, the system chooses a port. Default: "0.0.0.0:4100", or "[::]:4100"
+  // if the seeds or the advertised address need IPv6.
   const char *bind;
   // The address at which the other members reach the node. Default: the address to listen on, or the one from
   // which this host sends to a seed.

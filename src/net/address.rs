@@ -59,6 +59,27 @@ pub fn source_towards(bind: SocketAddr, others: &[SocketAddr]) -> Option<SocketA
     Some(addr)
 }
 
+/// Returns the address to listen on for a node whose user has chosen none: `0.0.0.0`, or `[::]` if the node needs IPv6.
+/// It needs IPv6 if it is to advertise an IPv6 address, if all of its seeds have IPv6 addresses, or if this host has
+/// routes only to those that have. Loopback seeds count only if there are no others.
+///
+/// A host that does not need IPv6 does not listen on it, since its firewall may cover only IPv4.
+#[must_use]
+pub fn default_bind(port: u16, advertised: Option<SocketAddr>, seeds: &[SocketAddr]) -> SocketAddr {
+    let (v4, v6) = (SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)));
+    let elsewhere: Vec<SocketAddr> = seeds.iter().copied().filter(|seed| !seed.ip().is_loopback()).collect();
+    let seeds = if elsewhere.is_empty() { seeds } else { &elsewhere };
+    let needs_v6 = if advertised.is_some_and(|addr| !reaches(v4, addr)) {
+        true
+    } else if seeds.iter().any(|seed| reaches(v4, *seed)) {
+        source_towards(v4, seeds).is_none() && source_towards(v6, seeds).is_some()
+    } else {
+        !seeds.is_empty()
+    };
+    // A kernel without IPv6 refuses the socket.
+    if needs_v6 && UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok() { v6 } else { v4 }
+}
+
 /// Returns the address from which this host sends to `other`, with any port.
 fn route_source(other: SocketAddr) -> Option<SocketAddr> {
     let any: IpAddr = if other.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

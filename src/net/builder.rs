@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 
-use super::address::source_towards;
+use super::address::{default_bind, source_towards};
 use super::error::StartError;
 use super::event_loop::fresh_boot;
 use super::handle::Handle;
@@ -41,6 +41,8 @@ pub struct Builder {
     seeds: Vec<SocketAddr>,
     params: Option<Params>,
     options: Options,
+    /// Whether the program has chosen the address to listen on.
+    is_bound: bool,
     loops: Loops,
     leaves: bool,
 }
@@ -60,14 +62,17 @@ impl Builder {
             seeds: Vec::new(),
             params: None,
             options: Options::default(),
+            is_bound: false,
             loops: Loops::ONE,
             leaves: true,
         })
     }
 
-    /// Sets the address and port to listen on. Default: `0.0.0.0:4100`. For port 0, the system chooses a port.
+    /// Sets the address and port to listen on. For port 0, the system chooses a port.
+    ///
+    /// Default: `0.0.0.0:4100`, or `[::]:4100` if the seeds or the advertised address [need IPv6](default_bind).
     pub fn bind(mut self, addr: SocketAddr) -> Self {
-        self.options.bind = addr;
+        (self.options.bind, self.is_bound) = (addr, true);
         self
     }
 
@@ -128,6 +133,7 @@ impl Builder {
     /// Sets the options of the socket and the event loop. They include the address to listen on, so call
     /// [`Builder::bind`] after this method, not before it.
     pub fn options(mut self, options: Options) -> Self {
+        self.is_bound = options.bind != Options::default().bind;
         self.options = options;
         self
     }
@@ -161,15 +167,19 @@ impl Builder {
             None => Params::try_from(Config::default())?,
         };
         let tags: Vec<(&str, &str)> = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        let mut options = self.options.clone();
+        if !self.is_bound {
+            options.bind = default_bind(options.bind.port(), self.advertised, &self.seeds);
+        }
         let identity = Identity {
             name: self.name,
             cluster: &self.cluster,
-            addr: self.advertised.map_or_else(|| reachable(self.options.bind, &self.seeds), Ok)?,
+            addr: self.advertised.map_or_else(|| reachable(options.bind, &self.seeds), Ok)?,
             boot: fresh_boot()?,
             zone: &self.zone,
             tags: &tags,
         };
-        let handle = start_with(self.loops, params, &identity, &self.seeds, &self.options)?;
+        let handle = start_with(self.loops, params, &identity, &self.seeds, &options)?;
         handle.0.leaves.store(self.leaves, Relaxed);
         Ok(handle)
     }

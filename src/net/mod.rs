@@ -74,7 +74,7 @@ mod waiter;
 mod waiting;
 mod waker;
 
-pub use address::{reaches, source_towards};
+pub use address::{default_bind, reaches, source_towards};
 pub use advertised::SetAddrError;
 pub use builder::Builder;
 pub use deliveries::{Delivery, Rumor, RumorReader};
@@ -90,6 +90,14 @@ pub use options::{BATCH_MAX, Options};
 pub use readiness::Readiness;
 pub use state::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
 pub use stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
-pub use system::forget_start;
 pub use tags::SetTagsError;
 pub use waiter::Waiter;
+
+/// Does nothing.
+///
+/// # Errors
+/// Never.
+#[deprecated(note = "remove the call: the kernel reclaims unused pages of a program by itself")]
+pub const fn forget_start() -> std::io::Result<()> {
+    Ok(())
+}

@@ -158,7 +158,24 @@ fn wrong_names_are_refused_at_once() {
 #[test]
 fn errors_name_the_missing_route() {
     let seed = "[::1]:9".parse().expect("an address");
-    let builder = Builder::new("a").expect("a name").seed(seed);
+    let builder = Builder::new("a").expect("a name").bind(([0, 0, 0, 0], 0).into()).seed(seed);
     let error = builder.start().expect_err("an IPv4 socket cannot reach the seed").to_string();
     assert!(error.contains("no route leads from 0.0.0.0 to a seed"), "{error}");
+}
+
+#[test]
+fn the_default_address_follows_the_family_of_the_seeds() {
+    let at = |text: &str| text.parse::<std::net::SocketAddr>().expect("an address");
+    let cases: [(Option<&str>, &[&str], &str); 6] = [
+        (None, &[], "0.0.0.0:7"),
+        (None, &["127.0.0.1:9"], "0.0.0.0:7"),
+        (None, &["[::ffff:127.0.0.1]:9"], "0.0.0.0:7"),
+        (None, &["[::1]:9", "127.0.0.1:9"], "0.0.0.0:7"),
+        (None, &["[::1]:9"], "[::]:7"),
+        (Some("[::1]:7"), &["127.0.0.1:9"], "[::]:7"),
+    ];
+    for (advertised, seeds, expected) in cases {
+        let seeds: Vec<_> = seeds.iter().map(|seed| at(seed)).collect();
+        assert_eq!(bruit::net::default_bind(7, advertised.map(at), &seeds), at(expected), "{advertised:?} {seeds:?}");
+    }
 }

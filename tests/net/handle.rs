@@ -308,6 +308,19 @@ fn one_socket_serves_ipv4_and_ipv6() {
 }
 
 #[test]
+fn members_of_another_family_are_accused_only_when_silent() {
+    let both = Options { bind: addr("[::]:0"), ..options() };
+    let a = net::start(params(), &identity("a", addr("[::1]:0")), &[], &both).expect("loopback has IPv6");
+    let b = start("b", &[SocketAddr::from(([127, 0, 0, 1], a.addr().port()))], &options());
+    let counter = |name: &str| b.stats().counters.iter().find(|(of, _)| *of == name).expect("a counter").1;
+    until("b has probed a several times", || counter("probes") >= 4);
+    assert!(io(&b.stats(), "lost_family") > 0);
+    assert_eq!(counter("accusations"), 0);
+    a.stop();
+    until("b notices the crash", || b.members().iter().any(|member| member.state == State::Dead));
+}
+
+#[test]
 fn start_errors_say_what_to_change() {
     let a = start("a", &[], &options());
     let taken = try_start("b", &[], &Options { bind: a.local_addr(), ..options() }).expect_err("taken");

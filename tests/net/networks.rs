@@ -114,6 +114,17 @@ fn members_reunite_after_an_outage() {
 }
 
 #[test]
+fn builders_need_no_address_on_hosts_with_only_ipv6() {
+    let Some([a, b]) = Host::several(&["ip"]) else { return };
+    a.join(&b, "eth0", 1_500, [&["fd00::1/64"], &["fd00::2/64"]]);
+    let at: SocketAddr = "[fd00::1]:4100".parse().expect("an address");
+    let builder = |name| net::Builder::new(name).expect("a name");
+    let first = a.run(move || builder("a").advertise(at).start().expect("a free port"));
+    let second = b.run(move || builder("b").seed(at).start().expect("a route to the seed"));
+    until("both see both", || alive(&first) == 2 && alive(&second) == 2);
+}
+
+#[test]
 fn blocking_one_destination_affects_no_other() {
     let Some([a, b]) = Host::several(&["ip", "nft"]) else { return };
     a.join(&b, "eth0", 1_500, [&["10.0.0.1/24"], &["10.0.0.2/24", "10.0.0.3/24"]]);

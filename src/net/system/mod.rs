@@ -6,7 +6,6 @@
 //! | a peer's closed port | is reported with its address | is not reported |
 //! | a datagram that must stay whole | can be sent | cannot, so datagrams have at most 1,200 bytes |
 //! | several event loops can share a port | yes | no |
-//! | memory that the program needed only while it started | can be released | stays |
 //!
 //! With [`Options::mmsg`](super::Options::mmsg) off, Linux sends and receives by the same code as the other systems.
 
@@ -20,8 +19,6 @@ mod other;
 use core::net::{IpAddr, SocketAddr};
 
 pub(super) use errors::{SendError, refuses_calls};
-#[cfg(target_os = "linux")]
-pub use linux::forget_start;
 #[cfg(all(test, target_os = "linux"))]
 pub(super) use linux::sandbox;
 #[cfg(target_os = "linux")]
@@ -29,8 +26,6 @@ pub(super) use linux::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, pin, prepare, refuses_segments, share_port,
     since_boot,
 };
-#[cfg(not(target_os = "linux"))]
-pub use other::forget_start;
 #[cfg(not(target_os = "linux"))]
 pub(super) use other::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, pin, prepare, refuses_segments, share_port,

@@ -102,14 +102,6 @@ pub(in super::super) fn since_boot() -> Duration {
     FIRST.get_or_init(std::time::Instant::now).elapsed()
 }
 
-/// Does nothing. On Linux, this function releases the memory pages that hold the program's file and its libraries.
-///
-/// # Errors
-/// Never.
-pub const fn forget_start() -> io::Result<()> {
-    Ok(())
-}
-
 /// Refuses to let several event loops share a port.
 pub(in super::super) fn share_port<T>(_socket: &T) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())

@@ -18,6 +18,7 @@
 //! - `ring_watch`: chooses the members to probe, so that each is watched by its neighbours.
 //! - `probes`: sends direct pings, then asks helpers for indirect ones.
 //! - `indirect_probes`: sends pings for other members.
+//! - `families`: spares members to whose address family this node cannot send.
 //! - `suspicions`: declares suspects dead, and refutes claims about this node.
 //! - `reachability`: checks the address that this node advertises.
 //!
@@ -38,6 +39,7 @@ mod admission;
 mod announcements;
 mod anti_entropy;
 mod copies;
+mod families;
 mod far_round_trips;
 mod fingerprint;
 mod indirect_probes;

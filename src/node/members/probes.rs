@@ -178,6 +178,9 @@ impl Members {
     /// the network between them and this node. So this node first asks other helpers, once.
     fn fail_probe(&mut self, cx: &mut Context, index: u32) {
         let Some(probe) = self.probes.get(index).copied() else { return };
+        if self.is_beyond_family(cx, probe.target) {
+            return self.end_probe(cx, index);
+        }
         let repeats = cx.params.helper_rounds > 1 && !probe.asked_second_group;
         if repeats && !probe.all_helpers_nacked() && !probe.port_closed {
             if let Some(probe) = self.probes.get_mut(index) {

@@ -28,7 +28,8 @@ pub struct Args {
     /// The node's name, unique in the cluster [default: the host's name]
     #[arg(long)]
     name: Option<String>,
-    /// The address to listen on. The port is 4100 if none is given [default: 0.0.0.0:4100]
+    /// The address to listen on. The port is 4100 if none is given [default: 0.0.0.0:4100, or [::]:4100 if
+    /// the host or the seeds have only IPv6]
     #[arg(long, value_name = "IP:PORT", value_parser = <SocketAddr as Setting>::from_text)]
     bind: Option<SocketAddr>,
     /// The address at which other members reach this node. Without it, the agent chooses an address, and corrects it

@@ -13,7 +13,6 @@ use mio::net::UdpSocket;
 
 use super::super::one_by_one;
 use super::control::{self, SegmentLength};
-use super::mappings;
 use super::name::RawName;
 use super::{Arrived, Calls, Departing};
 
@@ -359,19 +358,6 @@ pub(in super::super::super) fn pin(nth: usize) -> io::Result<()> {
     // SAFETY: the pointer and length describe `one`, which lives until the call returns.
     let done = unsafe { libc::sched_setaffinity(0, len, &raw const one) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-}
-
-/// Releases the memory pages of mapped files, as far as this process has not changed them and cannot change them.
-pub(super) fn forget_unwritten() -> io::Result<()> {
-    for range in mappings::unmodified(&std::fs::read_to_string("/proc/self/smaps")?) {
-        // SAFETY: the kernel says that the range is a private mapping of a file, that this process has no page of its
-        // own there, and that it cannot write one. Whatever is read there after this call comes from the same file.
-        let done = unsafe { libc::madvise(range.start as *mut c_void, range.len(), libc::MADV_DONTNEED) };
-        if done != 0 {
-            return Err(io::Error::last_os_error());
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

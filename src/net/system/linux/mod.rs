@@ -4,7 +4,6 @@
 mod calls;
 mod control;
 mod error_queue;
-mod mappings;
 mod name;
 
 use std::io;
@@ -20,7 +19,6 @@ use super::{Arrived, Calls, Departing, Failure};
 pub(in super::super) use calls::sandbox;
 pub(in super::super) use calls::{Messages, deliver_by, pin, since_boot};
 pub(in super::super) use error_queue::ErrorQueue;
-pub use mappings::forget_start;
 
 /// Sets the options that the event loop relies on, before the socket is bound. `joins` says whether the kernel may join
 /// datagrams.

@@ -1,4 +1,5 @@
-//! Chooses the address that this node advertises to the other members. This is the first of the following that exists:
+//! Chooses the address on which this node listens, and the one that it advertises to the other members. The latter is
+//! the first of the following that exists:
 //!
 //! 1. The address that the user has configured.
 //! 2. The address to which the socket is bound, if it is bound to a single one.
@@ -7,7 +8,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use bruit::net::{reaches, source_towards};
+use bruit::net::{default_bind, reaches, source_towards};
 
 use super::interfaces::Interfaces;
 
@@ -19,6 +20,15 @@ pub struct Advertised {
     /// Whether the address is a loopback address because no better one was found. A better one may appear when the
     /// network is up.
     pub is_makeshift: bool,
+}
+
+/// Chooses the address to listen on if the user has configured none: `[::]` if IPv6 is needed, and `0.0.0.0` otherwise.
+/// `asked` is the address that the user has configured to advertise.
+pub fn choose_bind(host: &Interfaces, port: u16, asked: Option<SocketAddr>, seeds: &[SocketAddr]) -> SocketAddr {
+    // An IPv4 seed on another host is worth waiting for: the host may get its IPv4 address later than its IPv6 address.
+    let expects_v4 = seeds.iter().any(|seed| seed.is_ipv4() && !host.have(seed.ip()));
+    let only_v6 = host.outward(true).filter(|_| host.outward(false).is_none() && !expects_v4);
+    default_bind(port, asked.or(only_v6.map(|ip| SocketAddr::new(ip, port))), seeds)
 }
 
 /// Chooses the address to advertise. `asked` is the address that the user has configured.
@@ -106,6 +116,19 @@ mod tests {
         }
         let alone = choose(&host(&["127.0.0.1"]), any, None, &[]);
         assert_eq!(alone, Advertised { addr: at("127.0.0.1:4100"), is_makeshift: true });
+    }
+
+    #[test]
+    fn only_hosts_without_ipv4_listen_on_ipv6() {
+        let cases: [(&[&str], &str); 4] = [
+            (&["127.0.0.1", "::1", "fe80::1"], "0.0.0.0:7"),
+            (&["10.0.0.9"], "0.0.0.0:7"),
+            (&["10.0.0.9", "fd00::9"], "0.0.0.0:7"),
+            (&["127.0.0.1", "fd00::9"], "[::]:7"),
+        ];
+        for (addresses, bind) in cases {
+            assert_eq!(choose_bind(&host(addresses), 7, None, &[]), at(bind), "{addresses:?}");
+        }
     }
 
     #[test]

@@ -18,6 +18,7 @@ mod connection;
 mod departures;
 mod event_program;
 mod examine;
+mod families;
 mod gate;
 mod http;
 pub mod interfaces;
@@ -62,7 +63,7 @@ use std::time::{Duration, Instant};
 use bruit::net::{self, Delivery, Handle, Options, StartError};
 use bruit::seal::Sealing;
 use bruit::{Event, JoinRefusal, Notice, Params, Profile};
-use bruit_config::{Resolved, Settings};
+use bruit_config::{Origin, Resolved, Settings};
 use bruit_terminal::failure::{Code, Failure};
 use serde_json::Value;
 
@@ -74,6 +75,7 @@ use crate::sockets;
 use advertising::Advertising;
 use departures::Departures;
 use examine::Examiner;
+use families::Families;
 use gate::Gate;
 use interfaces::Interfaces;
 use key_watch::KeyWatch;
@@ -147,6 +149,7 @@ struct Shared {
     names: Names,
     seeds: Seeds,
     advertising: Advertising,
+    families: Families,
     main: Sender<Message>,
     ended: Arc<AtomicBool>,
 }
@@ -246,7 +249,11 @@ impl Agent {
         (main, inbox): (Sender<Message>, Receiver<Message>),
     ) -> Result<Self, Failure> {
         listening.gate.start();
-        let settings = resolved.settings.clone();
+        let mut settings = resolved.settings.clone();
+        if matches!(resolved.origin("bind"), Origin::Default) {
+            let port = settings.bind.port();
+            settings.bind = address::choose_bind(&Interfaces::now(), port, settings.advertise, &found.addrs);
+        }
         let advertised = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &found.addrs);
         let addrs = seeds::usable(&found.addrs, &settings, advertised.addr, &log);
         let ended = Arc::new(AtomicBool::new(false));
@@ -258,6 +265,7 @@ impl Agent {
             handle,
             seeds,
             advertising: Advertising::new(&settings, &advertised, &found.addrs),
+            families: Families::default(),
             profile: settings.profile,
             loops: settings.loops.count(),
             recv_buffer: settings.net.recv_buffer,
@@ -308,6 +316,8 @@ impl Agent {
         thread("rumors", move || listen(&listened)).map_err(no_thread)?;
         seeds::keep_resolving(&settings, &addrs, orders, &shared, &log)?;
         advertising::follow(&shared, &log).map_err(no_thread)?;
+        // A reload compares with the configured address, not with the chosen one.
+        settings.bind = resolved.settings.bind;
         Ok(Self { args, settings, shared, log, inbox, _listening: listening })
     }
 
@@ -332,9 +342,6 @@ impl Agent {
                 Ok(Message::Event(Event::Joined { .. })) => {
                     give_up = None;
                     systemd::joined();
-                    // Free the memory of code that is needed only at the start. The agent works as before if this
-                    // fails.
-                    let _ = net::forget_start();
                 }
                 Ok(Message::Event(Event::JoinRefused { reason, by })) if give_up.is_some() => {
                     break Err(refused(reason, by));
@@ -393,9 +400,10 @@ fn not_started(error: StartError) -> Failure {
 
 /// Returns the warning that this host has only a loopback address to advertise.
 fn without_network(host: &Interfaces, addr: SocketAddr) -> String {
-    if addr.is_ipv4() && host.outward(true).is_some() {
+    if addr.is_ipv4() {
+        let missing = if host.outward(true).is_some() { "IPv4 address" } else { "network" };
         return format!(
-            "this host has no IPv4 address yet, so the agent advertises {addr} until there is one; if the network has \
+            "this host has no {missing} yet, so the agent advertises {addr} until there is one; if the network has \
              only IPv6, use --bind [::]"
         );
     }
@@ -462,6 +470,9 @@ fn hear(shared: &Shared, log: &Log) {
         log.event(level, event.name(), event::fields(&event), &sentence);
         count_at = count_at.or_else(|| shared.standings.count_after(&event));
         shared.partitions.note(&event);
+        if let Event::Up(member) = &event {
+            shared.families.note_up(member.addr, &shared.handle, log);
+        }
         // The set of members that have announced their departure can change without a reported change of a key: when
         // this node joins and copies all keys, and when a member that has made an announcement is gone.
         let has_announced = |id| shared.departures.announced().contains(id);

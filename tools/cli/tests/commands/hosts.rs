@@ -450,6 +450,34 @@ fn tentative_ipv6_addresses_are_advertised() {
 }
 
 #[test]
+fn hosts_with_only_ipv6_join_with_the_defaults() {
+    let Some(hosts) = Hosts::new("only-six", 3) else { return };
+    // The first has no seed, the second an IPv6 seed, and the third a seed with addresses of both families.
+    let seeds: [&[&str]; 3] = [&[], &["--join", "fd00::1"], &["--join", "both"]];
+    hosts.names(3, "10.77.0.1 both\nfd00::1 both\n");
+    let agents = [1, 2, 3].map(|host| {
+        hosts.on(host, &["addr", "add", &format!("fd00::{host}/64"), "dev", "eth0", "nodad"]);
+        hosts.on(host, &["link", "set", "eth0", "up"]);
+        let agent = hosts.start(host, &format!("n{host}"), seeds[usize::from(host) - 1]);
+        assert_eq!(agent.started["addr"], format!("[fd00::{host}]:4100"));
+        agent
+    });
+    agents.iter().for_each(|agent| agent.waits_for("3"));
+}
+
+#[test]
+fn members_of_another_family_are_explained() {
+    let Some(hosts) = Hosts::connected("families", 2) else { return };
+    hosts.on(1, &["addr", "add", "fd00::1/64", "dev", "eth0", "nodad"]);
+    let _both = hosts.start(1, "both", &["--advertise", "fd00::1"]);
+    let mut four = hosts.start(2, "four", &["--join", "10.77.0.1"]);
+    let line = four.log("address_family").to_string();
+    assert!(line.contains("IPv6 addresses of both") && line.contains("--advertise"), "{line}");
+    let address = said(&four.ask(&["doctor", "--local", "--json"]), "address");
+    assert!(address.contains("IPv6 addresses of both") && address.contains("--bind [::]"), "{address}");
+}
+
+#[test]
 fn link_local_members_reach_each_other() {
     let Some(hosts) = Hosts::connected("link", 2) else { return };
     for host in [1, 2] {

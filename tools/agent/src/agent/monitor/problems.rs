@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bruit::Event;
 use bruit_terminal::output::{count, micros, named};
 
+use super::super::families;
 use super::snapshot::Snapshot;
 use super::{Monitor, Recent, lock};
 use crate::status::{Line, Problem, SeedName, Severity, Status};
@@ -98,6 +99,9 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     if let Some(advice) = &unreachable {
         let text = format!("Members cannot reach this agent at {}, the address that it advertises", status.agent.addr);
         found.add(Severity::Critical, "unreachable", text, advice);
+    }
+    if let Some(mismatch) = families::mismatch(snapshot.info.local_addr, snapshot.info.addr, &snapshot.members) {
+        found.add(Severity::Critical, "address_family", mismatch.text, mismatch.advice);
     }
     of_agent(status, obstacle.map(|(_, remedy)| *remedy), &mut found);
     of_seeds(&status.seed_names, Severity::Warning, &mut found);

@@ -25,7 +25,11 @@ pub fn checks(status: &Status) -> Vec<Check> {
             Some(format!("the agent is a member of the cluster {}", agent.cluster)),
         ),
         ("resolver", &["unresolved", "slow_resolver"], resolved(status)),
-        ("address", &["unreachable"], with_node(format!("no member has reported that it cannot reach {}", agent.addr))),
+        (
+            "address",
+            &["unreachable", "address_family"],
+            with_node(format!("no member has reported that it cannot reach {}", agent.addr)),
+        ),
         ("name", &["name_conflict"], with_node(format!("no other agent is known to be called {}", agent.name))),
         (
             "members",
