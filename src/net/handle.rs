@@ -42,7 +42,7 @@ use crate::seal::Sealing;
 /// the reader uses the values that were published last.
 const FIGURES_WITHIN: Duration = Duration::from_millis(100);
 /// The time that a command waits for its answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Controls a running node. Cheap to clone. When the last clone is dropped the node ends, as by [`Handle::stop`]. A
 /// node that a [`Builder`](super::Builder) has started leaves the cluster first.

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
+use crossbeam_channel::{Receiver, SendTimeoutError, Sender, TryRecvError};
 
 use super::encode::In;
 use super::{Change, SharedKey, Surveyed, Value};
@@ -11,7 +11,7 @@ use crate::class::Class;
 use crate::id::NodeId;
 use crate::merge_rule::MergeRule;
 use crate::net::error::CommandError;
-use crate::net::handle::receive;
+use crate::net::handle::{ANSWER_WITHIN, receive};
 use crate::net::stats::{Suspicion, Zone};
 use crate::net::waiting::take_within;
 use crate::node::{Estimate, SharedOp, SharedWrite, Write};
@@ -276,9 +276,11 @@ impl Client {
     ) -> Result<(Option<u32>, Vec<u8>), CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
         let call = Call { ask, said: said.concat(), room: Vec::with_capacity(room), reply };
-        self.calls.try_send(call).map_err(|error| match error {
-            TrySendError::Full(_) => CommandError::QueueFull,
-            TrySendError::Disconnected(_) => CommandError::Stopped,
+        // Wait for room, because each caller waits for its answer anyway. Otherwise, many threads that read after the
+        // same change would make the calls of all other threads fail.
+        self.calls.send_timeout(call, ANSWER_WITHIN).map_err(|error| match error {
+            SendTimeoutError::Timeout(_) => CommandError::QueueFull,
+            SendTimeoutError::Disconnected(_) => CommandError::Stopped,
         })?;
         wake();
         let Answer { result, room, .. } = receive(&answer)?;
