@@ -22,7 +22,8 @@ pub(crate) fn sealing(file: Option<&str>, text: Option<&str>) -> Result<Option<S
         (None, Some(text)) => ("config.key", Zeroizing::new(text.to_owned())),
         (Some(file), None) => (file, read(file)?),
     };
-    let keys = parse(&text).map_err(|wrong| fail(BRUIT_INVALID, format_args!("{from}: {wrong}")))?;
+    let keys = parse(text.trim_start_matches('\u{feff}'))
+        .map_err(|wrong| fail(BRUIT_INVALID, format_args!("{from}: {wrong}")))?;
     Ok(Some(Sealing::new(keys)))
 }
 
@@ -37,7 +38,9 @@ fn read(path: &str) -> Result<Zeroizing<String>, bruit_status> {
         return Err(invalid(&"others may read it; run `chmod 600`, and replace the key if they may have done so"));
     }
     // There is room for the longest file. A text that grows would leave copies of the keys in memory.
-    let mut text = Zeroizing::new(String::with_capacity(LEN_MAX as usize));
-    file.take(LEN_MAX).read_to_string(&mut text).map_err(|error| invalid(&error))?;
+    let mut text = Zeroizing::new(String::with_capacity(LEN_MAX as usize + 1));
+    if file.take(LEN_MAX + 1).read_to_string(&mut text).map_err(|error| invalid(&error))? as u64 > LEN_MAX {
+        return Err(invalid(&format_args!("it has more than {LEN_MAX} bytes; `bruit keygen FILE` makes a key file")));
+    }
     Ok(text)
 }

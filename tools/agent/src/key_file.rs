@@ -1,20 +1,21 @@
 //! Reads the file with the keys that all agents of a cluster share. `key_text.rs` has the format of its text.
 
-use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::Read;
 use std::path::Path;
 
 use bruit::seal::{Keyring, Sealing};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::Input;
 use bruit_terminal::text;
 use zeroize::Zeroizing;
 
 pub use crate::key_text::{parse, write};
 use crate::private_file;
 
-/// The greatest length of a key file in bytes. A longer file is no key file.
-const LEN_MAX: u64 = 64 << 10;
+/// A key file. One with four keys has 400 bytes.
+const KEY_FILE: Input<'_> =
+    Input { what: "key file", max: 64 << 10, advice: "`bruit keygen FILE` makes a key file", code: Code::Invalid };
 
 /// Returns the keys with which the agent encrypts its datagrams, and how it uses them. Returns `None` if it has no key
 /// file.
@@ -43,21 +44,16 @@ pub fn read(path: &Path) -> Result<Keyring, Failure> {
 /// [`Code::Invalid`] if others could have read the file, or if it is no text.
 pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     let name = path.display();
+    let mut opened = KEY_FILE.open(path)?;
+    // Read first: a device or a file of another kind must not get the advice to change its mode.
+    let text = text_of(&mut opened, &name.to_string())?;
     let invalid = |what: String| Failure::new(Code::Invalid, what);
-    let unreadable = |error: io::Error| {
-        let advice = match error.kind() {
-            ErrorKind::PermissionDenied => "run the command as root, or as the owner of the file",
-            _ => "`bruit keygen FILE` makes a key file",
-        };
-        invalid(format!("cannot read the key file {name}: {error}")).advise(advice)
-    };
-    let file = File::open(path).map_err(unreadable)?;
-    let about = file.metadata().map_err(unreadable)?;
-    if let Some(mode) = private_file::exposing_mode(&about) {
+    let about = opened.file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
+    if let Some(mode) = private_file::exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
         return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))
             .advise(format_args!("run `chmod 600 {name}`, and replace the key if others may have read it")));
     }
-    text_of(file, &name.to_string())
+    Ok(text)
 }
 
 /// Reads the text of a key file from a stream, which is called `name` in error messages.
@@ -67,11 +63,7 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
 pub fn text_of(stream: impl Read, name: &str) -> Result<Zeroizing<String>, Failure> {
     let invalid = |what: String| Failure::new(Code::Invalid, what);
     // There is room for the longest file. A vector that grows would leave copies of the keys in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(LEN_MAX as usize + 1));
-    let read = stream.take(LEN_MAX + 1).read_to_end(&mut bytes);
-    read.map_err(|error| invalid(format!("cannot read {name}: {error}")))?;
-    if bytes.len() as u64 > LEN_MAX {
-        return Err(invalid(format!("{name} is too long for a key file")));
-    }
+    let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_FILE.max + 1));
+    KEY_FILE.read_into(stream, name, &mut bytes)?;
     Ok(Zeroizing::new(text::decode(&bytes).map_err(|wrong| invalid(format!("{name}: {wrong}")))?))
 }

@@ -1,8 +1,10 @@
 //! Reads a configuration file in TOML. It keeps the line of every key, and reports unknown keys.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::Input;
 use bruit_terminal::output::count;
 use bruit_terminal::text;
 use toml::de::{DeTable, DeValue, Error};
@@ -12,6 +14,17 @@ use super::nearest;
 
 /// The most mistakes to report. A file that is no configuration at all has a mistake on each line.
 const MISTAKES_MAX: usize = 20;
+/// The most unknown keys to report.
+const UNKNOWN_MAX: usize = 100;
+/// The most characters of a line that a message repeats.
+const QUOTED_MAX: usize = 200;
+/// A configuration file. One with all keys and their comments has a few thousand bytes.
+const CONFIGURATION: Input<'_> = Input {
+    what: "configuration",
+    max: 1 << 20,
+    advice: "check that --config or BRUIT_CONFIG names the TOML file with the agent's settings",
+    code: Code::Invalid,
+};
 
 /// The contents of a configuration file.
 #[derive(Debug, Default)]
@@ -38,11 +51,9 @@ pub struct Entry<'t> {
 /// Reads a file.
 ///
 /// # Errors
-/// [`Code::Invalid`] if the file cannot be read.
+/// [`Code::Invalid`] if the file cannot be read, or is too long.
 pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| {
-        Failure::new(Code::Invalid, format_args!("cannot read the configuration {}: {error}", path.display()))
-    })
+    CONFIGURATION.read(path)
 }
 
 /// Returns the text in a file with these bytes.
@@ -61,30 +72,33 @@ pub fn decode(bytes: &[u8], path: &Path) -> Result<String, Failure> {
 pub fn parse<'t>(text: &'t str, path: &Path) -> Result<File<'t>, Failure> {
     let mut file = File { name: path.display().to_string(), ..File::default() };
     let (table, errors) = DeTable::parse_recoverable(text);
+    let ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
     if errors.is_empty() {
-        file.collect(text, "", table.into_inner());
+        file.collect(&ends, "", table.into_inner());
         return Ok(file);
     }
-    let mut mistakes: Vec<(usize, String)> = errors.iter().map(|error| not_toml(text, error)).collect();
-    mistakes.sort();
     // One mistake often causes a second error on the same line.
-    mistakes.dedup_by_key(|(line, _)| *line);
+    let mut mistakes: BTreeMap<usize, Vec<&Error>> = BTreeMap::new();
+    for error in &errors {
+        mistakes.entry(line_of(&ends, error.span().unwrap_or_default().start)).or_default().push(error);
+    }
     let more = mistakes.len().saturating_sub(MISTAKES_MAX);
-    let mut lines: Vec<String> =
-        mistakes.iter().take(MISTAKES_MAX).map(|(line, what)| format!("{}:{line}: {what}", file.name)).collect();
+    let message = |(line, errors): (&usize, &Vec<&Error>)| {
+        let what = errors.iter().take(MISTAKES_MAX).map(|error| not_toml(text, *line, error)).min();
+        format!("{}:{line}: {}", file.name, what.unwrap_or_default())
+    };
+    let mut lines: Vec<String> = mistakes.iter().take(MISTAKES_MAX).map(message).collect();
     if more > 0 {
         lines.push(format!("{}: and {} with mistakes", file.name, count(more, "more line")));
     }
     Err(Failure::new(Code::Invalid, lines.join("\n")))
 }
 
-/// Returns the line of a syntax error and a message about it.
-fn not_toml(text: &str, error: &Error) -> (usize, String) {
-    let span = error.span().unwrap_or_default();
-    let line = line_of(text, span.start);
-    let whole = text.lines().nth(line - 1).unwrap_or_default().trim();
-    let part = text.get(span).unwrap_or_default();
-    let what = match error.message() {
+/// Returns a message about a syntax error in this line.
+fn not_toml(text: &str, line: usize, error: &Error) -> String {
+    let whole = shortened(text.lines().nth(line - 1).unwrap_or_default().trim());
+    let part = shortened(text.get(error.span().unwrap_or_default()).unwrap_or_default());
+    match error.message() {
         "duplicate key" if whole.starts_with('[') => {
             format!("`{whole}` appears twice; put all its keys below the first one")
         }
@@ -93,20 +107,28 @@ fn not_toml(text: &str, error: &Error) -> (usize, String) {
             format!("`{part}` must be in quotes: \"{part}\"")
         }
         message => format!("`{whole}` is not TOML: {message}"),
-    };
-    (line, what)
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.char_indices().nth(QUOTED_MAX).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
 }
 
 impl<'t> File<'t> {
-    fn collect(&mut self, text: &str, prefix: &str, table: DeTable<'t>) {
+    fn collect(&mut self, ends: &[usize], prefix: &str, table: DeTable<'t>) {
         for (key, value) in table {
-            let line = line_of(text, key.span().start);
-            let path = format!("{prefix}{}", key.get_ref());
+            let line = line_of(ends, key.span().start);
+            let path = format!("{prefix}{}", shortened(key.get_ref()));
             match (KEYS.iter().find(|k| k.path == path), value.into_inner()) {
                 (Some(key), value) => self.entries.push(Entry { key, line, value }),
+                (None, _) if self.unknown.len() > UNKNOWN_MAX => {}
+                (None, _) if self.unknown.len() == UNKNOWN_MAX => {
+                    self.unknown
+                        .push((line, format!("more than {UNKNOWN_MAX} keys are unknown; check the name of the file")));
+                }
                 (None, DeValue::Table(inner)) => match unknown_table(&path, &inner) {
                     Some(what) => self.unknown.push((line, what)),
-                    None => self.collect(text, &format!("{path}."), inner),
+                    None => self.collect(ends, &format!("{path}."), inner),
                 },
                 (None, _) => self.unknown.push((line, unknown(&path))),
             }
@@ -149,6 +171,7 @@ fn unknown(path: &str) -> String {
     format!("unknown key `{path}`; {hint}")
 }
 
-fn line_of(text: &str, at: usize) -> usize {
-    text.as_bytes().iter().take(at).filter(|&&b| b == b'\n').count() + 1
+/// Returns the line of an offset, counted from 1. `ends` has the offsets of all line breaks.
+fn line_of(ends: &[usize], at: usize) -> usize {
+    ends.partition_point(|end| *end < at) + 1
 }

@@ -29,6 +29,8 @@ const LAST_SECOND: u64 = 253_402_300_799;
 const OBSOLETE_PACKET: u32 = 2;
 /// The length of a pcapng block without a body: its type, and its length at both ends.
 const BLOCK_MIN: u32 = 12;
+/// The most interfaces in one section of a capture.
+const INTERFACES_MAX: usize = 4_096;
 /// The size of the read buffer. It holds the longest packet that tcpdump and Wireshark capture, and a section header.
 const BUFFER: usize = 512 << 10;
 
@@ -127,6 +129,10 @@ impl Capture {
                 Err(_) => return Err(damaged(at)),
             };
             self.reader.consume(len);
+            if self.section.interfaces.len() > INTERFACES_MAX {
+                let cause = format!("the capture describes more than {INTERFACES_MAX} interfaces at byte {at}");
+                return Err(Failure::new(Code::Failed, cause).advise("capture on fewer interfaces, or with `-i any`"));
+            }
             match found {
                 Some(found) if found.is_empty() => self.skipped += 1,
                 Some(found) => self.ready = found,

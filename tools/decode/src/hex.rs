@@ -1,9 +1,18 @@
 //! Reads datagrams from hexadecimal digits, one datagram per line. A line may begin with `0x`, and may contain white
 //! space and colons anywhere. `#` begins a comment.
 
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::Input;
+
+/// A line. The longest datagram fits, with several separators for each byte.
+const LINE: Input<'_> = Input {
+    what: "datagram",
+    max: 1 << 20,
+    advice: "give a packet capture, or hexadecimal digits with one datagram a line",
+    code: Code::Failed,
+};
 
 /// The lines of a text that is being read.
 pub struct Lines {
@@ -26,9 +35,11 @@ impl Lines {
         loop {
             line.clear();
             self.number += 1;
-            if self.text.read_until(b'\n', &mut line).map_err(|error| super::input::unreadable(&error))? == 0 {
+            let read = self.text.by_ref().take(LINE.max as u64 + 1).read_until(b'\n', &mut line);
+            if read.map_err(|error| super::input::unreadable(&error))? == 0 {
                 return Ok(None);
             }
+            LINE.check(&format!("line {}", self.number), line.len())?;
             // Bytes that are not UTF-8 become a replacement character. In a comment that is harmless, and elsewhere it
             // is reported as a wrong digit.
             if let Some(bytes) = datagram(self.number, &String::from_utf8_lossy(&line))? {
@@ -41,8 +52,7 @@ impl Lines {
 /// Returns the datagram on one line, if the line has one.
 fn datagram(number: usize, line: &str) -> Result<Option<Vec<u8>>, Failure> {
     let wrong = |column: usize, what: &str| {
-        Failure::new(Code::Failed, format_args!("line {number}, column {column}: {what}"))
-            .advise("give a packet capture, or hexadecimal digits with one datagram a line")
+        Failure::new(Code::Failed, format_args!("line {number}, column {column}: {what}")).advise(LINE.advice)
     };
     let content = line.split('#').next().unwrap_or_default().trim_end();
     // An editor may have put a byte order mark before the first line.

@@ -12,6 +12,9 @@ use bruit::{BootId, ClusterKey, DropReason};
 use bruit_config::DEFAULT_CLUSTER;
 use serde::Serialize;
 
+/// The most boot ids and counters that are collected from an input, which may have any length.
+const LEARNED_MAX: usize = 1 << 20;
+
 /// The result of checking a checksum, or the tag of a sealed datagram.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "result", content = "why", rename_all = "snake_case")]
@@ -68,6 +71,9 @@ impl Known {
     pub fn learn(&mut self, bytes: &[u8]) -> bool {
         let Ok(datagram) = Datagram::parse(bytes) else { return false };
         let before = self.boots.len();
+        if before + self.counters.len() >= LEARNED_MAX {
+            return false;
+        }
         self.boots.extend(datagram.header.introduced_boot().map(BootId::as_u64));
         self.counters.extend(datagram.header.intro.iter().flat_map(|(_, high)| [*high, high.saturating_add(1)]));
         let (_, body) = self.open(&datagram);

@@ -1,7 +1,8 @@
-//! Output for the programs around bruit: tables, plots, a progress line, and failures.
+//! Input and output for the programs around bruit: files, tables, plots, a progress line, and failures.
 #![forbid(unsafe_code)]
 
 pub mod failure;
+pub mod input;
 pub mod memory;
 pub mod output;
 pub mod plain_file;

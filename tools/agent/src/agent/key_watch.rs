@@ -7,6 +7,7 @@
 use std::time::{Duration, Instant};
 
 use bruit::seal::Sealing;
+use bruit_terminal::input::is_pipe;
 
 use super::{Agent, reload};
 use crate::event::Level;
@@ -20,7 +21,7 @@ type Found = Result<Option<Sealing>, String>;
 
 /// The latest findings in the key file.
 pub struct KeyWatch {
-    /// When to look again. `None` if the agent has no key file.
+    /// When to look again. `None` if the agent has no key file, or has read its keys from a pipe.
     due: Option<Instant>,
     /// The last content that the agent has taken or refused.
     settled: Found,
@@ -32,7 +33,8 @@ impl KeyWatch {
     /// Begins to watch the key file from which the agent has taken its keys.
     pub fn new(agent: &Agent) -> Self {
         let taken = agent.shared.sealing();
-        Self { due: taken.is_some().then(|| Instant::now() + EVERY), settled: Ok(taken), changed: None }
+        let is_file = taken.is_some() && !agent.settings.key_file.as_deref().is_some_and(is_pipe);
+        Self { due: is_file.then(|| Instant::now() + EVERY), settled: Ok(taken), changed: None }
     }
 
     /// Returns the time of the next look.

@@ -115,6 +115,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 /// Opens the file, or standard input if there is no path.
 fn open(path: Option<&Path>) -> Result<File, Failure> {
     match path {
+        Some(path) if path.is_dir() => {
+            Err(Failure::new(Code::Failed, format_args!("cannot read {}: it is a folder", path.display()))
+                .advise("give a packet capture, or a file with hexadecimal digits"))
+        }
         Some(path) => File::open(path)
             .map_err(|error| Failure::new(Code::Failed, format_args!("cannot read {}: {error}", path.display()))),
         None => plain_file::of(&std::io::stdin()).map_err(|error| input::unreadable(&error)),

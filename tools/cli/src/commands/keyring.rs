@@ -130,7 +130,7 @@ fn in_files(key: &str, members: &[String], effect: &str) -> String {
 fn install(args: &Install) -> Result<(), Failure> {
     let added = match &args.file {
         None => Zeroizing::default(),
-        Some(file) if file == Path::new("-") => text_of(std::io::stdin().lock(), "standard input")?,
+        Some(file) if file == Path::new("-") => text_of(std::io::stdin().lock(), bruit_terminal::input::STANDARD)?,
         Some(file) => read_text(file)?,
     };
     let new: Vec<String> = match &args.file {

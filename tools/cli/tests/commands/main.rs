@@ -12,6 +12,7 @@ mod fence;
 mod fuzz_corpus;
 mod hosts;
 mod http;
+mod inputs;
 mod keyring;
 mod load;
 mod load_agents;

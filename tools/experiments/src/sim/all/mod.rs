@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::Input;
 use bruit_terminal::output;
 use clap::builder::PossibleValuesParser;
 use serde::Serialize;
@@ -101,8 +102,10 @@ fn earlier_document(out: &Path, args: &Args) -> Result<String, Failure> {
     if !path.exists() {
         return Ok(String::new());
     }
-    let text = std::fs::read_to_string(&path)
-        .map_err(|error| Failure::new(Code::Failed, format_args!("cannot read {}: {error}", path.display())))?;
+    let advice = "move it away, or give another folder with --out";
+    let bytes = Input { what: "document of experiments", max: 4 << 20, advice, code: Code::Failed }.read(&path)?;
+    let text = bruit_terminal::text::decode(&bytes)
+        .map_err(|wrong| Failure::new(Code::Failed, format_args!("{}: {wrong}", path.display())))?;
     if template::parts(&text).head == head(args.seed, &template::template()) {
         return Ok(text);
     }

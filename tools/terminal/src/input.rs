@@ -1,0 +1,162 @@
+//! Reads the files and streams that users name, each up to a limit.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crate::failure::{Code, Failure};
+
+/// The name of standard input in messages.
+pub const STANDARD: &str = "standard input";
+/// How long a named pipe may be without a writer.
+const WRITER_WITHIN: Duration = Duration::from_secs(2);
+/// How long a pipe or a device may take to deliver all of its content. Its writer may have to ask for a password.
+const END_WITHIN: Duration = Duration::from_secs(30);
+/// The pause between two attempts to read a pipe that is empty.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// A kind of input, with its limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Input<'a> {
+    /// The name of this kind in messages, such as `key file`.
+    pub what: &'a str,
+    /// The greatest length in bytes.
+    pub max: usize,
+    /// The advice if the input is too long, missing or of the wrong type.
+    pub advice: &'a str,
+    /// The exit code of all failures.
+    pub code: Code,
+}
+
+/// A file that never makes its reader wait for ever, although it may be a pipe or a device.
+#[derive(Debug)]
+pub struct Opened {
+    /// The file itself.
+    pub file: File,
+    since: Instant,
+    /// Whether this is a pipe that has shown no sign of a writer yet.
+    lacks_writer: bool,
+}
+
+impl Input<'_> {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, is too long, or does not end in time.
+    pub fn read(&self, path: &Path) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::new();
+        self.read_into(self.open(path)?, &path.display().to_string(), &mut bytes).map(|()| bytes)
+    }
+
+    /// Opens a file for [`Input::read_into`].
+    ///
+    /// # Errors
+    /// If the file cannot be opened, or is a folder.
+    pub fn open(&self, path: &Path) -> Result<Opened, Failure> {
+        let file = if path.is_dir() { Err(io::Error::other("it is a folder")) } else { open_at_once(path) };
+        let file = file.map_err(|error| self.unreadable(&path.display().to_string(), &error))?;
+        Ok(Opened { file, since: Instant::now(), lacks_writer: is_pipe(path) })
+    }
+
+    /// Reads a stream to its end, into an empty vector. The vector does not grow if it has room for one byte more than
+    /// the limit. The stream is called `name` in messages.
+    ///
+    /// # Errors
+    /// If the stream cannot be read, or is too long.
+    pub fn read_into(&self, stream: impl Read, name: &str, bytes: &mut Vec<u8>) -> Result<(), Failure> {
+        stream.take(self.max as u64 + 1).read_to_end(bytes).map_err(|error| self.unreadable(name, &error))?;
+        self.check(name, bytes.len())
+    }
+
+    /// Checks the length of an input that is called `name` in messages.
+    ///
+    /// # Errors
+    /// If it is above the limit.
+    pub fn check(&self, name: &str, len: usize) -> Result<(), Failure> {
+        let Self { what, max, advice, code } = *self;
+        if len <= max {
+            return Ok(());
+        }
+        let cause = format!("{name} has more than {max} bytes, which is too long for a {what}");
+        Err(Failure::new(code, cause).advise(advice))
+    }
+
+    fn unreadable(&self, name: &str, error: &io::Error) -> Failure {
+        if name == STANDARD {
+            return Failure::new(self.code, format_args!("cannot read {name}: {error}"));
+        }
+        let advice = match error.kind() {
+            ErrorKind::PermissionDenied => "run the command as root, or as the owner of the file",
+            ErrorKind::TimedOut => "give a regular file, or start the program that writes it first",
+            _ => self.advice,
+        };
+        Failure::new(self.code, format_args!("cannot read the {} {name}: {error}", self.what)).advise(advice)
+    }
+}
+
+impl Read for Opened {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        loop {
+            match self.file.read(buf) {
+                Ok(0) if self.lacks_writer => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.lacks_writer = false,
+                result => {
+                    self.lacks_writer = false;
+                    return result;
+                }
+            }
+            let (limit, what) = if self.lacks_writer {
+                (WRITER_WITHIN, "it is a pipe to which nothing was written")
+            } else {
+                (END_WITHIN, "it has not ended")
+            };
+            if self.since.elapsed() >= limit {
+                return Err(io::Error::new(ErrorKind::TimedOut, format!("{what} within {} s", limit.as_secs())));
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+}
+
+/// Whether a path leads to a pipe, whose content can be read only once.
+#[cfg(unix)]
+pub fn is_pipe(path: &Path) -> bool {
+    use std::os::unix::fs::FileTypeExt;
+
+    path.metadata().is_ok_and(|about| about.file_type().is_fifo())
+}
+
+/// Whether a path leads to a pipe of Unix.
+#[cfg(windows)]
+pub const fn is_pipe(_path: &Path) -> bool {
+    false
+}
+
+/// Opens a file without waiting for the writer of a named pipe.
+#[cfg(unix)]
+fn open_at_once(path: &Path) -> io::Result<File> {
+    use rustix::fs::{Mode, OFlags, open};
+
+    Ok(open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty())?.into())
+}
+
+#[cfg(windows)]
+fn open_at_once(path: &Path) -> io::Result<File> {
+    File::open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_the_greatest_length() {
+        let input = Input { what: "note", max: 4, advice: "shorten it", code: Code::Invalid };
+        let read = |len| input.read_into(io::repeat(7).take(len), "it", &mut Vec::new()).map_err(|no| no.to_string());
+        assert_eq!(read(4), Ok(()));
+        for len in [5, u64::MAX] {
+            assert_eq!(read(len), Err("it has more than 4 bytes, which is too long for a note\n  shorten it".into()));
+        }
+    }
+}
