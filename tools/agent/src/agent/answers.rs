@@ -13,7 +13,7 @@ use bruit_terminal::failure::{Code, Failure};
 use serde_json::Value;
 
 use super::listeners::Place;
-use super::{Shared, lines, load, seeds, server, standing, unread};
+use super::{Shared, lines, load, room, seeds, standing, unread};
 use crate::control::{Publish, Request, RumorOrder};
 use crate::rumor;
 use crate::view::Asked;
@@ -209,16 +209,16 @@ pub fn fence(fence: bruit::net::Fence) -> Fence {
 /// Returns how many connections and how much memory the clients of the control socket use, with the limits.
 fn clients(shared: &Shared) -> Clients {
     let bytes = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
-    let all = server::CONNECTIONS_MAX as usize;
+    let (all, connections) = (room::CONNECTIONS_MAX, &shared.connections);
     Clients {
-        connections: Usage { used: shared.connections.count(), max: server::CONNECTIONS_MAX },
+        connections: Usage { used: connections.places.count() as u32, max: all as u32 },
         answer_bytes: Usage {
-            used: bytes(shared.unread.bytes()),
-            max: bytes(unread::SHARED_MAX + all * unread::EACH_MAX),
+            used: bytes(shared.unread.bytes() + connections.answers.bytes()),
+            max: bytes(2 * unread::SHARED_MAX + all * unread::EACH_MAX),
         },
         line_bytes: Usage {
             used: bytes(shared.subscribers.unread_bytes() + shared.listeners.unread_bytes()),
-            max: bytes(all * lines::BYTES_MAX),
+            max: bytes((room::READERS.max + room::RESERVE.max) * lines::BYTES_MAX),
         },
     }
 }
@@ -366,7 +366,16 @@ impl<'a> Draft<'a> {
 /// Lets a client receive the rumors of one topic, or of all topics if `topic` is `None`.
 pub fn subscribe<'a>(shared: &'a Shared, topic: Option<&str>, order: RumorOrder) -> Result<Place<'a>, Failure> {
     let topic = topic.map(named).transpose()?.map(|name| shared.names.topic(name));
-    shared.listeners.add(&shared.handle, topic, order.into()).map_err(refused)
+    shared.listeners.add(&shared.handle, topic, order.into()).map_err(|error| over_limit(shared, error))
+}
+
+/// Turns the error of a subscription or a watch into an error message. If a limit is the cause, also logs it.
+pub fn over_limit(shared: &Shared, error: CommandError) -> Failure {
+    let no = refused(error);
+    if no.code == Code::Failed {
+        room::log_refusal(&shared.log, &no);
+    }
+    no
 }
 
 /// Returns the name of a topic, or an error if the name is empty.

@@ -13,10 +13,11 @@ use serde_json::Value;
 use super::answers;
 use super::asker::Asker;
 use super::gate::{Gate, Waiting};
-use super::server::refuse;
+use super::places::Place;
+use super::server::{ASKS_WITHIN, is_readable, refuse};
 use super::state::{self, Watcher};
 use super::{Message, Shared};
-use super::{examine, keyring, load, monitor, tags};
+use super::{examine, keyring, load, monitor, room, tags};
 use crate::control::{Publish, REQUEST_MAX, Request, RumorOrder};
 use crate::requests::{self, Line, parse, refusal};
 use crate::sockets::Stream;
@@ -35,9 +36,9 @@ const LOOK_FOR_END: Duration = Duration::from_secs(1);
 /// The number of bytes of a long answer that are written at once.
 const CHUNK: usize = 64 << 10;
 
-/// Answers the requests of a client, until the client goes, sends no request for too long, or does not read its
-/// answers.
-pub fn answer(stream: &Stream, gate: &Gate) {
+/// Answers the requests of a client, until the client goes, sends no request for too long, does not read its
+/// answers, or is displaced.
+pub fn answer(stream: &Stream, gate: &Gate, place: &Place) {
     // Ignore the result, because this call fails only for a timeout of zero.
     let _ = stream.set_write_timeout(Some(WRITE_WITHIN));
     let mut out = stream;
@@ -45,7 +46,13 @@ pub fn answer(stream: &Stream, gate: &Gate) {
     // The next line, if it has been read already. After a request to publish a rumor, the agent reads on to find more
     // of them, and may find another kind of request.
     let mut ahead = None;
-    while let Some(line) = ahead.take().or_else(|| next_line(&mut reader)) {
+    loop {
+        let line = ahead.take().or_else(|| next_line(&mut reader, || place.is_displaced()));
+        if place.is_displaced() {
+            return refuse(stream, &room::displaced(), ASKS_WITHIN);
+        }
+        place.touch();
+        let Some(line) = line else { return };
         let line = match line {
             Line::Text(line) if line.trim().is_empty() => continue,
             Line::Text(line) => line,
@@ -61,8 +68,11 @@ pub fn answer(stream: &Stream, gate: &Gate) {
                 Err(_) => return,
             },
         };
+        let admitted = |request| {
+            room::admit(place, &request).inspect_err(|no| room::log_refusal(&shared.log, no)).map(|()| request)
+        };
         // Each of these functions returns an error if the client has gone or does not read.
-        let goes_on = match parse(&line) {
+        let goes_on = match parse(&line).and_then(admitted) {
             Ok(Request::Events {}) => events(stream, shared).map(|()| false),
             Ok(Request::Subscribe { topic, order }) => rumors(stream, shared, topic.as_deref(), order).map(|()| false),
             Ok(Request::Watch(asked)) => changes(stream, shared, &asked).map(|()| false),
@@ -85,6 +95,7 @@ pub fn answer(stream: &Stream, gate: &Gate) {
         if !goes_on.unwrap_or(false) {
             return;
         }
+        place.touch();
     }
 }
 
@@ -107,7 +118,7 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
 fn publications(first: Publish, reader: &mut BufReader<&Stream>) -> (Vec<Publish>, Option<Line>) {
     let mut all = vec![first];
     while reader.buffer().contains(&b'\n') {
-        let Some(line) = next_line(reader) else { break };
+        let Some(line) = next_line(reader, || false) else { break };
         match &line {
             Line::Text(text) => match parse(text) {
                 Ok(Request::Publish(next)) => all.push(next),
@@ -120,11 +131,17 @@ fn publications(first: Publish, reader: &mut BufReader<&Stream>) -> (Vec<Publish
 }
 
 /// Returns the next line from the client. Returns `None` at the end of the stream, after an error, or if the whole line
-/// does not arrive within [`IDLE_MAX`].
-fn next_line(reader: &mut BufReader<&Stream>) -> Option<Line> {
+/// does not arrive within [`IDLE_MAX`] and before the connection is displaced.
+fn next_line(reader: &mut BufReader<&Stream>, is_displaced: impl Fn() -> bool) -> Option<Line> {
     let end = Instant::now() + IDLE_MAX;
-    // When the time is over, the timeout is zero. `set_read_timeout` refuses this value, so the function returns `None`.
     requests::next_line(reader, |stream| {
+        // Windows does not wake a thread when its socket is shut down, so the thread looks from time to time.
+        while !is_readable(stream, LOOK_FOR_END) {
+            if is_displaced() || Instant::now() >= end {
+                return None;
+            }
+        }
+        // When the time is over, the timeout is zero. `set_read_timeout` refuses this value.
         stream.set_read_timeout(Some(end.saturating_duration_since(Instant::now()))).ok()
     })
 }
@@ -146,7 +163,7 @@ fn send_all(out: &mut &Stream, lines: impl Iterator<Item = String>) -> std::io::
 
 /// Answers a request that has a single answer, unlike a subscription.
 fn send_answer(out: &mut &Stream, request: &Request, shared: &Shared, asker: Asker<'_>) -> std::io::Result<()> {
-    let mut room = match shared.unread.room(answers::size_at_most(request, shared)) {
+    let mut room = match shared.connections.answers.room(answers::size_at_most(request, shared)) {
         Ok(room) => room,
         Err(no) => return send(out, &refusal(&no)),
     };
@@ -355,7 +372,7 @@ mod tests {
         let writing = std::thread::spawn(move || {
             client.write_all(format!("one\n\n{longest}\nlast").as_bytes()).expect("it is read");
         });
-        let mut next = || match next_line(&mut reader) {
+        let mut next = || match next_line(&mut reader, || false) {
             Some(Line::Text(text)) => text.len(),
             Some(Line::TooLong) => panic!("it is not"),
             None => 0,
@@ -365,7 +382,7 @@ mod tests {
 
         let (agent, mut client) = Stream::pair().expect("sockets");
         let writing = std::thread::spawn(move || client.write_all(&vec![b'x'; REQUEST_MAX as usize + 1]));
-        assert!(matches!(next_line(&mut BufReader::new(&agent)), Some(Line::TooLong)));
+        assert!(matches!(next_line(&mut BufReader::new(&agent), || false), Some(Line::TooLong)));
         drop(agent);
         let _ = writing.join().expect("no panic");
     }

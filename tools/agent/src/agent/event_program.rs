@@ -3,15 +3,15 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc::sync_channel;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
-use super::log::Log;
+use super::children::{Children, shell};
 use super::{Shared, thread};
 use crate::event::Level;
 
@@ -19,6 +19,12 @@ use crate::event::Level;
 const TIME_MAX: Duration = Duration::from_secs(30);
 /// The longest pause between two checks whether the program has ended.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// How often to look whether the processes still exist that programs have left running.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How long an agent that ends lets the program work on the last events.
+const FINISH_WITHIN: Duration = Duration::from_secs(2);
+/// How long the processes have to end after SIGTERM, before they are killed.
+const END_WITHIN: Duration = Duration::from_secs(1);
 
 /// The name of an event, from its JSON document. The program receives the name as its first argument.
 #[derive(Deserialize)]
@@ -26,30 +32,64 @@ struct Event {
     event: String,
 }
 
-/// Starts the thread that runs the program `command`, a command line for `/bin/sh`, or on Windows for `cmd`. The program runs once for every
-/// event that happens after this call. Events that happen while it runs wait in a queue. If the queue overflows, the
-/// program runs for the event `resync`, which says how many were lost.
-///
-/// # Errors
-/// If the system cannot start the thread.
-pub fn start(command: String, shared: &Arc<Shared>, log: &Log) -> io::Result<()> {
-    let (shared, log) = (Arc::clone(shared), log.clone());
-    let (subscribed, is_subscribed) = sync_channel(1);
-    let work = move || {
-        let events = shared.subscribers.add();
-        // This cannot fail, because `start` waits for the message.
-        let _ = subscribed.send(());
-        while !shared.ended.load(Ordering::Relaxed) {
-            let Ok(line) = events.next(Duration::from_secs(60)) else { continue };
-            if let Err(why) = run(&command, &line, &shared.control, TIME_MAX) {
-                log.say(Level::Warn, &format!("the program of on_event {why}"));
+/// The thread that runs the program. Dropping this value ends the program, and all processes that it has started.
+pub struct EventProgram {
+    shared: Arc<Shared>,
+    children: Arc<Mutex<Children>>,
+    /// Whether the program must not be started again.
+    is_over: Arc<AtomicBool>,
+    thread: JoinHandle<()>,
+}
+
+fn locked(children: &Mutex<Children>) -> MutexGuard<'_, Children> {
+    // Use the data even if a thread has panicked while it held the lock: the processes must still be ended.
+    children.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl EventProgram {
+    /// Starts the thread that runs the program `command`, a command line for `/bin/sh`, or on Windows for `cmd`. The
+    /// program runs once for every event that happens after this call. Events that happen while it runs wait in a queue.
+    /// If the queue overflows, the program runs for the event `resync`, which says how many were lost.
+    ///
+    /// # Errors
+    /// If the system cannot start the thread.
+    pub fn start(command: String, shared: &Arc<Shared>, children: Arc<Mutex<Children>>) -> io::Result<Self> {
+        let is_over = Arc::new(AtomicBool::new(false));
+        let (subscribed, is_subscribed) = sync_channel(1);
+        let used = (Arc::clone(shared), Arc::clone(&children), Arc::clone(&is_over));
+        let work = move || {
+            let (shared, children, is_over) = used;
+            let events = shared.subscribers.add();
+            // This cannot fail, because `start` waits for the message.
+            let _ = subscribed.send(());
+            while !is_over.load(Ordering::Relaxed) {
+                let patience = if locked(&children).look() { LOOK_EVERY } else { Duration::from_secs(60) };
+                let ran = match events.next(patience) {
+                    Ok(line) => run(&children, &command, &line, &shared.control, TIME_MAX),
+                    Err(RecvTimeoutError::Timeout) => Ok(()),
+                    Err(RecvTimeoutError::Disconnected) => return,
+                };
+                if let Err(why) = ran {
+                    shared.log.say(Level::Warn, &format!("the program of on_event {why}"));
+                }
             }
-        }
-    };
-    thread("on-event", work)?;
-    // Wait until the thread has subscribed. This cannot fail, because the thread sends the message before it ends.
-    let _ = is_subscribed.recv();
-    Ok(())
+        };
+        let thread = thread("on-event", work)?;
+        // Wait until the thread has subscribed. This cannot fail, because the thread sends the message before it ends.
+        let _ = is_subscribed.recv();
+        Ok(Self { shared: Arc::clone(shared), children, is_over, thread })
+    }
+}
+
+impl Drop for EventProgram {
+    fn drop(&mut self) {
+        self.shared.subscribers.close();
+        within(FINISH_WITHIN, || self.thread.is_finished().then_some(()));
+        self.is_over.store(true, Ordering::Relaxed);
+        locked(&self.children).terminate();
+        within(END_WITHIN, || (!locked(&self.children).look()).then_some(()));
+        locked(&self.children).kill();
+    }
 }
 
 /// Runs the program for one event, and kills it if it takes longer than `limit`. If the program runs `bruit` commands,
@@ -57,77 +97,50 @@ pub fn start(command: String, shared: &Arc<Shared>, log: &Log) -> io::Result<()>
 ///
 /// # Errors
 /// Says what went wrong, in words that continue the sentence `the program of on_event ...`.
-fn run(command: &str, line: &str, control: &Path, limit: Duration) -> Result<(), String> {
+fn run(children: &Mutex<Children>, command: &str, line: &str, control: &Path, limit: Duration) -> Result<(), String> {
     let Event { event } = serde_json::from_str(line).map_err(|error| format!("cannot be told of {line}: {error}"))?;
     let mut shell = shell(command, &event);
     // The agent may write its log as JSON to standard output, so the program's output goes to standard error.
-    shell.env("BRUIT_CONTROL", control).stdin(Stdio::piped()).stdout(io::stderr());
-    let mut child = shell.spawn().map_err(|error| format!("cannot be started for `{event}`: {error}"))?;
+    shell.env("BRUIT_CONTROL", control).stdout(io::stderr());
+    let input =
+        locked(children).start(&mut shell).map_err(|error| format!("cannot be started for `{event}`: {error}"))?;
     let mut told = Ok(());
-    if let Some(mut input) = child.stdin.take() {
+    if let Some(mut input) = input {
         let line = format!("{line}\n");
         // Write on another thread, because the write may block if the program does not read. Ignore an error: the
         // program may end without reading the event.
         let write = move || drop(input.write_all(line.as_bytes()));
         told = thread("on-event-input", write).map(drop);
     }
-    let ended = wait(&mut child, limit).map_err(|why| format!("{why} for `{event}`"));
+    let ended = wait(children, limit).map_err(|why| format!("{why} for `{event}`"));
     told.map_err(|error| format!("got no input for `{event}`: {error}")).and(ended)
 }
 
-/// Returns the shell that runs the command line `command` with the name of an event as its argument. It gets a process
-/// group of its own, so that [`kill`] also ends its child processes.
-#[cfg(unix)]
-fn shell(command: &str, event: &str) -> Command {
-    use std::os::unix::process::CommandExt;
-
-    let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", command, "on_event", event]).process_group(0);
-    shell
-}
-
-#[cfg(unix)]
-fn kill(child: &Child) {
-    use rustix::process::{Pid, Signal, kill_process_group};
-
-    // Ignore an error: the program may have ended by itself meanwhile.
-    let _ = kill_process_group(Pid::from_child(child), Signal::KILL);
-}
-
-/// Returns the shell that runs the command line `command`, with the name of an event added as its last argument.
-#[cfg(windows)]
-fn shell(command: &str, event: &str) -> Command {
-    use std::os::windows::process::CommandExt;
-
-    let mut shell = Command::new("cmd.exe");
-    // The outer quotes keep those in the command line as they are.
-    shell.raw_arg(format!("/D /S /C \"{command} {event}\""));
-    shell
-}
-
-/// Ends the program and its child processes.
-#[cfg(windows)]
-fn kill(child: &mut Child) {
-    let id = child.id().to_string();
-    // Ignore errors: the program may have ended by itself meanwhile.
-    let _ = Command::new("taskkill").args(["/T", "/F", "/PID", &id]).stdout(io::stderr()).status();
-    let _ = child.kill();
-}
-
 /// Waits for the program to end, and kills it if it still runs after `limit`. Returns an error unless it succeeds.
-fn wait(child: &mut Child, limit: Duration) -> Result<(), String> {
+fn wait(children: &Mutex<Children>, limit: Duration) -> Result<(), String> {
+    let status = within(limit, || {
+        let mut children = locked(children);
+        children.look();
+        children.status().transpose()
+    });
+    match status {
+        Some(Ok(status)) if status.success() => Ok(()),
+        Some(Ok(status)) => Err(format!("has failed ({status})")),
+        Some(Err(error)) => Err(format!("cannot be waited for ({error})")),
+        None => {
+            locked(children).kill_program();
+            Err(format!("was ended after {}", humantime::format_duration(limit)))
+        }
+    }
+}
+
+/// Calls `look` until it returns something, but not for longer than `limit`.
+fn within<T>(limit: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let (until, mut pause) = (Instant::now() + limit, Duration::from_millis(1));
     loop {
-        match child.try_wait() {
-            Ok(Some(status)) if status.success() => return Ok(()),
-            Ok(Some(status)) => return Err(format!("has failed ({status})")),
-            Ok(None) if Instant::now() < until => {}
-            Ok(None) => {
-                kill(child);
-                let _ = child.wait();
-                return Err(format!("was ended after {}", humantime::format_duration(limit)));
-            }
-            Err(error) => return Err(format!("cannot be waited for ({error})")),
+        let found = look();
+        if found.is_some() || Instant::now() >= until {
+            return found;
         }
         std::thread::sleep(pause);
         pause = (pause * 2).min(PAUSE_MAX);
@@ -140,7 +153,7 @@ mod tests {
 
     fn told(command: &str, limit: Duration) -> Result<(), String> {
         let line = r#"{"schema":1,"event":"failed","name":"it's $b"}"#;
-        run(command, line, Path::new("/run/a b.sock"), limit)
+        run(&Mutex::default(), command, line, Path::new("/run/a b.sock"), limit)
     }
 
     #[test]

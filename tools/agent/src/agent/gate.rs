@@ -12,7 +12,7 @@ use bruit_terminal::failure::{Code, Failure};
 
 use super::monitor::Recent;
 use super::resolver::Resolver;
-use super::server::Connections;
+use super::room::Connections;
 use super::signals::Signal;
 use super::{Message, Shared, answers, seeds};
 use crate::control::NOT_STARTED;
@@ -58,6 +58,7 @@ impl Stage {
 }
 
 /// The state of an agent whose node has not started, because no seed has an address.
+#[derive(Clone)]
 pub struct Waiting {
     about: About,
     since: Instant,
@@ -92,6 +93,14 @@ impl Gate {
             Stage::Starting
         };
         Self { stage: Mutex::new(stage), changed: Condvar::new(), connections: Arc::default() }
+    }
+
+    /// Notes that a reload has changed the seeds, while none of them has an address.
+    pub fn wait_for(&self, seeds: Vec<Seed>) {
+        let mut stage = self.stage();
+        if let Stage::Resolving(waiting) = &mut *stage {
+            *waiting = Arc::new(Waiting { seeds, ..Waiting::clone(waiting) });
+        }
     }
 
     /// Notes that a seed has an address. Requests wait for the node from now on.

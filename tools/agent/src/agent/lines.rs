@@ -52,6 +52,7 @@ struct State<T> {
     lost: u64,
     reader_sleeps: bool,
     reader_has_gone: bool,
+    writer_has_gone: bool,
 }
 
 /// The result of reading from a queue.
@@ -70,7 +71,14 @@ pub fn lines() -> (Writer, Reader) {
 
 /// Creates a queue for at most `places` items and returns its two ends.
 pub fn queue<T>(places: usize) -> (Writer<T>, Reader<T>) {
-    let state = State { waiting: VecDeque::new(), bytes: 0, lost: 0, reader_sleeps: false, reader_has_gone: false };
+    let state = State {
+        waiting: VecDeque::new(),
+        bytes: 0,
+        lost: 0,
+        reader_sleeps: false,
+        reader_has_gone: false,
+        writer_has_gone: false,
+    };
     let queue = Arc::new(Queue { places, state: Mutex::new(state), filled: Condvar::new() });
     (Writer(Arc::clone(&queue)), Reader(queue))
 }
@@ -129,7 +137,7 @@ impl<T: Waiting> Reader<T> {
     /// Returns the next item, or how many were lost after the previous one.
     ///
     /// # Errors
-    /// If no item comes within `patience`.
+    /// If no item comes within `patience`, or if the writer has gone and all items have been taken.
     pub fn take(&self, patience: Duration) -> Result<Taken<T>, RecvTimeoutError> {
         let end = Instant::now() + patience;
         let mut state = self.0.state();
@@ -140,6 +148,9 @@ impl<T: Waiting> Reader<T> {
             }
             if state.lost > 0 {
                 return Ok(Taken::Lost(std::mem::take(&mut state.lost)));
+            }
+            if state.writer_has_gone {
+                return Err(RecvTimeoutError::Disconnected);
             }
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -162,6 +173,13 @@ impl Reader {
             Taken::One(line) => line,
             Taken::Lost(lost) => output::json(&event::document(&Event::Resync { lost })).into(),
         })
+    }
+}
+
+impl<T> Drop for Writer<T> {
+    fn drop(&mut self) {
+        self.0.state().writer_has_gone = true;
+        self.0.filled.notify_one();
     }
 }
 

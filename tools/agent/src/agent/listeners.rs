@@ -4,24 +4,30 @@
 //! The node delivers the rumors of a topic either as they arrive, or in the order in which each origin published them.
 //! If one listener of a topic asks for the order of publication, all listeners of that topic get it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bruit::net::{CommandError, Delivery, Handle};
-use bruit::{Order, Topic};
+use bruit::{Order, Refusal, Topic};
 use bruit_terminal::output;
 
 use super::lines::{Reader, Writer, lines};
 use super::names::Names;
+use crate::load::TOPIC;
 use crate::rumor;
+
+/// The number of topics that the node has room for besides `limits.topics`: the one of load tests.
+pub const OWN_TOPICS: u32 = 1;
 
 /// The topics that a node is subscribed to, and the order in which it delivers the rumors of each topic. The key `None`
 /// stands for all topics.
 type Subscriptions = BTreeMap<Option<Topic>, Order>;
 
 /// All clients that read rumors from this agent.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Listeners {
+    /// The most topics that clients may subscribe to, besides the one of load tests.
+    topics_max: u32,
     all: Mutex<Listening>,
     /// The subscriptions that the node has now. The lock is held while they are being changed.
     subscribed: Mutex<Subscriptions>,
@@ -67,11 +73,16 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Listeners {
+    /// Creates an empty list, for clients that may subscribe to `topics_max` topics.
+    pub fn new(topics_max: u32) -> Self {
+        Self { topics_max, all: Mutex::default(), subscribed: Mutex::default() }
+    }
+
     /// Adds a listener for one topic, or for all if `topic` is `None`. The listener receives every rumor that the node
     /// delivers after this call.
     ///
     /// # Errors
-    /// If the node refuses to subscribe.
+    /// If the topic is one too many, or if the node refuses to subscribe.
     pub fn add<'a>(
         &'a self,
         handle: &'a Handle,
@@ -98,6 +109,11 @@ impl Listeners {
         (lines, reader): (Option<Writer>, Reader),
     ) -> Result<Place<'a>, CommandError> {
         let mut all = locked(&self.all);
+        let mut topics: BTreeSet<Topic> = all.list.iter().filter_map(|listener| listener.topic).chain(topic).collect();
+        topics.remove(&Topic::new(TOPIC));
+        if topics.len() > self.topics_max as usize {
+            return Err(CommandError::Refused(Refusal::TooManyTopics { max: self.topics_max }));
+        }
         all.numbered += 1;
         let number = all.numbered;
         all.list.push(Listener { number, topic, order, lines });
@@ -110,16 +126,17 @@ impl Listeners {
     fn tell_node(&self, handle: &Handle) -> Result<(), CommandError> {
         let mut subscribed = locked(&self.subscribed);
         let wanted = wanted(&locked(&self.all).list);
+        // End subscriptions first, because the new ones may need their room.
+        let unwanted: Vec<Option<Topic>> = subscribed.keys().filter(|t| !wanted.contains_key(t)).copied().collect();
+        for topic in unwanted {
+            handle.unsubscribe(topic)?;
+            subscribed.remove(&topic);
+        }
         for (topic, order) in &wanted {
             if subscribed.get(topic) != Some(order) {
                 handle.subscribe(*topic, *order)?;
                 subscribed.insert(*topic, *order);
             }
-        }
-        let unwanted: Vec<Option<Topic>> = subscribed.keys().filter(|t| !wanted.contains_key(t)).copied().collect();
-        for topic in unwanted {
-            handle.unsubscribe(topic)?;
-            subscribed.remove(&topic);
         }
         Ok(())
     }

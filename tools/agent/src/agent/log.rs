@@ -1,13 +1,13 @@
 //! Writes the agent's log. A separate thread writes the lines, which reach it through a bounded queue. If the output is
 //! blocked or fails, as with a paused terminal or a full disk, lines are dropped and counted, but the agent never
-//! waits.
+//! waits. Lines about a lasting trouble pass a [`Throttle`] first.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::time::Duration;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bruit_config::LogFormat;
 use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
@@ -16,6 +16,7 @@ use bruit_terminal::screen::in_order;
 use serde_json::Value;
 
 use super::monitor::Recent;
+use super::throttle::{Entry, Throttle};
 use crate::event::{Level, timestamp};
 use crate::view::Pairs;
 
@@ -27,6 +28,8 @@ enum Item {
         text: String,
         json: bool,
     },
+    /// The throttle holds a line, which may be due before those that it held so far.
+    Held,
     /// A request to flush, answered when all lines before it are written.
     Flush(SyncSender<()>),
 }
@@ -37,6 +40,7 @@ pub struct Log {
     queue: SyncSender<Item>,
     looks: Arc<Looks>,
     recent: Arc<Recent>,
+    throttle: Arc<Mutex<Throttle>>,
     /// The number of lines that found no room in the queue, or could not be written, since the last line that reported
     /// such losses.
     lost: Arc<AtomicU64>,
@@ -59,12 +63,18 @@ impl Log {
     pub fn start(name: &str, format: LogFormat) -> io::Result<Self> {
         let (queue, lines) = sync_channel(WAITING_MAX);
         let looks = Looks { name: name.to_owned(), json: AtomicBool::default(), paint: Paint::stderr() };
-        let log = Self { queue, looks: Arc::new(looks), recent: Arc::default(), lost: Arc::default() };
+        let log = Self {
+            queue,
+            looks: Arc::new(looks),
+            recent: Arc::default(),
+            throttle: Arc::default(),
+            lost: Arc::default(),
+        };
         log.set_format(format);
-        let (looks, lost) = (Arc::clone(&log.looks), Arc::clone(&log.lost));
+        let (looks, lost, throttle) = (Arc::clone(&log.looks), Arc::clone(&log.lost), Arc::clone(&log.throttle));
         let text_out = Output::new(plain_file::of(&io::stderr())?);
         let json_out = Output::new(plain_file::of(&io::stdout())?);
-        super::thread("log", move || write(&lines, [text_out, json_out], &looks, &lost))?;
+        super::thread("log", move || write(&lines, [text_out, json_out], &looks, &lost, &throttle))?;
         Ok(log)
     }
 
@@ -75,10 +85,24 @@ impl Log {
 
     /// Logs an event, with a name and fields for scripts and a sentence for people.
     pub fn event(&self, level: Level, name: &str, fields: Vec<(&'static str, Value)>, sentence: &str) {
+        let entry = Entry { level, name: name.to_owned(), fields, sentence: sentence.to_owned() };
+        // Hold the lock until the lines are queued, so that they keep their order.
+        let mut throttle = locked(&self.throttle);
+        let due = throttle.due();
+        let lines = throttle.pass(entry, Instant::now());
+        if lines.is_empty() {
+            self.recent.forget(level, name);
+        }
         self.recent.note(&timestamp(), level, name, sentence);
-        let json = self.looks.json.load(Ordering::Relaxed);
-        let text = self.looks.line(json, level, name, fields, sentence);
-        match self.queue.try_send(Item::Line { text, json }) {
+        lines.into_iter().for_each(|entry| self.put(entry));
+        if throttle.due() != due {
+            // Ignore an error: if the queue is full, the thread is awake.
+            let _ = self.queue.try_send(Item::Held);
+        }
+    }
+
+    fn put(&self, entry: Entry) {
+        match self.queue.try_send(self.looks.item(entry)) {
             Ok(()) | Err(TrySendError::Disconnected(_)) => {}
             Err(TrySendError::Full(_)) => drop(self.lost.fetch_add(1, Ordering::Relaxed)),
         }
@@ -94,8 +118,9 @@ impl Log {
         Arc::clone(&self.recent)
     }
 
-    /// Waits up to `patience` for all queued lines to be written.
+    /// Waits up to `patience` for all lines to be written, including those that are held back.
     pub fn flush(&self, patience: Duration) {
+        locked(&self.throttle).release_all(Instant::now()).into_iter().for_each(|entry| self.put(entry));
         let (done, all) = sync_channel(1);
         if self.queue.try_send(Item::Flush(done)).is_ok() {
             // Ignore a timeout: the process ends now in any case.
@@ -104,7 +129,17 @@ impl Log {
     }
 }
 
+fn locked(throttle: &Mutex<Throttle>) -> MutexGuard<'_, Throttle> {
+    // Use the data even if a thread has panicked while it held the lock: at worst, one line is missing.
+    throttle.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Looks {
+    fn item(&self, entry: Entry) -> Item {
+        let json = self.json.load(Ordering::Relaxed);
+        Item::Line { text: self.line(json, entry.level, &entry.name, entry.fields, &entry.sentence), json }
+    }
+
     fn line(&self, json: bool, level: Level, name: &str, fields: Vec<(&'static str, Value)>, sentence: &str) -> String {
         if json {
             let head: [(&str, Value); 5] = [
@@ -129,9 +164,16 @@ impl Looks {
 
 /// Writes text lines to standard error and JSON lines to standard output. If a line cannot be written, it is lost and
 /// the agent goes on.
-fn write(lines: &Receiver<Item>, [mut text_out, mut json_out]: [Output<File>; 2], looks: &Looks, lost: &AtomicU64) {
-    for item in lines {
+fn write(
+    lines: &Receiver<Item>,
+    [mut text_out, mut json_out]: [Output<File>; 2],
+    looks: &Looks,
+    lost: &AtomicU64,
+    throttle: &Mutex<Throttle>,
+) {
+    for item in std::iter::from_fn(|| next_items(lines, looks, throttle)).flatten() {
         match item {
+            Item::Held => {}
             Item::Line { text, json } => {
                 let out = if json { &mut json_out } else { &mut text_out };
                 if !out.put(&text) {
@@ -150,6 +192,18 @@ fn write(lines: &Receiver<Item>, [mut text_out, mut json_out]: [Output<File>; 2]
             // Ignore an error: the thread that asked for the flush may no longer wait for it.
             Item::Flush(done) => drop(done.try_send(())),
         }
+    }
+}
+
+/// Waits for the next item of the queue, or for lines whose pause is over. Returns `None` when the log has been dropped.
+fn next_items(lines: &Receiver<Item>, looks: &Looks, throttle: &Mutex<Throttle>) -> Option<Vec<Item>> {
+    let Some(due) = locked(throttle).due() else { return lines.recv().ok().map(|item| vec![item]) };
+    match lines.recv_timeout(due.saturating_duration_since(Instant::now())) {
+        Ok(item) => Some(vec![item]),
+        Err(RecvTimeoutError::Timeout) => {
+            Some(locked(throttle).release(Instant::now()).into_iter().map(|entry| looks.item(entry)).collect())
+        }
+        Err(RecvTimeoutError::Disconnected) => None,
     }
 }
 

@@ -14,6 +14,7 @@ mod announcements;
 mod announcements;
 mod answers;
 mod asker;
+mod children;
 mod connection;
 mod departures;
 mod event_program;
@@ -32,8 +33,10 @@ mod log;
 mod monitor;
 pub mod names;
 mod partitions;
+mod places;
 mod reload;
 mod resolver;
+mod room;
 mod seeds;
 mod server;
 mod signals;
@@ -47,6 +50,7 @@ mod systemd;
 #[path = "no_systemd.rs"]
 mod systemd;
 mod tags;
+mod throttle;
 mod unread;
 
 pub use http::{request as http_request, response as http_response};
@@ -73,7 +77,9 @@ use crate::notice;
 use crate::runner;
 use crate::sockets;
 use advertising::Advertising;
+use children::Children;
 use departures::Departures;
+use event_program::EventProgram;
 use examine::Examiner;
 use families::Families;
 use gate::Gate;
@@ -88,8 +94,8 @@ use monitor::Monitor;
 use names::Names;
 use partitions::Partitions;
 use resolver::{Found, Resolver};
+use room::Connections;
 use seeds::Seeds;
-use server::Connections;
 use signals::Signal;
 use socket::Sockets;
 use standing::Standings;
@@ -178,7 +184,7 @@ fn no_thread(error: io::Error) -> Failure {
 
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
 pub fn run(args: Args) -> Result<(), Failure> {
-    let resolved = args.resolve()?;
+    let mut resolved = args.resolve()?;
     let settings = &resolved.settings;
     settings.params()?;
     let log = Log::start(&settings.name, settings.log_format).map_err(no_thread)?;
@@ -187,7 +193,10 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let resolver = Resolver::of_system();
     let gate = Arc::new(Gate::new(settings, resolver.clone(), log.recent(), main.clone()));
     let listening = Listening::begin(&resolved, gate, &log)?;
-    let Some(found) = seeds::first(settings, &resolver, &log, (&main, &inbox))? else { return Ok(()) };
+    let waiting = (&*listening.gate, &resolver, &log);
+    let Some(found) = reload::until_resolved(&args, &mut resolved.settings, waiting, (&main, &inbox))? else {
+        return Ok(());
+    };
     let agent = Agent::start(args, &resolved, (&found, resolver), listening, log, (main, inbox))?;
     for warning in &resolved.warnings {
         agent.log.say(Level::Warn, warning);
@@ -204,6 +213,8 @@ struct Agent {
     shared: Arc<Shared>,
     log: Log,
     inbox: Receiver<Message>,
+    // The program may ask the agent until it has ended, so this field is dropped before the next one.
+    _program: Option<EventProgram>,
     _listening: Listening,
 }
 
@@ -213,6 +224,7 @@ struct Listening {
     sockets: Arc<Sockets>,
     http: Option<SocketAddr>,
     gate: Arc<Gate>,
+    children: Arc<Mutex<Children>>,
 }
 
 impl Listening {
@@ -221,12 +233,15 @@ impl Listening {
         let settings = &resolved.settings;
         let paths = settings.control.clone().map_or_else(|| sockets::default_paths(&settings.name), |path| vec![path]);
         let sockets = Arc::new(Sockets::claim(paths, resolved.origin("control"), log)?);
-        let mut listening = Self { sockets: Arc::clone(&sockets), http: None, gate: Arc::clone(&gate) };
+        let mut listening =
+            Self { sockets: Arc::clone(&sockets), http: None, gate: Arc::clone(&gate), children: Arc::default() };
+        children::reap_orphans(&listening.children).map_err(no_thread)?;
         if let Some(addr) = settings.http {
-            let (listener, gate) = (http::listen(addr.0)?, Arc::clone(&gate));
+            let (listener, gate, log) = (http::listen(addr.0)?, Arc::clone(&gate), log.clone());
             listening.http = listener.local_addr().ok();
-            thread("http", move || http::serve(&listener, gate)).map_err(no_thread)?;
+            thread("http", move || http::serve(&listener, gate, &log)).map_err(no_thread)?;
         }
+        systemd::start(&gate).map_err(no_thread)?;
         let log = log.clone();
         thread("accept", move || server::serve(&sockets, &gate, &log)).map_err(no_thread)?;
         Ok(listening)
@@ -257,7 +272,7 @@ impl Agent {
         let advertised = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &found.addrs);
         let addrs = seeds::usable(&found.addrs, &settings, advertised.addr, &log);
         let ended = Arc::new(AtomicBool::new(false));
-        let params = params(&settings)?;
+        let params = params(&room::with_own_needs(&settings))?;
         let sealing = params.sealing().cloned();
         let handle = start_node(&settings, params, (advertised.addr, &addrs), &main, &ended)?;
         let (seeds, orders) = Seeds::new(resolver, &settings);
@@ -274,8 +289,8 @@ impl Agent {
             monitor: Monitor::new(&settings),
             log: log.clone(),
             subscribers: Subscribers::default(),
-            listeners: Listeners::default(),
-            watchers: Watchers::default(),
+            listeners: Listeners::new(settings.limits.topics),
+            watchers: Watchers::new(settings.limits.watches),
             loads: Loads::default(),
             examiner: Examiner::new(&settings),
             surveys: Surveys::default(),
@@ -300,10 +315,8 @@ impl Agent {
             log.say(Level::Warn, &without_network(&Interfaces::now(), advertised.addr));
         }
 
-        if let Some(command) = &settings.on_event {
-            event_program::start(command.clone(), &shared, &log).map_err(no_thread)?;
-        }
-        systemd::start_watchdog(&shared).map_err(no_thread)?;
+        let start = |command| EventProgram::start(command, &shared, Arc::clone(&listening.children));
+        let program = settings.on_event.clone().map(start).transpose().map_err(no_thread)?;
         listening.gate.open(Arc::clone(&shared));
         let (heard, to) = (Arc::clone(&shared), log.clone());
         thread("events", move || hear(&heard, &to)).map_err(no_thread)?;
@@ -318,7 +331,7 @@ impl Agent {
         advertising::follow(&shared, &log).map_err(no_thread)?;
         // A reload compares with the configured address, not with the chosen one.
         settings.bind = resolved.settings.bind;
-        Ok(Self { args, settings, shared, log, inbox, _listening: listening })
+        Ok(Self { args, settings, shared, log, inbox, _program: program, _listening: listening })
     }
 
     /// Handles messages until the agent ends.

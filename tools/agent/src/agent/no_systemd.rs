@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use super::Shared;
+use super::gate::Gate;
 
 pub const fn joined() {}
 
@@ -13,6 +13,6 @@ pub const fn leaving() {}
 ///
 /// # Errors
 /// Never.
-pub const fn start_watchdog(_shared: &Arc<Shared>) -> io::Result<()> {
+pub const fn start(_gate: &Arc<Gate>) -> io::Result<()> {
     Ok(())
 }

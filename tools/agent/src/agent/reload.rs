@@ -2,10 +2,17 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
+use std::sync::mpsc::{Receiver, Sender};
+
 use bruit_config::{KEYS, Resolved, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
-use super::{Agent, keyring, seeds, tags};
+use super::gate::Gate;
+use super::log::Log;
+use super::resolver::{Found, Resolver};
+use super::signals::Signal;
+use super::{Agent, Message, keyring, seeds, tags};
+use crate::command::Args;
 use crate::event::Level;
 use crate::key_file;
 
@@ -59,6 +66,38 @@ pub fn reload(agent: &mut Agent) {
         ([], refused) => agent.log.say(Level::Warn, &needs_restart(refused)),
         (taken, refused) => {
             agent.log.say(Level::Warn, &format!("reloaded: {}; {}", taken.join(", "), needs_restart(refused)));
+        }
+    }
+}
+
+/// Waits until a seed has an address, and returns `None` if the agent is told to end before that. A reload during this
+/// time changes the seeds at once, and the other settings when the node has started.
+pub fn until_resolved(
+    args: &Args,
+    settings: &mut Settings,
+    (gate, resolver, log): (&Gate, &Resolver, &Log),
+    (main, inbox): (&Sender<Message>, &Receiver<Message>),
+) -> Result<Option<Found>, Failure> {
+    let mut was_reloaded = false;
+    loop {
+        match seeds::first(settings, resolver, log, (main, inbox))? {
+            Ok(found) => {
+                if was_reloaded {
+                    // This cannot fail, because the caller has the receiver.
+                    let _ = main.send(Message::Signal(Signal::Reload));
+                }
+                return Ok(Some(found));
+            }
+            Err(Signal::End) => return Ok(None),
+            Err(Signal::Reload) => match args.resolve() {
+                Ok(Resolved { settings: new, .. }) => {
+                    was_reloaded = true;
+                    gate.wait_for(seeds::of(&new));
+                    settings.join = new.join;
+                    log.say(Level::Info, "reloaded: join; other changes follow when a seed has an address");
+                }
+                Err(failure) => log.say(Level::Error, &format!("the configuration is not reloaded: {failure}")),
+            },
         }
     }
 }

@@ -40,7 +40,7 @@ pub fn of(settings: &Settings) -> Vec<Seed> {
 }
 
 /// Resolves the seeds again and again until at least one has an address. The node starts only after that, because
-/// without any seed address it would found a cluster of its own. Returns `None` if the agent is told to end meanwhile.
+/// without any seed address it would found a cluster of its own. Returns a signal that arrives meanwhile.
 ///
 /// # Errors
 /// [`Code::Unreachable`] if `join_once` is set and no seed gets an address in time. [`Code::Invalid`] if none of the
@@ -50,10 +50,10 @@ pub fn first(
     resolver: &Resolver,
     log: &Log,
     (main, inbox): (&Sender<Message>, &Receiver<Message>),
-) -> Result<Option<Found>, Failure> {
+) -> Result<Result<Found, Signal>, Failure> {
     let seeds = of(settings);
     if settings.join.is_empty() {
-        return Ok(Some(Found::default()));
+        return Ok(Ok(Found::default()));
     }
     if seeds.is_empty() {
         // If the agent went on without a usable seed, the node would found a cluster of its own.
@@ -71,14 +71,14 @@ pub fn first(
         let found = loop {
             match inbox.recv() {
                 Ok(Message::Resolved(found)) => break found,
-                Ok(Message::Signal(Signal::End)) => return Ok(None),
+                Ok(Message::Signal(signal)) => return Ok(Err(signal)),
                 Ok(_) => {}
-                Err(_) => return Ok(None),
+                Err(_) => return Ok(Err(Signal::End)),
             }
         };
         said.say(&found, log);
         if !found.addrs.is_empty() {
-            return Ok(Some(found));
+            return Ok(Ok(found));
         }
         let is_over = found.waiting.is_empty() || began.elapsed() >= join_patience(settings);
         if settings.join_once && is_over {
@@ -88,7 +88,7 @@ pub fn first(
         }
         log.say(Level::Warn, &format!("no seed has an address; trying again in {} s", pause.as_secs()));
         match inbox.recv_timeout(pause) {
-            Ok(Message::Signal(Signal::End)) => return Ok(None),
+            Ok(Message::Signal(signal)) => return Ok(Err(signal)),
             Ok(_) | Err(_) => pause = (pause * 2).min(PAUSE_MAX),
         }
     }

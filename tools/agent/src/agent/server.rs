@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use bruit_terminal::failure::{Code, Failure};
@@ -16,52 +15,20 @@ use rustix::io::Errno;
 use super::connection;
 use super::gate::Gate;
 use super::log::Log;
+use super::room;
 use super::socket::Sockets;
 use super::thread;
 use crate::control::Refused;
+use crate::event::Level;
 use crate::sockets::{self, Listener, Stream};
 
-/// The most connections at the same time. A further client is refused with a reason.
-pub const CONNECTIONS_MAX: u32 = 32;
 /// How often to check that the sockets' files still exist.
 const LOOK_AFTER: Duration = Duration::from_secs(5);
 /// How long a client may take to show that it may control the agent.
 const ADMITTED_WITHIN: Duration = Duration::from_secs(1);
 /// How long a refused client may take to send its request. Without this wait, the client would write to a closed
 /// connection and never read the reason.
-const ASKS_WITHIN: Duration = Duration::from_millis(50);
-
-/// The number of open connections.
-#[derive(Debug, Default)]
-pub struct Connections(AtomicU32);
-
-/// An open connection, which counts towards [`CONNECTIONS_MAX`] until this value is dropped.
-struct Place(Arc<Gate>);
-
-impl Connections {
-    /// Returns how many connections are open.
-    pub fn count(&self) -> u32 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-impl Place {
-    /// Counts a new connection, unless too many are open. Only the accepting thread calls this, so the check and the
-    /// increment need not be atomic together.
-    fn take(gate: &Arc<Gate>) -> Option<Self> {
-        let open = &gate.connections.0;
-        (open.load(Ordering::Relaxed) < CONNECTIONS_MAX).then(|| {
-            open.fetch_add(1, Ordering::Relaxed);
-            Self(Arc::clone(gate))
-        })
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.0.connections.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
+pub const ASKS_WITHIN: Duration = Duration::from_millis(50);
 
 /// A file descriptor held in reserve for when the process has run out of them. Without it the agent could not even
 /// accept a client to refuse it, and the client would wait.
@@ -81,7 +48,7 @@ pub fn serve(sockets: &Sockets, gate: &Arc<Gate>, log: &Log) {
     loop {
         wait(&listeners, LOOK_AFTER);
         for listener in &listeners {
-            accept_all(listener, gate, &mut spare);
+            accept_all(listener, gate, &mut spare, log);
         }
         if looked_after.elapsed() >= LOOK_AFTER {
             if sockets.restore(log) {
@@ -90,6 +57,13 @@ pub fn serve(sockets: &Sockets, gate: &Arc<Gate>, log: &Log) {
             looked_after = Instant::now();
         }
     }
+}
+
+/// Waits until a client has sent something or has gone, but not longer than `patience`. Returns whether it has.
+pub fn is_readable(stream: &Stream, patience: Duration) -> bool {
+    let ready = poll(&mut [PollFd::new(stream, PollFlags::IN)], Timespec::try_from(patience).ok().as_ref());
+    // After an error, the attempt to read will tell.
+    ready != Ok(0)
 }
 
 /// Waits until a client can be accepted, but not longer than `patience`.
@@ -102,11 +76,11 @@ fn wait(listeners: &[Arc<Listener>], patience: Duration) {
     }
 }
 
-fn accept_all(listener: &Arc<Listener>, gate: &Arc<Gate>, spare: &mut Spare) {
+fn accept_all(listener: &Arc<Listener>, gate: &Arc<Gate>, spare: &mut Spare, log: &Log) {
     loop {
         let error = match listener.accept() {
             Ok((stream, _)) => {
-                begin(stream, listener, gate);
+                begin(stream, listener, gate, log);
                 continue;
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => return,
@@ -115,6 +89,7 @@ fn accept_all(listener: &Arc<Listener>, gate: &Arc<Gate>, spare: &mut Spare) {
         if is_out_of_descriptors(&error) && spare.0.take().is_some() {
             if let Ok((stream, _)) = listener.accept() {
                 let no = Failure::new(Code::Failed, format_args!("the agent cannot open another file: {error}"));
+                room::log_refusal(log, &no);
                 refuse(
                     &stream,
                     &no.advise("raise the limit on open files (`ulimit -n`) where the agent is started"),
@@ -144,24 +119,33 @@ fn is_out_of_descriptors(error: &std::io::Error) -> bool {
 }
 
 /// Answers a client on a separate thread, or tells it why this is not possible.
-fn begin(stream: Stream, listener: &Arc<Listener>, gate: &Arc<Gate>) {
-    let Some(place) = Place::take(gate) else {
-        let no = Failure::new(Code::Failed, format_args!("{CONNECTIONS_MAX} control connections are open already"))
-            .advise("close some; each `events`, `subscribe`, `watch` and --watch keeps one open");
+fn begin(stream: Stream, listener: &Arc<Listener>, gate: &Arc<Gate>, log: &Log) {
+    let stream = Arc::new(stream);
+    let (answered, shut) = (Arc::clone(&stream), Arc::clone(&stream));
+    // Ignore an error of `shutdown`: the client has gone.
+    let started = match gate.connections.places.take(move |how| drop(shut.shutdown(how))) {
+        Some(place) => {
+            if place.has_displaced {
+                log.say(Level::Warn, &room::displaced().cause);
+            }
+            let (listener, gate) = (Arc::clone(listener), Arc::clone(gate));
+            let answer = move || {
+                // On some systems, a connection inherits the mode of its listener, which does not block.
+                let blocks = answered.set_nonblocking(false);
+                if blocks.and_then(|()| sockets::admit(&listener, &answered, ADMITTED_WITHIN)).is_ok() {
+                    connection::answer(&answered, &gate, &place);
+                }
+            };
+            thread("control", answer).map_err(super::no_thread)
+        }
+        None => Err(Failure::new(Code::Failed, "the agent cannot close connections as fast as new ones come")
+            .advise("try again, and check whether its host is overloaded")),
+    };
+    if let Err(no) = started {
+        room::log_refusal(log, &no);
         if sockets::admit(listener, &stream, ASKS_WITHIN).is_ok() {
             refuse(&stream, &no, ASKS_WITHIN);
         }
-        return;
-    };
-    let stream = Arc::new(stream);
-    let (answered, listener) = (Arc::clone(&stream), Arc::clone(listener));
-    let answer = move || {
-        if sockets::admit(&listener, &answered, ADMITTED_WITHIN).is_ok() {
-            connection::answer(&answered, &place.0);
-        }
-    };
-    if let Err(error) = thread("control", answer) {
-        refuse(&stream, &super::no_thread(error), ASKS_WITHIN);
     }
 }
 

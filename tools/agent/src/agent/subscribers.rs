@@ -52,6 +52,11 @@ impl Subscribers {
         }
     }
 
+    /// Ends all subscriptions. The lines that wait can still be read.
+    pub fn close(&self) {
+        self.all().clear();
+    }
+
     /// Returns the number of bytes that wait to be read, for all subscribers together.
     pub fn unread_bytes(&self) -> usize {
         self.all().iter().map(Writer::unread_bytes).sum()

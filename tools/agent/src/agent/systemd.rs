@@ -2,40 +2,65 @@
 //! nothing here has an effect.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use sd_notify::NotifyState;
 
-use super::{Shared, monitor, thread};
+use super::gate::Gate;
+use super::{monitor, thread};
 
-/// Reports that the agent is a member of a cluster. Services that are ordered after this one start now.
+/// An agent that has not joined counts as started after this time. systemd finishes neither the boot of the host nor a
+/// reload while a service is starting, and the seeds may be down for hours.
+const STARTED_AFTER: Duration = Duration::from_secs(3);
+
+/// Whether systemd has been told that the start is over. The lock is held during a report, which keeps them in order.
+static IS_STARTED: Mutex<bool> = Mutex::new(false);
+
+/// Reports that the agent is a member of a cluster.
 pub fn joined() {
-    tell(&[NotifyState::Ready, NotifyState::Status("member of a cluster")]);
+    report(&[NotifyState::Ready, NotifyState::Status("member of a cluster")], true);
 }
 
 /// Reports that the agent is about to end.
 pub fn leaving() {
-    tell(&[NotifyState::Stopping, NotifyState::Status("leaving the cluster")]);
+    report(&[NotifyState::Stopping, NotifyState::Status("leaving the cluster")], true);
 }
 
-/// Starts a thread that reports again and again that the event loop runs, if the service has `WatchdogSec`. Without
-/// these reports, systemd restarts the agent.
+/// Starts a thread that ends the start after [`STARTED_AFTER`]. If the service has `WatchdogSec`, another thread reports
+/// again and again that the agent is healthy. Without these reports, systemd restarts the agent.
 ///
 /// # Errors
-/// If the system cannot start the thread.
-pub fn start_watchdog(shared: &Arc<Shared>) -> io::Result<()> {
+/// If the system cannot start a thread.
+pub fn start(gate: &Arc<Gate>) -> io::Result<()> {
+    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+        return Ok(());
+    }
+    thread("started", || {
+        std::thread::sleep(STARTED_AFTER);
+        report(&[NotifyState::Ready, NotifyState::Status("still joining; `bruit doctor` says why")], false);
+    })?;
     let Some(limit) = sd_notify::watchdog_enabled() else { return Ok(()) };
-    let shared = Arc::clone(shared);
-    let report = move || {
-        while !shared.ended.load(Ordering::Relaxed) {
-            if monitor::healthy(&shared).is_ok() {
+    let gate = Arc::clone(gate);
+    let watch = move || {
+        loop {
+            // An agent that waits for the resolver is healthy, because a restart would not help it.
+            if gate.pass().map_or(Ok(()), |shared| monitor::healthy(&shared)).is_ok() {
                 tell(&[NotifyState::Watchdog]);
             }
             std::thread::sleep(limit / 3);
         }
     };
-    thread("watchdog", report).map(drop)
+    thread("watchdog", watch).map(drop)
+}
+
+/// Reports a state that ends the start. If the start is over already, only does so with `replaces`.
+fn report(state: &[NotifyState<'_>], replaces: bool) {
+    let mut is_started = IS_STARTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if replaces || !*is_started {
+        tell(state);
+    }
+    *is_started = true;
 }
 
 fn tell(state: &[NotifyState<'_>]) {

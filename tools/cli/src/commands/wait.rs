@@ -78,7 +78,13 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     // Subscribe to the events before the condition is checked for the first time, so that no change is missed in
     // between.
     let mut events = Client::connect_until(&args.control, end)?;
+    let mut has_events = true;
     while let Err(no) = events.ask_raw(&Request::Events {}) {
+        if no.code == Code::Failed {
+            // The agent has no room for another reader, so this command only looks from time to time.
+            has_events = false;
+            break;
+        }
         if !no.cause.starts_with(NOT_STARTED) || Instant::now() >= end {
             return Err(no);
         }
@@ -96,7 +102,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             return Err(Failure::new(Code::NotMet, format_args!("{missing} after {}", args.timeout))
                 .advise("`bruit members` shows the members that it sees"));
         }
-        if let Next::Closed = events.next_within(Some(left.min(LOOK_AGAIN)))? {
+        if !has_events {
+            std::thread::sleep(left.min(LOOK_AGAIN));
+        } else if let Next::Closed = events.next_within(Some(left.min(LOOK_AGAIN)))? {
             return Err(events.closed());
         }
     }

@@ -144,25 +144,29 @@ fn unusable_clusters_are_explained() {
 }
 
 #[test]
-fn clients_can_use_every_watch() {
+fn clients_leave_room_for_load_tests() {
     let dir = scratch("load-watches");
     let config = dir.join("a.toml");
-    std::fs::write(&config, "[limits]\nwatches = 1\n").expect("a folder of our own");
+    std::fs::write(&config, "[limits]\nwatches = 1\ntopics = 1\n").expect("a folder of our own");
     let a = Agent::start_with(&dir, "a", &[], &["--config", config.to_str().expect("a path")]);
     let b = Agent::start(&dir, "b", &[&a.addr]);
     [&a, &b].iter().for_each(|agent| agent.wait(&["--members", "2"]));
-    // The agent has one watch, which it uses for load tests as long as no client needs it.
-    let args = ["watch", "x", "--json", "--control", &a.control];
-    let mut watch = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
-    // Begin no load test before the client watches. An agent that has noticed one also looks for the next by itself, so
-    // it would take part in all of them.
-    let mut first = String::new();
-    let mut lines = BufReader::new(watch.stdout.take().expect("a pipe"));
-    lines.read_line(&mut first).expect("a line");
-    assert!(first.contains("\"subscribed\""), "{first}");
-    let silent = || b.ask(&["load", "--cluster", "--rate", "100", "--duration", "100ms", "--json"]).code;
-    until("the agent cannot take part", || silent() == 4);
-    assert_eq!(watch.try_wait().expect("our child"), None, "the client still watches");
-    watch.kill().and_then(|()| watch.wait()).expect("our child");
-    until("the agent takes part again", || silent() == 0);
+    let clients = [("watch", "raise limits.watches"), ("subscribe", "raise limits.topics")].map(|(verb, advice)| {
+        let args = [verb, "x", "--json", "--control", &a.control];
+        let mut client = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
+        let mut lines = BufReader::new(client.stdout.take().expect("a pipe")).lines();
+        assert!(lines.next().expect("a line").expect("text").contains("\"subscribed\""));
+        let refused = a.ask(&[verb, "y"]);
+        assert!(refused.code == 1 && refused.stderr.contains(advice), "{refused:?}");
+        assert!(a.ask(&["top", "--json"]).stdout.contains(advice), "the log names the limit");
+        (client, lines)
+    });
+    for publisher in [&a, &b] {
+        let load = ["load", "--cluster", "--rate", "100", "--duration", "100ms", "--json"];
+        until("both agents take part", || publisher.ask(&load).code == 0);
+    }
+    for (mut client, _lines) in clients {
+        assert_eq!(client.try_wait().expect("our child"), None, "the client is still served");
+        client.kill().and_then(|()| client.wait()).expect("our child");
+    }
 }

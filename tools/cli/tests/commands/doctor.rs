@@ -103,12 +103,11 @@ fn an_agent_outside_of_the_sample_replies_in_its_turn() {
 }
 
 #[test]
-fn an_agent_replies_to_a_question_that_came_before_it_watched() {
+fn an_agent_replies_while_clients_use_every_watch() {
     let dir = scratch("doctor-early");
     let config = dir.join("a.toml");
-    std::fs::write(&config, "[limits]\nwatches = 3\n").expect("a folder of our own");
+    std::fs::write(&config, "[limits]\nwatches = 1\n").expect("a folder of our own");
     let a = Agent::start_with(&dir, "a", &[], &["--config", config.to_str().expect("a path")]);
-    // The agent gives up its watch for questions while a client needs one.
     let args = ["watch", "x", "--json", "--control", &a.control];
     let mut watch = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
     let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
@@ -116,10 +115,8 @@ fn an_agent_replies_to_a_question_that_came_before_it_watched() {
 
     let asker = asker_at(&a);
     ask(&asker, 1, u32::MAX);
-    let holds_question = || a.ask(&["keys", "bruit.doctor", "--json"]).stdout.contains("bruit.doctor.question");
-    until("the agent holds the question", holds_question);
-    watch.kill().and_then(|()| watch.wait()).expect("our child");
     until("the agent replies", || has_reply(&asker));
+    watch.kill().and_then(|()| watch.wait()).expect("our child");
 }
 
 #[test]

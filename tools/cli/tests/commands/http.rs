@@ -120,6 +120,8 @@ fn bad_requests_are_refused_with_a_reason() {
         ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nhi", 405, "only GET and HEAD"),
         ("GET / HTTP/1.1\r\n\r\n", 400, "`Host`"),
         ("\u{16}\u{3}\u{1}\r\n\r\n", 400, "not a valid HTTP request"),
+        ("GET http://example.com/ HTTP/1.1\r\nHost: localhost\r\n\r\n", 403, "not to example.com"),
+        (&format!("GET /{} HTTP/1.0\r\n\r\n", "x".repeat(9_000)), 414, "8192 bytes"),
         (&long, 431, "8192 bytes"),
     ];
     for (request, status, why) in cases {
@@ -127,14 +129,8 @@ fn bad_requests_are_refused_with_a_reason() {
         assert!(answer.status == status && answer.body.contains(why), "{request:.50}: {answer:?}");
     }
 
-    // On a busy machine, this may take so long that the agent gives up the first idle connections.
-    until("one client too many is refused", || {
-        let open: Vec<TcpStream> = (0..32).map(|_| TcpStream::connect(&addr).expect("the agent listens")).collect();
-        let refused = get(&addr, "/healthz");
-        drop(open);
-        refused.status == 503 && refused.body.contains("32 HTTP connections are open")
-    });
-    until("there is room again", || get(&addr, "/healthz").status == 200);
+    let refused = send(&addr, "HEAD / HTTP/1.1\r\n\r\n");
+    assert!(refused.status == 400 && refused.body.is_empty() && refused.head.contains("\r\nDate: "), "{refused:?}");
 
     let control = dir.join("second.sock");
     let second = ["agent", "--bind", "127.0.0.1:0", "--control", control.to_str().expect("a plain path"), "--http"];
@@ -145,4 +141,21 @@ fn bad_requests_are_refused_with_a_reason() {
         portless.code == 2 && portless.stderr.contains("has no port; give one, as in 127.0.0.1:9464"),
         "{portless:?}"
     );
+}
+
+#[test]
+fn idle_connections_never_crowd_out_health_checks() {
+    let agent = Agent::start_with(&scratch("http-idle"), "a", &[], &LISTEN);
+    let addr = address(&agent);
+    // On a busy machine, this may take so long that the agent gives up the first idle connections by itself.
+    until("the oldest connection is told why it is closed", || {
+        let mut idle: Vec<TcpStream> =
+            (0..200).map(|_| TcpStream::connect(&addr).expect("the agent listens")).collect();
+        idle.iter_mut().skip(1).step_by(2).for_each(|slow| slow.write_all(b"GET /hea").unwrap_or_default());
+        assert_eq!(get(&addr, "/healthz").status, 200);
+        let mut answer = String::new();
+        idle[0].read_to_string(&mut answer).expect("text");
+        answer.starts_with("HTTP/1.1 503") && answer.contains("128 HTTP connections are open")
+    });
+    assert!(get(&addr, "/status.json").body.contains("128 HTTP connections are open"), "the log says so");
 }

@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use serde_json::Value;
 
-use crate::support::{Agent, command, command_of, copy_binary, run, scratch, until};
+use crate::support::{Agent, cluster, command, command_of, copy_binary, run, scratch, until};
 
 /// Opens a pseudo-terminal. Returns the side of the terminal emulator, and the side of the programs that run in the
 /// terminal.
@@ -150,25 +150,87 @@ fn unread_answers_are_counted() {
 }
 
 #[test]
-fn excess_clients_and_long_requests_are_refused() {
-    let dir = scratch("bounds");
-    let agent = Agent::start(&dir, "a", &[]);
-    let mut clients: Vec<Client> = (0..32).map(|_| Client::new(&agent)).collect();
-    for client in &mut clients {
-        assert_eq!(client.ask(r#"{"cmd":"members"}"#)["self"], "a");
+fn clients_never_crowd_out_the_operator() {
+    let dir = scratch("crowd");
+    let mut agent = Agent::start(&dir, "a", &[]);
+    let other = Agent::start(&dir, "b", &[&agent.addr]);
+    [&agent, &other].iter().for_each(|agent| agent.wait(&["--members", "2"]));
+    until("`wait` has gone", || agent.ask(&["info", "--json"]).json()["clients"]["connections"]["used"] == 1);
+    let mut readers: Vec<Client> = (0..64).map(|_| Client::new(&agent)).collect();
+    for (n, reader) in readers.iter_mut().enumerate() {
+        let request =
+            if n < 16 { format!(r#"{{"cmd":"watch","prefix":"{n}/"}}"#) } else { r#"{"cmd":"events"}"#.into() };
+        assert_eq!(reader.ask(&request)["event"], "subscribed");
     }
-    for _ in 0..3 {
-        let no = Client::new(&agent).ask(r#"{"cmd":"members"}"#);
-        assert_eq!((&no["error"], &no["code"]), (&"32 control connections are open already".into(), &1.into()));
-    }
-    let refused = agent.ask(&["info"]);
-    assert!(refused.stderr.contains("32 control connections are open already"), "{}", refused.stderr);
+    let refused = agent.ask(&["events"]);
+    assert!(refused.code == 1 && refused.stderr.contains("64 clients read `events`"), "{refused:?}");
+    until("the log says so", || agent.log("message")["message"].to_string().contains("is refused: 64 clients"));
 
-    let mut long = clients.pop().expect("there are 32");
+    let mut idle: Vec<Client> = (0..200).map(|_| Client::new(&agent)).collect();
+    assert!(idle[0].line()["error"].to_string().contains("160 control connections are open"));
+    until("the log says so", || agent.log("message")["message"].to_string().contains("160 control connections"));
+    assert_eq!(agent.ask(&["members", "--json"]).json()["self"], "a");
+    assert!(agent.ask(&["doctor", "--json"]).json()["examination"].is_object());
+    agent.wait(&["--members", "2"]);
+    let load = ["load", "--cluster", "--rate", "100", "--duration", "100ms", "--json"];
+    until("a load test works", || agent.ask(&load).code == 0);
+
+    assert_eq!(other.ask(&["leave", "--delay", "1s"]).code, 0);
+    until("the readers are still served", || readers[63].line()["event"] == "leaving");
+    assert_eq!(agent.ask(&["leave"]).code, 0);
+    assert_eq!(agent.end(), Some(0));
+}
+
+#[test]
+fn waiting_clients_have_a_limit_of_their_own() {
+    let dir = scratch("waiters");
+    let file = dir.join("slow.toml");
+    let slow = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
+                pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
+    fs::write(&file, slow).expect("a file");
+    let deaf = Agent::start(&dir, "deaf", &[]);
+    let agent = Agent::start_with(&dir, "a", &[&deaf.addr], &["--config", file.to_str().expect("a plain path")]);
+    agent.wait(&["--members", "2"]);
+    deaf.signal("STOP");
+    let mut waiters: Vec<Client> = (0..40).map(|_| Client::new(&agent)).collect();
+    for waiter in &mut waiters {
+        waiter.send(r#"{"cmd":"set","key":"k","value":"v","wait":1.0,"timeout_ms":3600000}"#);
+    }
+    until("the log names the limit", || agent.ask(&["top", "--json"]).stdout.contains("32 clients wait for other"));
+    assert_eq!(Client::new(&agent).ask(r#"{"cmd":"events"}"#)["event"], "subscribed");
+    assert_eq!(agent.ask(&["set", "other", "v"]).code, 0);
+}
+
+#[test]
+fn a_key_in_lasting_conflict_is_logged_rarely() {
+    let dir = scratch("conflicts");
+    let [mut a, b] = cluster(&dir);
+    let mut events = Client::new(&a);
+    assert_eq!(events.ask(r#"{"cmd":"events"}"#)["event"], "subscribed");
+    let (mut writers, mut round) = ([&a, &b].map(Client::new), 0);
+    let counter = std::thread::spawn(move || (0..).filter(|_| events.line()["event"] == "conflict").nth(49));
+    until("`events` reports each conflict", || {
+        round += 1;
+        for (n, writer) in writers.iter_mut().enumerate() {
+            writer.send(&format!(r#"{{"cmd":"set","key":"k","value":"{n}.{round}"}}"#));
+        }
+        writers.iter_mut().for_each(|writer| drop(writer.line()));
+        counter.is_finished()
+    });
+    let (mut lines, mut conflicts) = (0, 0);
+    while conflicts < 50 {
+        lines += 1;
+        conflicts += a.log("conflict")["repeated"].as_u64().unwrap_or(1);
+    }
+    assert!(lines <= 12, "{lines} lines for {conflicts} conflicts");
+}
+
+#[test]
+fn long_requests_are_refused() {
+    let agent = Agent::start(&scratch("bounds"), "a", &[]);
+    let mut long = Client::new(&agent);
     long.send(&format!("{{\"cmd\":\"remove\",\"node\":\"{}\"}}", "x".repeat(600 << 10)));
     assert_eq!(long.line()["error"], "a request can have at most 524288 bytes");
-    drop(clients);
-    until("there is a place again", || agent.ask(&["info"]).code == 0);
 }
 
 #[test]

@@ -10,7 +10,6 @@ pub mod response;
 use std::io::{ErrorKind, Read};
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use bruit::net::fresh_boot;
@@ -18,12 +17,17 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
 use super::gate::Gate;
+use super::log::Log;
+use super::places::{Place, Places};
 use super::{monitor, thread};
-use request::{Method, Refusal, Request};
+use crate::event::Level;
+use request::{Refusal, Request};
 use response::Response;
 
-/// The most connections at the same time. A further client is refused with a reason.
-const CONNECTIONS_MAX: u32 = 32;
+/// The most connections at the same time. A further one displaces the oldest, so health checks always have room.
+const CONNECTIONS_MAX: usize = 128;
+/// How long a new connection cannot be displaced.
+const GRACE: Duration = Duration::from_millis(100);
 /// How long a client may take to send its request.
 const ASKS_WITHIN: Duration = Duration::from_secs(5);
 /// How long a client may take to read the answer.
@@ -31,7 +35,7 @@ const READS_WITHIN: Duration = Duration::from_secs(10);
 /// How long the agent goes on reading after its answer. If it closed the connection at once, a client that is still
 /// sending would lose the answer.
 const LINGERS: Duration = Duration::from_millis(200);
-/// How long the agent goes on reading after it has refused a client because too many are connected. It accepts no other
+/// How long the agent goes on reading after it has refused a client for which it has no thread. It accepts no other
 /// client during this time.
 const LINGERS_SHORTLY: Duration = Duration::from_millis(20);
 
@@ -70,62 +74,63 @@ struct Server {
     gate: Arc<Gate>,
     /// Whether the agent accepts HTTP connections only from this host.
     is_local: bool,
-    connections: AtomicU32,
-}
-
-/// An open connection, which counts towards [`CONNECTIONS_MAX`] until this value is dropped.
-struct Place(Arc<Server>);
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.0.connections.fetch_sub(1, Ordering::Relaxed);
-    }
+    places: Arc<Places>,
 }
 
 /// Accepts clients for as long as the process lives.
-pub fn serve(listener: &TcpListener, gate: Arc<Gate>) {
+pub fn serve(listener: &TcpListener, gate: Arc<Gate>, log: &Log) {
     let is_local = listener.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
-    let server = Arc::new(Server { gate, is_local, connections: AtomicU32::new(0) });
+    let server = Arc::new(Server { gate, is_local, places: Places::new(CONNECTIONS_MAX, GRACE) });
     loop {
         match listener.accept() {
-            Ok((stream, _)) => begin(stream, &server),
+            Ok((stream, _)) => begin(stream, &server, log),
             // The process has run out of file descriptors or memory. The client stays in the queue, so `accept` would
             // fail again at once.
-            Err(error) if error.kind() != ErrorKind::Interrupted => std::thread::sleep(Duration::from_millis(500)),
+            Err(error) if !matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {
+                log.say(Level::Warn, &format!("cannot accept an HTTP connection: {error}"));
+                std::thread::sleep(Duration::from_millis(500));
+            }
             Err(_) => {}
         }
     }
 }
 
 /// Answers a client on a separate thread, or tells it why this is not possible.
-fn begin(stream: TcpStream, server: &Arc<Server>) {
-    // Only this thread adds connections, so the check and the increment need not be atomic together.
-    if server.connections.load(Ordering::Relaxed) >= CONNECTIONS_MAX {
-        return refuse_quickly(
-            &stream,
-            &format!("{CONNECTIONS_MAX} HTTP connections are open already; try again soon"),
-        );
-    }
-    server.connections.fetch_add(1, Ordering::Relaxed);
-    let place = Place(Arc::clone(server));
+fn begin(stream: TcpStream, server: &Arc<Server>, log: &Log) {
     let stream = Arc::new(stream);
-    let answered = Arc::clone(&stream);
-    if thread("http-client", move || answer(&answered, &place.0)).is_err() {
-        refuse_quickly(&stream, "the agent cannot start another thread; try again soon");
+    let (answered, shut, serving) = (Arc::clone(&stream), Arc::clone(&stream), Arc::clone(server));
+    // Ignore an error of `shutdown`: the client has gone.
+    let place = server.places.take(move |how| drop(shut.shutdown(how)));
+    if place.as_ref().is_some_and(|place| place.has_displaced) {
+        log.say(Level::Warn, &displaced());
+    }
+    if place.is_none_or(|place| thread("http-client", move || answer(&answered, &serving, &place)).is_err()) {
+        let why = "the agent cannot start a thread for an HTTP connection; try again soon";
+        log.say(Level::Warn, why);
+        // This is the thread that accepts clients, so it hardly waits for the client.
+        let (method, _) = request::read(&stream, Instant::now() + LINGERS_SHORTLY);
+        Response::text(503, why).send(&stream, method, Instant::now() + LINGERS_SHORTLY);
+        linger(&stream, LINGERS_SHORTLY);
     }
 }
 
-/// Refuses a client. This runs on the thread that accepts clients, so it hardly waits for the client.
-fn refuse_quickly(stream: &TcpStream, why: &str) {
-    Response::text(503, why).send(stream, Method::Get, Instant::now() + LINGERS_SHORTLY);
-    linger(stream, LINGERS_SHORTLY);
+/// Returns the reason why a connection is closed to make room for a new one.
+fn displaced() -> String {
+    format!(
+        "{CONNECTIONS_MAX} HTTP connections are open, so the agent closes the oldest; send the request right after connecting"
+    )
 }
 
-fn answer(stream: &TcpStream, server: &Server) {
-    let (method, response) = match request::read(stream, Instant::now() + ASKS_WITHIN) {
-        Ok(Some(request)) => (request.method, respond(&request, server)),
+fn answer(stream: &TcpStream, server: &Server, place: &Place) {
+    let (method, request) = request::read(stream, Instant::now() + ASKS_WITHIN);
+    let response = match request {
+        Ok(Some(request)) => {
+            place.touch();
+            respond(&request, server)
+        }
+        Ok(None) | Err(_) if place.is_displaced() => Response::text(503, &displaced()),
         Ok(None) => return,
-        Err(Refusal { status, why }) => (Method::Get, Response::text(status, &why)),
+        Err(Refusal { status, why }) => Response::text(status, &why),
     };
     response.send(stream, method, Instant::now() + READS_WITHIN);
     linger(stream, LINGERS);

@@ -25,7 +25,7 @@ pub struct Request {
     pub method: Method,
     /// The path, without the query.
     pub path: String,
-    /// The value of the `Host` header. Only requests of HTTP/1.0 may be without one.
+    /// The host in the target, or else the value of the `Host` header. Only requests of HTTP/1.0 may be without one.
     pub host: Option<String>,
 }
 
@@ -42,13 +42,18 @@ fn refuse<T>(status: u16, why: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal { status, why: why.into() })
 }
 
-/// Reads a request. Returns `None` if the client has gone without sending one.
+/// Reads a request. The result is `None` if the client has gone without sending one. It is an error if the request is
+/// not complete at `end`, too long or malformed, or if its method is not answered.
 ///
-/// # Errors
-/// If the request is not complete at `end`, too long or malformed, or if its method is not answered.
-pub fn read(stream: &TcpStream, end: Instant) -> Result<Option<Request>, Refusal> {
-    let mut reader = stream;
-    let (mut head, mut len) = (vec![0; HEAD_MAX], 0);
+/// Also returns the method that decides the form of the answer, since a refusal of `HEAD` has no content either.
+pub fn read(stream: &TcpStream, end: Instant) -> (Method, Result<Option<Request>, Refusal>) {
+    let mut head = vec![0; HEAD_MAX];
+    let request = read_into(&mut head, stream, end);
+    (if head.trim_ascii_start().starts_with(b"HEAD ") { Method::Head } else { Method::Get }, request)
+}
+
+fn read_into(head: &mut [u8], stream: &TcpStream, end: Instant) -> Result<Option<Request>, Refusal> {
+    let (mut reader, mut len) = (stream, 0);
     loop {
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() || stream.set_read_timeout(Some(left)).is_err() {
@@ -67,7 +72,8 @@ pub fn read(stream: &TcpStream, end: Instant) -> Result<Option<Request>, Refusal
             return Ok(Some(request));
         }
         if len == HEAD_MAX {
-            return refuse(431, format!("the head of a request can have at most {HEAD_MAX} bytes"));
+            let status = if head.trim_ascii_start().contains(&b'\n') { 431 } else { 414 };
+            return refuse(status, format!("the head of a request can have at most {HEAD_MAX} bytes"));
         }
     }
 }
@@ -92,14 +98,31 @@ pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
         Some("HEAD") => Method::Head,
         _ => return refuse(405, "only GET and HEAD are answered; nothing can be changed over HTTP"),
     };
-    let target = parsed.path.unwrap_or_default();
-    let path = target.split_once('?').map_or(target, |(path, _)| path).to_owned();
+    let Some((authority, path)) = split_target(parsed.path.unwrap_or_default()) else {
+        return refuse(400, "the target must be a path such as /healthz, or a URL such as http://localhost/healthz");
+    };
     let mut hosts = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("host"));
     let host = hosts.next().map(|header| String::from_utf8_lossy(header.value).into_owned());
     if hosts.next().is_some() || (host.is_none() && parsed.version == Some(1)) {
         return refuse(400, "a request must have one `Host` header");
     }
-    Ok(Some(Request { method, path, host }))
+    let is_of_host = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=%:[]".contains(&byte);
+    if !authority.into_iter().chain(host.as_deref()).flat_map(str::bytes).all(is_of_host) {
+        return refuse(400, "the host must be a name or an address, with or without a port");
+    }
+    Ok(Some(Request { method, path: path.to_owned(), host: authority.map(str::to_owned).or(host) }))
+}
+
+/// Returns the host and the path in the target of a request (RFC 9112, 3.2), or `None` if the target is not valid.
+fn split_target(target: &str) -> Option<(Option<&str>, &str)> {
+    let target = target.split_once('?').map_or(target, |(path, _)| path);
+    if target.starts_with('/') {
+        return Some((None, target));
+    }
+    let (scheme, rest) = target.split_once("://")?;
+    let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+    let is_http = ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
+    (is_http && !host.is_empty()).then_some((Some(host), path))
 }
 
 #[cfg(test)]
@@ -118,12 +141,24 @@ mod tests {
     }
 
     #[test]
+    fn a_url_as_the_target_names_the_host() {
+        for (target, host, path) in [("http://b:2/healthz?x", "b:2", "/healthz"), ("HTTP://[::1]?a/b", "[::1]", "/")] {
+            let request = parse(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
+            assert_eq!(request, Ok(Some(Request { method: Method::Get, path: path.into(), host: Some(host.into()) })));
+        }
+    }
+
+    #[test]
     fn invalid_requests_are_refused() {
         let many = "a: b\r\n".repeat(HEADERS_MAX + 1);
         let cases = [
             ("GET / HTTP/1.1\r\nHost: a", 0, "not complete"),
             ("GET / HTTP/1.1\r\n\r\n", 400, "no host"),
             ("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400, "two hosts"),
+            ("GET / HTTP/1.1\r\nHost: a b\r\n\r\n", 400, "not a host"),
+            ("GET http://localhost:1@b/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, "a user before the host"),
+            ("GET http:///healthz HTTP/1.1\r\nHost: a\r\n\r\n", 400, "a URL without a host"),
+            ("GET healthz HTTP/1.1\r\nHost: a\r\n\r\n", 400, "neither a path nor a URL"),
             ("POST / HTTP/1.1\r\nHost: a\r\n\r\n", 405, "changes something"),
             ("\u{16}\u{3}\u{1}", 400, "the start of a TLS connection"),
             (&format!("GET / HTTP/1.1\r\n{many}\r\n"), 431, "too many headers"),

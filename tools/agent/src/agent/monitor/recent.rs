@@ -46,6 +46,15 @@ impl Recent {
         lines.push_back(noted);
     }
 
+    /// Forgets the last line of an event, to make room for its repetition. So a lasting trouble displaces no other lines.
+    pub fn forget(&self, level: Level, event: &str) {
+        let mut kept = lock(&self.0);
+        let lines = if level == Level::Info { &mut kept.ordinary } else { &mut kept.warnings };
+        if let Some(last) = lines.iter().rposition(|noted| noted.line.event == event) {
+            lines.remove(last);
+        }
+    }
+
     /// Returns all lines that are kept, the newest first.
     pub fn lines(&self) -> Vec<Line> {
         let kept = lock(&self.0);

@@ -8,15 +8,24 @@ use bruit::StateRef;
 use super::super::examine::{self, QUESTION_KEY};
 use super::super::{Shared, departures, load};
 use crate::keyring::WANTED;
-use crate::load::RUN_KEY;
+use crate::load::{REPLY_KEY, RUN_KEY};
 
-/// Returns the prefixes of the keys. If clients need more watches than the limit allows, the agent gives up these
-/// prefixes, starting with the last.
-///
-/// Only an agent with a key file watches the prefix for encryption keys.
-pub fn prefixes(shared: &Shared) -> Vec<Vec<u8>> {
-    let all = [RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
-    all.iter().filter(|key| **key != WANTED || shared.sealing().is_some()).map(|key| key.as_bytes().to_vec()).collect()
+/// The prefixes of the keys.
+const PREFIXES: &[&str] = &[RUN_KEY, departures::KEY, WANTED, QUESTION_KEY];
+
+/// The number of watches that the node has room for besides `limits.watches`: those of the control keys, and one for
+/// the replies in a load test.
+pub const OWN_WATCHES: u32 = PREFIXES.len() as u32 + 1;
+
+/// Returns the prefixes that the agent watches. Only an agent with a key file watches the one for encryption keys.
+pub fn prefixes(shared: &Shared) -> impl Iterator<Item = Vec<u8>> {
+    let has_keys = shared.sealing().is_some();
+    PREFIXES.iter().filter(move |key| **key != WANTED || has_keys).map(|key| key.as_bytes().to_vec())
+}
+
+/// Whether a prefix is one of the [`OWN_WATCHES`], so that it does not count towards `limits.watches`.
+pub fn is_own(prefix: &[u8]) -> bool {
+    PREFIXES.iter().chain([&REPLY_KEY]).any(|own| own.as_bytes() == prefix)
 }
 
 /// Handles the change of a key. Does nothing if it is not a control key.

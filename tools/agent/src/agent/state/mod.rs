@@ -13,6 +13,7 @@ mod who;
 mod writing;
 
 pub use averaging::{contribute, estimate, withdraw};
+pub use control_keys::OWN_WATCHES;
 pub use folding::agg;
 pub use reading::{conflicts, get, keys};
 pub use surveying::{Holders, Surveys, reset, trace, views};

@@ -50,8 +50,10 @@ impl Waiting for News {
 }
 
 /// All clients that watch keys at this agent.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Watchers {
+    /// The most prefixes that clients may watch, besides the agent's own.
+    prefixes_max: u32,
     all: Mutex<Watching>,
     /// The prefixes that the node watches now. The lock is held while they are being changed.
     watched: Mutex<BTreeSet<Vec<u8>>>,
@@ -79,8 +81,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Takes changes from the node as they come, and passes them to the watchers. The node reports conflicts of all shared
 /// keys, watched or not. These conflicts are also sent to the subscribers of events, and logged.
 pub fn tell_changes(shared: &Arc<Shared>) {
-    // Make the node watch the control keys. Ignore an error: the agent tries again when a watcher comes or goes.
-    let _ = shared.watchers.tell_node(shared);
+    // Make the node watch the control keys. On an overloaded host, its loop may not answer in time.
+    while shared.watchers.tell_node(shared).is_err_and(|error| error != CommandError::Stopped) {
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    control_keys::catch_up(shared);
     loop {
         match shared.handle.next_change(Duration::from_secs(60)) {
             Some(Change::Changed(changed)) => {
@@ -89,6 +94,7 @@ pub fn tell_changes(shared: &Arc<Shared>) {
             }
             Some(Change::Conflict(changed)) => {
                 shared.watchers.tell(News::Changed(changed));
+                control_keys::on_change(shared, &changed);
                 let conflict = Event::Conflict(changed);
                 shared.subscribers.tell(1, || event::document(&conflict));
                 let (level, sentence) = event::sentence(&conflict);
@@ -105,6 +111,25 @@ pub fn tell_changes(shared: &Arc<Shared>) {
 }
 
 impl Watchers {
+    /// Creates an empty list, for clients that may watch `prefixes_max` prefixes.
+    pub fn new(prefixes_max: u32) -> Self {
+        Self { prefixes_max, all: Mutex::default(), watched: Mutex::default() }
+    }
+
+    /// Adds a watcher, and returns its number.
+    fn add(&self, prefix: &[u8], news: Writer<News>) -> Result<u64, CommandError> {
+        let mut all = locked(&self.all);
+        let prefixes = all.list.iter().map(|one| one.prefix.as_slice()).chain([prefix]);
+        let counted: BTreeSet<&[u8]> = prefixes.filter(|prefix| !control_keys::is_own(prefix)).collect();
+        if counted.len() > self.prefixes_max as usize {
+            return Err(CommandError::Refused(Refusal::TooManyWatches { max: self.prefixes_max }));
+        }
+        all.numbered += 1;
+        let number = all.numbered;
+        all.list.push(Watched { number, prefix: prefix.to_vec(), news });
+        Ok(number)
+    }
+
     /// Passes an event to all watchers if it may concern watched keys, such as the failure of an owner.
     pub fn hear(&self, event: &Event) {
         match event {
@@ -140,42 +165,18 @@ impl Watchers {
         }
     }
 
-    /// Changes the prefixes that the node watches to match what all watchers want together. The agent itself watches
-    /// the [control keys](control_keys), as long as the limit on watches leaves room for that.
+    /// Changes the prefixes that the node watches to the [control keys](control_keys) and those of all watchers.
     fn tell_node(&self, shared: &Arc<Shared>) -> Result<(), CommandError> {
         let mut watched = locked(&self.watched);
-        let wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
-        let handle = &shared.handle;
-        let own = control_keys::prefixes(shared);
-        for prefix in watched.difference(&wanted).filter(|prefix| !own.contains(*prefix)).cloned().collect::<Vec<_>>() {
-            handle.unwatch_prefix(&prefix)?;
+        let mut wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
+        wanted.extend(control_keys::prefixes(shared));
+        for prefix in &*watched - &wanted {
+            shared.handle.unwatch_prefix(&prefix)?;
             watched.remove(&prefix);
         }
-        for prefix in &wanted {
-            if watched.contains(prefix) {
-                continue;
-            }
-            match handle.watch_prefix(prefix) {
-                Err(full @ CommandError::Refused(Refusal::TooManyWatches { .. })) => {
-                    let mut spare = own.iter().rev().filter(|key| watched.contains(*key) && !wanted.contains(*key));
-                    let spare = spare.next().ok_or(full)?;
-                    handle.unwatch_prefix(spare)?;
-                    watched.remove(spare);
-                    handle.watch_prefix(prefix)?;
-                }
-                watching => watching?,
-            }
-            watched.insert(prefix.clone());
-        }
-        let mut has_begun = false;
-        for key in own {
-            if !watched.contains(&key) && handle.watch_prefix(&key).is_ok() {
-                has_begun |= watched.insert(key);
-            }
-        }
-        drop(watched);
-        if has_begun {
-            control_keys::catch_up(shared);
+        for prefix in &wanted - &*watched {
+            shared.handle.watch_prefix(&prefix)?;
+            watched.insert(prefix);
         }
         Ok(())
     }
@@ -221,11 +222,8 @@ impl<'a> Watcher<'a> {
     /// Adds a watcher. It first receives all keys with the prefix, and then every change.
     pub fn new(shared: &'a Arc<Shared>, prefix: Vec<u8>) -> Result<Self, Failure> {
         let (news, reader) = queue(WAITING_MAX);
-        let mut all = locked(&shared.watchers.all);
-        all.numbered += 1;
-        let number = all.numbered;
-        all.list.push(Watched { number, prefix: prefix.clone(), news });
-        drop(all);
+        let room = shared.unread.room(0)?;
+        let number = shared.watchers.add(&prefix, news).map_err(|error| answers::over_limit(shared, error))?;
         let mut watcher = Self {
             shared,
             number,
@@ -237,7 +235,7 @@ impl<'a> Watcher<'a> {
             behind: None,
             told: BTreeSet::new(),
             shared_keys: BTreeMap::new(),
-            room: shared.unread.room(0)?,
+            room,
             gone: BTreeSet::new(),
         };
         shared.watchers.tell_node(shared).map_err(answers::refused)?;

@@ -57,7 +57,7 @@ fn open_files_max(limits: &str) -> Option<u64> {
 
 /// Checks whether the agent may open enough files to serve as many clients as it accepts.
 fn open_files(max: u64, clients: u64) -> Check {
-    // Each control client takes one file, and so does each HTTP client, of which there can be as many. The agent itself
+    // Each control client takes one file, and so does each HTTP client, of which there can be nearly as many. The agent itself
     // has about 20 files open, and gets 32 here to be safe.
     let needed = 2 * clients + 32;
     if max >= needed {
