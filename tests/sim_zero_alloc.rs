@@ -5,7 +5,7 @@
 mod support;
 
 use bruit::sim::check::Check;
-use bruit::sim::swarm::{Plan, Size, play};
+use bruit::sim::swarm::{History, Plan, Size, play};
 use support::allocations::{Counting, tally};
 
 #[global_allocator]
@@ -14,7 +14,7 @@ static COUNTING: Counting = Counting;
 #[test]
 fn random_histories_never_allocate() {
     for seed in 0..30 {
-        let played = play(&Plan::draw(seed, Size { nodes: 8, acts: 20 }), Some(|| tally().allocations));
+        let played = History::draw(seed, Size { nodes: 8, acts: 20 }).play(Some(|| tally().allocations));
         assert_eq!(played.found, [], "seed {seed}");
         assert!(played.coverage.counters().datagrams_sent > 20, "seed {seed} did nothing");
     }

@@ -105,7 +105,7 @@ impl Params {
     }
 
     /// Divides the limits on datagrams and bytes per second among several event loops that work for one node.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn divide_budgets(&mut self, loops: u32) {
         // A burst must have room for the longest datagram.
         let bytes_min = 10 * self.max_datagram as u32;
@@ -114,7 +114,7 @@ impl Params {
     }
 
     /// Removes everything that an event loop does not need if it handles only rumors.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn handle_only_rumors(&mut self) {
         self.fence = None;
         self.limits = Limits {

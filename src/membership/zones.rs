@@ -257,7 +257,7 @@ impl Zones {
     ) -> Regrouped {
         debug_assert!(!self.is_entered(slot), "a member is in one zone");
         let index = self.find_or_add(now, zone, link);
-        if slot == LOCAL_SLOT {
+        if slot == LOCAL_SLOT && supports_zones {
             self.own = index;
         }
         self.by_slot[slot as usize] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };

@@ -8,6 +8,7 @@ use crate::error::DropReason;
 use crate::event::Event;
 use crate::measure::Counters;
 use crate::node::Node;
+use crate::notice::Notice;
 use crate::time::Instant;
 use crate::wire::Kind;
 
@@ -29,6 +30,10 @@ impl Observer for Coverage {
 
     fn event(&mut self, _at: Instant, _host: HostId, event: &Event) {
         self.count("event", event.name());
+    }
+
+    fn noticed(&mut self, _at: Instant, _host: HostId, notice: &Notice) {
+        self.count("notice", notice.name());
     }
 }
 
@@ -59,7 +64,7 @@ impl Coverage {
         &self.counters
     }
 
-    /// Returns all counts, each with its group (`network`, `counter`, `drop`, `sent`, `event`, or a group passed to
+    /// Returns all counts, each with its group (`network`, `counter`, `drop`, `sent`, `event`, `notice`, or a group passed to
     /// [`Coverage::count`]) and its name.
     #[must_use]
     pub fn rows(&self) -> Vec<(&'static str, &'static str, u64)> {

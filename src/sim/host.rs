@@ -5,14 +5,17 @@ use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::build::Build;
 use super::flights::Flight;
 use super::link::Latency;
+use super::rumor_loops::RumorLoops;
 use crate::config::Params;
 use crate::error::ConfigError;
 use crate::event::Event;
 use crate::id::{BootId, Name};
 use crate::node::{Identity, Node};
 use crate::notice::Notice;
+use crate::seal::Sealing;
 use crate::time::{Instant, Span};
 
 /// The id of a host in a [`World`](super::World). Ids follow the order in which the hosts were first started.
@@ -76,6 +79,7 @@ impl Spec {
     /// Creates the node. `seed` is the seed of its random generator, and `now` the time that the host's clock shows.
     pub(super) fn create_node(
         &self,
+        params: Arc<Params>,
         addr: SocketAddr,
         boot: BootId,
         seed: u64,
@@ -90,7 +94,7 @@ impl Spec {
             zone: &self.zone,
             tags: &tags,
         };
-        Node::new(self.params.clone(), &identity, seed, now).map(Box::new)
+        Node::new(params, &identity, seed, now).map(Box::new)
     }
 }
 
@@ -157,6 +161,8 @@ pub(super) enum Process {
 pub(super) struct Host {
     /// The node. `None` while the process is down, and while the simulator calls the node.
     pub node: Option<Box<Node>>,
+    /// The other event loops of the node, if it has several.
+    pub rumor_loops: Option<Box<RumorLoops>>,
     pub clock: Clock,
     /// The last instant at which the node was called for a timer, and how often it was called at that instant. A very
     /// high number means that the node asks for the next call again and again without letting time pass.
@@ -172,6 +178,8 @@ pub(super) struct Host {
     pub cable_busy_until: Instant,
     /// The description from which each process of this host is created.
     pub spec: Box<Spec>,
+    /// The program that the next process of this host runs.
+    pub build: Build,
     /// The seconds by which the host's wall clock has been moved. No node reads this clock.
     pub wall_offset_s: i64,
     /// The datagrams that wait in the socket because the process is paused, blocked or starved.
@@ -186,9 +194,11 @@ pub(super) struct Host {
 }
 
 impl Host {
-    pub fn new(spec: Spec, addr: SocketAddr) -> Self {
+    pub fn new(spec: Spec, build: Build, addr: SocketAddr) -> Self {
         Self {
             spec: Box::new(spec),
+            build,
+            rumor_loops: None,
             addr,
             process: Process::Down,
             node: None,
@@ -213,6 +223,13 @@ impl Host {
     /// Returns the virtual time at which the host's monotonic clock shows `local`.
     pub fn virtual_time(&self, local: Instant) -> Instant {
         self.clock.at + scaled(local.since(Instant::ZERO + self.clock.showed), MILLION, self.clock.micros_per_s())
+    }
+
+    /// Gives all event loops of the running node other keys.
+    pub fn set_sealing(&mut self, now: Instant, sealing: Sealing) {
+        let local = self.clock_time(now);
+        self.rumor_loops.iter_mut().for_each(|loops| loops.set_sealing(local, &sealing));
+        assert!(self.node.as_mut().expect("it runs").set_sealing(local, sealing), "it was created with keys");
     }
 
     /// Puts a datagram of `bytes` bytes, headers included, into the queue of the cable. Returns the time until it is
@@ -249,7 +266,7 @@ mod tests {
     #[test]
     fn full_cable_queue_drops_datagrams() {
         let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
-        let mut host = Host::new(Spec::new("a", params), ([10, 0, 0, 1], 1).into());
+        let mut host = Host::new(Spec::new("a", params), Build::default(), ([10, 0, 0, 1], 1).into());
         host.cable = Some(Cable { bytes_per_second: 1_000_000, queue_bytes: 2_000 });
         let now = Instant::ZERO;
         let took: Vec<_> = (0..4).map(|_| host.queue_on_cable(now, 1_000).map(Span::as_micros)).collect();

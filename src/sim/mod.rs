@@ -35,6 +35,7 @@
 
 mod accuse;
 mod addresses;
+mod build;
 pub mod check;
 mod coverage;
 pub mod experiment;
@@ -48,6 +49,7 @@ mod moving;
 mod network;
 mod observe;
 mod passing;
+mod rumor_loops;
 mod running;
 mod schedule;
 mod see;
@@ -57,6 +59,7 @@ mod tally;
 mod transit;
 mod world;
 
+pub use build::Build;
 pub use coverage::Coverage;
 pub use host::{Cable, Death, HostId, Spec};
 pub use link::{Latency, Link};

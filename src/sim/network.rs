@@ -124,6 +124,21 @@ impl Network {
         side(from) == side(to) && !(self.has_cuts() && self.cuts.contains(&(from, to)))
     }
 
+    /// Returns whether there is a cut or a partition.
+    pub(super) fn is_cut(&self) -> bool {
+        self.has_cuts() || !self.side.is_empty()
+    }
+
+    pub(super) const fn has_mtu(&self) -> bool {
+        self.mtu.is_some()
+    }
+
+    /// Returns how many of a thousand datagrams the worst link loses.
+    pub(super) fn worst_loss_permille(&self) -> u32 {
+        let links = self.between_hosts.values().chain(self.between_zones.values());
+        links.map(|link| link.loss_permille).fold(self.everywhere.loss_permille, u32::max)
+    }
+
     fn has_cuts(&self) -> bool {
         !self.cuts.is_empty()
     }

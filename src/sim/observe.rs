@@ -2,10 +2,12 @@
 
 use core::net::SocketAddr;
 
+use super::build::Build;
 use super::host::HostId;
 use super::passing::Passing;
 use crate::event::Event;
 use crate::node::{MemberView, Node, SharedWrite, Write};
+use crate::notice::Notice;
 use crate::time::Instant;
 
 /// A write that a test requests from a node.
@@ -28,6 +30,12 @@ pub trait Observer {
 
     /// A node has been started on a host, with a new boot id.
     fn started(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
+
+    /// Follows [`Observer::started`], with the program that runs the new node.
+    fn equipped(&mut self, _host: HostId, _build: Build) {}
+
+    /// The monotonic clock of a host gains this many microseconds per second from now on.
+    fn clock_rate_changed(&mut self, _host: HostId, _gains_ppm: i32) {}
 
     /// The process of a host has died. `node` is its node, which the simulator drops after this call.
     fn crashed(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
@@ -52,6 +60,9 @@ pub trait Observer {
     /// A node has reported an event to the program that runs it.
     fn event(&mut self, _at: Instant, _host: HostId, _event: &Event) {}
 
+    /// A node has reported a notice to the program that runs it.
+    fn noticed(&mut self, _at: Instant, _host: HostId, _notice: &Notice) {}
+
     /// A node is about to receive the request to write a key.
     fn writing(&mut self, _at: Instant, _host: HostId, _node: &Node, _what: &Written<'_>) {}
 
@@ -63,6 +74,10 @@ pub trait Observer {
     /// After each input, this is called once for each slot that has changed, if [`Observer::CHANGES`] is true.
     fn changed(&mut self, _at: Instant, _host: HostId, _slot: u32, _member: Option<&MemberView<'_>>) {}
 
+    /// The simulator has taken the datagrams and events of one event loop of a node that has several. `node` is the
+    /// part of the node that this event loop runs. [`Observer::stepped`] follows, for the first event loop.
+    fn loop_stepped(&mut self, _at: Instant, _host: HostId, _index: u8, _node: &Node) {}
+
     /// A node has handled an input, and the simulator has taken all resulting datagrams and events from it.
     fn stepped(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
 }
@@ -73,6 +88,9 @@ pub(super) trait AnyObserver {
     /// Returns [`Observer::CHANGES`].
     fn wants_changes(&self) -> bool;
     fn started(&mut self, at: Instant, host: HostId, node: &Node);
+    fn equipped(&mut self, host: HostId, build: Build);
+    fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice);
+    fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node);
     fn calling(&mut self);
     fn called(&mut self, at: Instant, host: HostId);
     fn received(&mut self, at: Instant, host: HostId, from: SocketAddr, bytes: &[u8]);
@@ -91,6 +109,18 @@ impl<O: Observer> AnyObserver for O {
 
     fn started(&mut self, at: Instant, host: HostId, node: &Node) {
         Observer::started(self, at, host, node);
+    }
+
+    fn equipped(&mut self, host: HostId, build: Build) {
+        Observer::equipped(self, host, build);
+    }
+
+    fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice) {
+        Observer::noticed(self, at, host, notice);
+    }
+
+    fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node) {
+        Observer::loop_stepped(self, at, host, index, node);
     }
 
     fn calling(&mut self) {
@@ -151,6 +181,26 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn profile_changed(&mut self, at: Instant, host: HostId, node: &Node) {
         self.0.profile_changed(at, host, node);
         self.1.profile_changed(at, host, node);
+    }
+
+    fn equipped(&mut self, host: HostId, build: Build) {
+        self.0.equipped(host, build);
+        self.1.equipped(host, build);
+    }
+
+    fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
+        self.0.clock_rate_changed(host, gains_ppm);
+        self.1.clock_rate_changed(host, gains_ppm);
+    }
+
+    fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice) {
+        self.0.noticed(at, host, notice);
+        self.1.noticed(at, host, notice);
+    }
+
+    fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node) {
+        self.0.loop_stepped(at, host, index, node);
+        self.1.loop_stepped(at, host, index, node);
     }
 
     fn calling(&mut self) {

@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 
 use super::host::HostId;
 use crate::time::{Instant, Span};
-use crate::wire::{FLAG_INTRO, Kind, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, SUITE_PLAIN, Sections};
+use crate::wire::{FLAG_INTRO, Kind, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, SUITE_PLAIN, SUITE_SEALED, Sections};
 
 /// The size of the checksum at the end of a datagram, in bytes.
 pub(super) const CHECKSUM_BYTES: usize = 8;
@@ -47,9 +47,19 @@ impl<'a> Passing<'a> {
 
 /// Returns whether a datagram has a section of this kind. Does not check whether datagram and section are valid.
 pub(super) fn has_kind(bytes: &[u8], kind: Kind) -> bool {
+    has_code(bytes, |code| code == kind.code())
+}
+
+/// Returns whether a datagram is encrypted, so that its sections cannot be read.
+pub(super) fn is_sealed(bytes: &[u8]) -> bool {
+    bytes.get(SUITE_AT) == Some(&SUITE_SEALED)
+}
+
+/// Returns whether `is_wanted` accepts the code of a section of a datagram.
+pub(super) fn has_code(bytes: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
     let mut rest = body_of(bytes);
     while let Some((head, after)) = rest.split_at_checked(SECTION_HEADER) {
-        if head[0] == kind.code() {
+        if is_wanted(head[0]) {
             return true;
         }
         let len = usize::from(u16::from_le_bytes([head[2], head[3]]));

@@ -3,13 +3,15 @@
 use core::net::SocketAddr;
 
 use super::addresses::{AddressOwner, address};
+use super::build::Build;
 use super::host::{Clock, Host, HostId, Process, Spec};
 use super::link::Latency;
 use super::observe::{AnyObserver, Written};
+use super::rumor_loops::RumorLoops;
 use super::world::World;
 use crate::error::{ConfigError, Refusal};
 use crate::id::BootId;
-use crate::node::Input;
+use crate::node::{Input, Node};
 use crate::time::{Instant, Span};
 
 /// The world panics if it calls one node this many times for a timer at the same virtual instant. Such a node asks for
@@ -21,11 +23,11 @@ const TRANSMITS_PER_INPUT_MAX: u32 = 100_000;
 
 impl World<dyn AnyObserver + '_> {
     /// Creates a host and starts its node, which does not join yet.
-    pub(super) fn add_host(&mut self, spec: &Spec) -> Result<HostId, ConfigError> {
+    pub(super) fn add_host(&mut self, spec: &Spec, build: Build) -> Result<HostId, ConfigError> {
         assert!(self.hosts.len() < self.bounds.hosts as usize, "more hosts than Bounds::hosts; raise it");
         let id = HostId(self.hosts.len() as u32);
         let addr = spec.addr.unwrap_or_else(|| address(id.0));
-        self.hosts.push(Host::new(spec.clone(), addr));
+        self.hosts.push(Host::new(spec.clone(), build, addr));
         self.network.place_in_zone(id, &spec.zone);
         if let Err(error) = self.start_process(id, addr) {
             self.hosts.pop();
@@ -50,8 +52,12 @@ impl World<dyn AnyObserver + '_> {
             None if clock_s % 2 == 0 => Clock { at: self.now, showed: Span::ZERO, gains_ppm },
             None => Clock { at: Instant::ZERO, showed: Span::secs(clock_s.into()), gains_ppm },
         };
-        let node = host.spec.create_node(addr, boot, node_seed, host.clock_time(self.now))?;
+        let (local, loops) = (host.clock_time(self.now), host.build.loops());
+        let mut node = host.spec.create_node(host.build.apply(&host.spec.params), addr, boot, node_seed, local)?;
+        let others = (loops > 1).then(|| RumorLoops::beside(&mut node, &host.spec, loops, &mut self.rng, local));
+        host.rumor_loops = others.transpose()?.map(Box::new);
         self.observer.started(self.now, id, &node);
+        self.observer.equipped(id, host.build);
         host.node = Some(node);
         host.addr = addr;
         host.process = Process::Up;
@@ -95,7 +101,32 @@ impl World<dyn AnyObserver + '_> {
             return Err(Refusal::NotRunning);
         };
         let local = self.hosts[at].clock_time(self.now);
-        let result = self.observe_call(id, || node.handle_input(local, input));
+        let result = if let Some(mut others) = self.hosts[at].rumor_loops.take() {
+            let result = self.drive_loops(id, (&mut node, &mut others), local, input);
+            self.hosts[at].rumor_loops = Some(others);
+            result
+        } else {
+            let result = self.observe_call(id, || node.handle_input(local, input));
+            self.take_output(id, &mut node, local);
+            result
+        };
+        let (now, host) = (self.now, &mut self.hosts[at]);
+        if self.observer.wants_changes() {
+            while let Some((slot, member)) = node.poll_changed() {
+                self.observer.changed(now, id, slot, member.as_ref());
+            }
+        }
+        self.observer.stepped(now, id, &node);
+        host.node = Some(node);
+        if host.runs_at.is_none() {
+            self.schedule_next_timer(id);
+        }
+        result
+    }
+
+    /// Takes all datagrams, events and notices from a node, or from one of its event loops.
+    pub(super) fn take_output(&mut self, id: HostId, node: &mut Node, local: Instant) {
+        let at = id.index();
         let mut buf = core::mem::take(&mut self.transmit_buf);
         let mut transmits = 0;
         let blocked = self.hosts[at].process == Process::Blocked;
@@ -113,29 +144,20 @@ impl World<dyn AnyObserver + '_> {
             self.hosts[at].keep_event(now, event, events_max);
         }
         while let Some(notice) = node.poll_notice() {
+            self.observer.noticed(now, id, &notice);
             let notices = &mut self.hosts[at].notices;
             if notices.len() < events_max {
                 notices.push_back((now, notice));
             }
         }
-        let host = &mut self.hosts[at];
-        if self.observer.wants_changes() {
-            while let Some((slot, member)) = node.poll_changed() {
-                self.observer.changed(now, id, slot, member.as_ref());
-            }
-        }
-        self.observer.stepped(now, id, &node);
-        host.node = Some(node);
-        if host.runs_at.is_none() {
-            self.schedule_next_timer(id);
-        }
-        result
     }
 
     /// Schedules a host for the next timer of its node.
     pub(super) fn schedule_next_timer(&mut self, id: HostId) {
         let host = &self.hosts[id.index()];
-        match host.node.as_ref().and_then(|node| node.poll_timeout()) {
+        let first = host.node.as_ref().and_then(|node| node.poll_timeout());
+        let others = host.rumor_loops.as_ref().and_then(|loops| loops.poll_timeout());
+        match first.into_iter().chain(others).min() {
             Some(local) => self.schedule.set(id.0, host.virtual_time(local).max(self.now)),
             None => self.schedule.cancel(id.0),
         }
@@ -219,7 +241,7 @@ impl World<dyn AnyObserver + '_> {
         self.now = end;
     }
 
-    fn next_due(&self) -> Option<Instant> {
+    pub(super) fn next_due(&self) -> Option<Instant> {
         let tick = self.schedule.next_due().map(|(at, _)| at);
         [self.flights.next_arrival(), tick].into_iter().flatten().min()
     }

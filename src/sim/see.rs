@@ -45,6 +45,18 @@ impl<O: ?Sized> World<O> {
         &self.hosts[host.index()].spec.name
     }
 
+    /// Returns the zone of a host's node.
+    #[must_use]
+    pub fn zone(&self, host: HostId) -> &str {
+        &self.hosts[host.index()].spec.zone
+    }
+
+    /// Returns whether a process is paused, blocked or starved, or the speed of an uplink or the MTU is limited.
+    pub(super) fn is_hindered(&self) -> bool {
+        let is_slow = |process| !matches!(process, Process::Up | Process::Down);
+        self.network.has_mtu() || self.hosts.iter().any(|host| host.cable.is_some() || is_slow(host.process))
+    }
+
     /// Returns the id of a host's node.
     #[must_use]
     pub fn id(&self, host: HostId) -> NodeId {

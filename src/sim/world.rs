@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::addresses::{AddressOwner, Addresses};
+use super::build::Build;
 use super::flights::{Flight, FlightKind, Flights};
 use super::host::{Cable, Clock, Death, Host, HostId, Process, Spec};
 use super::link::Latency;
@@ -178,7 +179,18 @@ impl<O: Observer> World<O> {
     /// If there are already [`Bounds::hosts`] hosts, if another process already listens at the address, or if there are
     /// more seeds than [`Limits::seeds`](crate::Limits::seeds).
     pub fn start(&mut self, spec: &Spec, seeds: &[SocketAddr]) -> Result<HostId, ConfigError> {
-        let id = self.erased().add_host(spec)?;
+        self.start_build(spec, Build::default(), seeds)
+    }
+
+    /// Does the same as [`World::start`], but the host runs the program `build`.
+    ///
+    /// # Errors
+    /// If the node cannot be created.
+    ///
+    /// # Panics
+    /// In the same cases as [`World::start`].
+    pub fn start_build(&mut self, spec: &Spec, build: Build, seeds: &[SocketAddr]) -> Result<HostId, ConfigError> {
+        let id = self.erased().add_host(spec, build)?;
         self.join(id, seeds);
         Ok(id)
     }
@@ -198,6 +210,7 @@ impl<O: Observer> World<O> {
     pub fn crash(&mut self, host: HostId, death: Death) {
         let h = &mut self.hosts[host.index()];
         h.process = Process::Down;
+        h.rumor_loops = None;
         h.inbox.clear();
         h.runs_at = None;
         self.schedule.cancel(host.0);
@@ -301,6 +314,7 @@ impl<O: Observer> World<O> {
     /// If the clock would stand still or go back: if `gains_ppm` is -1,000,000 or less.
     pub fn set_clock_rate(&mut self, host: HostId, gains_ppm: i32) {
         assert!(gains_ppm > -1_000_000, "a clock must advance");
+        self.observer.clock_rate_changed(host, gains_ppm);
         let h = &mut self.hosts[host.index()];
         h.clock = Clock { at: self.now, showed: h.clock_time(self.now).since(Instant::ZERO), gains_ppm };
         // The timers of the node are due at other virtual times now, so schedule the host again.
@@ -397,9 +411,7 @@ impl<O: Observer> World<O> {
     /// # Panics
     /// If the node was created without keys, or does not run.
     pub fn set_sealing(&mut self, host: HostId, sealing: Sealing) {
-        let host_now = self.hosts[host.index()].clock_time(self.now);
-        let node = self.hosts[host.index()].node.as_mut().expect("it runs");
-        assert!(node.set_sealing(host_now, sealing), "it was created with keys");
+        self.hosts[host.index()].set_sealing(self.now, sealing);
         // The node may have set a timer, for which this call schedules the host.
         self.erased().drive(host, Input::Tick).expect("a tick is never refused");
     }
@@ -485,6 +497,16 @@ impl<O: Observer> World<O> {
     /// Returns false if no datagram is under way and no timer is set.
     pub fn step(&mut self) -> bool {
         self.erased().run_next()
+    }
+
+    /// Does the same as [`World::step`] if something is due until `end`. Otherwise lets time pass until then, and returns
+    /// false.
+    pub(super) fn step_until(&mut self, end: Instant) -> bool {
+        let is_due = self.erased().next_due().is_some_and(|at| at <= end);
+        if !is_due {
+            self.now = self.now.max(end);
+        }
+        is_due && self.step()
     }
 
     /// Lets `span` of virtual time pass.

@@ -2,10 +2,14 @@
 //!
 //! ```text
 //! seed N   profile NAME   set FIELD=VALUE ..   limits NAME=N ..   cluster LABEL      before the first start
-//! start A,B [join C,D] [name N] [at ADDR] [zone Z]
+//! check undisturbed (stricter rules for rumors)   check promises (as time passes in `run`)    likewise, in this order
+//! down-after TIME   fence VOTERS TTL   keyfile N,M (numbers of keys)                 for all nodes that start later
+//! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N] [protocol VERSION]
 //!                                             HOST names a host; its node is called the same unless `name` is given
 //! crash A [silent]   restart A [at ADDR] [join B]   pause A   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
+//! install A [loops N] [protocol VERSION] (for its next start)   keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
+//! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
@@ -29,6 +33,7 @@
 //! scripts first name them. After each command the interpreter checks the rules of `bruit::sim::check`, which must
 //! always hold.
 
+mod features;
 mod print;
 
 use std::collections::BTreeMap;
@@ -36,13 +41,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bruit::sim::check::{Checks, disquiet};
-use bruit::sim::swarm::{JUNK_FROM, junk, value_within};
-use bruit::sim::{Bounds, Cable, Death, Fate, HostId, Latency, Link, Spec};
+use bruit::sim::swarm::{JUNK_FROM, Stage, junk, value_within};
+use bruit::sim::{Cable, Death, Fate, HostId, Latency, Link, Spec};
 use bruit::wire::Kind;
 use bruit::{Class, Config, DropReason, Limits, Mode, NodeId, Order, Params, Profile, Publication, Span, Topic};
 use bruit::{MergeRule, RumorStart, SharedOp, SharedWrite, Write};
 
-type World = bruit::sim::World<Checks>;
+type World = bruit::sim::check::CheckedWorld;
 
 /// The lines that a command prints, or an error text if the command is invalid.
 type Printed = Result<Vec<String>, String>;
@@ -53,7 +58,8 @@ pub struct Interpreter {
     config: Config,
     limits: Option<Limits>,
     cluster: Option<String>,
-    world: Option<World>,
+    features: features::Features,
+    stage: Option<Stage>,
     hosts: BTreeMap<String, HostId>,
     addrs: BTreeMap<String, SocketAddr>,
     /// How many events of each host the script has already printed.
@@ -70,6 +76,8 @@ impl Interpreter {
             "seed" | "profile" | "set" | "limits" | "cluster" => self.set_up(verb, rest),
             "link" | "zones" | "way" | "mtu" | "cable" => self.lay(verb, rest),
             "cut" | "partition" | "heal" | "hold" | "release" => self.disturb(verb, rest),
+            "check" | "down-after" | "fence" | "keyfile" => self.equip(verb, rest),
+            "install" | "drift" | "traffic" | "fill" => self.operate(verb, rest),
             "start" => self.start(rest),
             "crash" | "restart" | "leave" | "remove" => self.tell(verb, rest),
             "join" | "move" | "advertise" | "translate" => self.readdress(verb, rest),
@@ -78,7 +86,7 @@ impl Interpreter {
             "share" => self.share(rest),
             "pause" | "resume" | "starve" | "step" | "junk" => self.befall(verb, rest),
             "run" => self.span(rest, 0).map(|span| {
-                self.world().run_for(span);
+                self.stage().run_for(span);
                 vec![]
             }),
             "until" => self.until(rest),
@@ -87,7 +95,7 @@ impl Interpreter {
             "trace" => Ok(vec![format!("{:016x}", self.world().trace())]),
             "disquiet" => {
                 let world = &*self.world();
-                let missing = world.observer.missing(world);
+                let missing = world.observer.0.missing(world);
                 Ok(disquiet(world).iter().chain(&missing).map(ToString::to_string).collect())
             }
             "members" | "events" | "notices" | "counters" | "health" | "phase" | "shared" | "keys" => {
@@ -95,13 +103,17 @@ impl Interpreter {
             }
             _ => Err("no such command".to_owned()),
         };
-        let broken = self.world.as_ref().and_then(|world| world.observer.found().first());
+        let broken = self.stage.as_ref().and_then(|stage| stage.world.observer.0.found().first());
         assert!(broken.is_none(), "> {command}\n{}", broken.map(ToString::to_string).unwrap_or_default());
         printed.unwrap_or_else(|error| panic!("> {command}\n{error}"))
     }
 
     fn world(&mut self) -> &mut World {
-        self.world.get_or_insert_with(|| World::watched(self.seed, Bounds::default(), Checks::default()))
+        &mut self.stage().world
+    }
+
+    fn stage(&mut self) -> &mut Stage {
+        self.stage.get_or_insert_with(|| Stage::new(self.seed, Checks::default()))
     }
 
     fn set_up(&mut self, verb: &str, rest: &[&str]) -> Printed {
@@ -211,14 +223,17 @@ impl Interpreter {
     fn start(&mut self, rest: &[&str]) -> Printed {
         let names = rest.first().ok_or("whom?")?;
         // All hosts need an address before the first one starts, because each can have the others as seeds.
-        let addrs: Vec<SocketAddr> = names.split(',').map(|name| self.addr(name)).collect::<Result<_, _>>()?;
+        let at = after(rest, "at").filter(|_| rest.contains(&"foreign"));
+        let addrs: Vec<SocketAddr> =
+            names.split(',').map(|name| self.addr(at.unwrap_or(name))).collect::<Result<_, _>>()?;
         let seeds = self.seeds(rest)?;
         for (name, addr) in names.split(',').zip(addrs) {
             if self.hosts.contains_key(name) {
                 return Err(format!("{name} was started before; restart it"));
             }
             let limits = self.limits.clone().unwrap_or_else(|| Limits::for_members(64));
-            let params = Params::new(&self.config, &limits).map_err(|e| e.to_string())?;
+            let params = Params::new(&self.config, &limits).and_then(|params| self.features.apply(params));
+            let params = params.map_err(|e| e.to_string())?;
             let mut spec = Spec::new(after(rest, "name").unwrap_or(name), params);
             spec.addr = Some(match after(rest, "at") {
                 Some(text) => self.addr(text)?,
@@ -229,7 +244,11 @@ impl Interpreter {
             }
             spec.zone = after(rest, "zone").unwrap_or_default().to_owned();
             let others: Vec<SocketAddr> = seeds.iter().copied().filter(|seed| Some(*seed) != spec.addr).collect();
-            let host = self.world().start(&spec, &others).map_err(|e| e.to_string())?;
+            spec.tags.extend(rest.contains(&"voter").then(|| ("role".to_owned(), "voter".to_owned())));
+            let host = self.world().start_build(&spec, features::build(rest)?, &others).map_err(|e| e.to_string())?;
+            if rest.contains(&"foreign") {
+                self.stage().note_foreign(host);
+            }
             self.hosts.insert(name.to_owned(), host);
         }
         Ok(vec![])
@@ -435,7 +454,7 @@ impl Interpreter {
             return Ok(addr);
         }
         if let Some(host) = self.hosts.get(text) {
-            return self.world.as_ref().map(|w| w.addr(*host)).ok_or_else(|| "no world yet".to_owned());
+            return self.stage.as_ref().map(|stage| stage.world.addr(*host)).ok_or_else(|| "no world yet".to_owned());
         }
         let next = u8::try_from(self.addrs.len() + 1).map_err(|_| "too many hosts for a script")?;
         Ok(*self.addrs.entry(text.to_owned()).or_insert_with(|| ([10, 0, 0, next], 4_100).into()))

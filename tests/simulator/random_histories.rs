@@ -3,7 +3,8 @@
 //! again exactly.
 
 use bruit::DropReason;
-use bruit::sim::swarm::{Act, Plan, Report, Setup, Size, play, run};
+use bruit::sim::check::Promise;
+use bruit::sim::swarm::{Act, History, Report, Setup, Size, Step, run};
 use bruit::wire::Kind;
 
 use crate::simulator::interpreter::Interpreter;
@@ -78,6 +79,29 @@ const EXERCISED: [(&str, &str); 64] = [
     ("event", "self_removed"),
 ];
 
+/// The features that some histories must have.
+const FEATURES: [&str; 19] = [
+    "no_zones",
+    "one_zone",
+    "small_zones",
+    "large_zones",
+    "mixed_zones",
+    "short_down_after",
+    "short_down_retention",
+    "short_rumor_retention",
+    "short_tombstone_retention",
+    "encryption",
+    "fences",
+    "several_loops",
+    "protocol_1",
+    "protocol_2",
+    "protocol_3",
+    "one_seed",
+    "dense_traffic",
+    "steady_traffic",
+    "sparse_traffic",
+];
+
 fn explained(report: &Report) -> String {
     let script = |failure: &bruit::sim::swarm::Failure| failure.shorter.as_ref().map(|s| s.script.clone());
     let of = |failure: &bruit::sim::swarm::Failure| {
@@ -91,7 +115,9 @@ fn random_histories_break_no_rule() {
     let setup = Setup { seeds: 1..401, size: Size { nodes: 8, acts: 20 } };
     let report = run(&setup, &|_, _| ());
     assert!(report.failures.is_empty(), "{}", explained(&report));
-    let acts = Act::NAMES.map(|name| ("act", name));
+    let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
+    let acts = acts.chain(FEATURES.map(|name| ("feature", name)));
+    let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));
     let drops = DropReason::ALL.iter().map(|reason| ("drop", reason.name()));
     // Random histories contain no surveys and no averages.
     let drawn = |kind: &&Kind| !matches!(kind, Kind::Survey | Kind::Surveyed | Kind::Averages);
@@ -111,8 +137,8 @@ fn random_histories_break_no_rule() {
 
 #[test]
 fn printed_histories_replay_exactly() {
-    for seed in 0..20 {
-        let played = play(&Plan::draw(seed, Size { nodes: 6, acts: 20 }), None);
+    for seed in 0..60 {
+        let played = History::draw(seed, Size { nodes: 7, acts: 20 }).play(None);
         let mut interpreter = Interpreter::default();
         let commands: Vec<&str> = played.script.lines().filter_map(|line| line.strip_prefix("> ")).collect();
         let printed: Vec<String> = commands.iter().flat_map(|command| interpreter.run(command)).collect();

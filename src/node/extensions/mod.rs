@@ -81,7 +81,11 @@ macro_rules! extensions {
             }
 
             pub(in crate::node) fn write(&self, node: &mut Node, writer: &mut Writer<'_>) {
-                match self { $($(Self::$name(content) => <$content as OutgoingExtension>::write(content, node, writer),)?)* }
+                match self {
+                    $($(Self::$name(content) => if node.knows(ExtensionKind::$name) {
+                        <$content as OutgoingExtension>::write(content, node, writer);
+                    },)?)*
+                }
             }
         }
 
@@ -120,6 +124,14 @@ impl ExtensionKind {
         self as u8
     }
 
+    /// Returns the oldest protocol version whose members may know this kind.
+    const fn oldest_protocol(self) -> u8 {
+        match self.code() {
+            ..50 => 2,
+            50.. => 4,
+        }
+    }
+
     /// Returns the kind with this code.
     #[must_use]
     pub fn from_code(code: u8) -> Option<Self> {
@@ -154,10 +166,16 @@ pub(super) fn check_one(section: RawExtension<'_>) -> Result<(), DropReason> {
 }
 
 impl Node {
+    /// Whether this node sends and processes sections of a kind. It does unless the simulator lets it play a member of
+    /// an older protocol version.
+    fn knows(&self, kind: ExtensionKind) -> bool {
+        kind.oldest_protocol() <= self.cx.params.newest_protocol
+    }
+
     /// Processes the sections of kinds above 30 in a datagram. Those that this build does not know are only counted.
     pub(super) fn on_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
         for section in sections.extensions() {
-            match ExtensionKind::from_code(section.code) {
+            match ExtensionKind::from_code(section.code).filter(|kind| self.knows(*kind)) {
                 Some(kind) => kind.process(section.count, section.body, self, sender),
                 None => self.cx.counters.unknown_sections += 1,
             }

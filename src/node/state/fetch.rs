@@ -374,7 +374,7 @@ impl States {
     pub(in crate::node) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
         let fetching = &mut self.fetching;
         let Some(Request { supplier, nonce, requested, .. }) = fetching.request else { return };
-        if members.table.get(supplier).protocol.1 >= FETCH_SINCE {
+        if members.table.get(supplier).protocol.1.min(cx.params.newest_protocol) >= FETCH_SINCE {
             let _written = StateFetch::write(writer, (nonce, requested), fetching.gaps.ranges(supplier));
             return;
         }

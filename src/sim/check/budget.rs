@@ -1,17 +1,19 @@
 //! Checks that nodes keep to their limits on datagrams: the maximum length, and the maximum numbers of datagrams and
 //! bytes per second.
 //!
-//! The limits per second ([`Config::datagrams_per_second`]) do not apply to probes, to answers to probes, and to
+//! The limits per second ([`Config::datagrams_per_second`]) do not apply to probes, to answers to probes, to votes, and to
 //! messages in which a node announces that it leaves. So datagrams with such a message are not counted. A node that was
 //! idle may first send a burst, as large as the traffic that its limits allow in a fifth of a second. So within a
 //! second it may send at most six fifths of the rate. This check counts the datagrams and bytes of each node in
-//! successive windows of one second.
+//! successive windows of one second. It cannot count encrypted datagrams, because it does not know what they contain.
 //!
 //! [`Config::datagrams_per_second`]: crate::Config::datagrams_per_second
 
 use std::collections::BTreeMap;
 
 use crate::config::Params;
+use crate::node::extensions::ExtensionKind;
+use crate::sim::passing::{has_code, is_sealed};
 use crate::sim::{HostId, Passing};
 use crate::time::{Instant, Span};
 use crate::wire::Kind;
@@ -19,7 +21,15 @@ use crate::wire::Kind;
 /// The length of the windows in which datagrams and bytes are counted.
 const WINDOW: Span = Span::secs(1);
 /// The kinds of messages that nodes send regardless of the limits per second.
-const EXEMPT: [Kind; 5] = [Kind::Ping, Kind::Ack, Kind::PingRequest, Kind::Nack, Kind::Leave];
+const EXEMPT: [u8; 7] = [
+    Kind::Ping.code(),
+    Kind::Ack.code(),
+    Kind::PingRequest.code(),
+    Kind::Nack.code(),
+    Kind::Leave.code(),
+    ExtensionKind::VoteRequest.code(),
+    ExtensionKind::Vote.code(),
+];
 
 /// The limits of each node, and the traffic that it has sent in the present window of one second.
 #[derive(Debug, Default)]
@@ -31,6 +41,8 @@ struct NodeBudget {
     datagram_max: usize,
     /// The most datagrams and bytes that the node may send in a window of one second.
     max: Traffic,
+    /// The virtual time in which the clock of the host advances by a second, if this is less than a second.
+    window: Span,
     window_began: Instant,
     /// The traffic that the node has sent since the window began.
     sent: Traffic,
@@ -48,8 +60,24 @@ impl Budget {
         let in_window = |rate: u32| u64::from(rate) + u64::from(rate / 5);
         let max =
             Traffic { datagrams: in_window(params.datagrams_per_second), bytes: in_window(params.bytes_per_second) };
-        let budget = NodeBudget { datagram_max: params.max_datagram, max, window_began: at, sent: Traffic::default() };
+        let window = self.0.get(&host).map_or(WINDOW, |before| before.window);
+        let budget =
+            NodeBudget { datagram_max: params.max_datagram, max, window, window_began: at, sent: Traffic::default() };
         self.0.insert(host, budget);
+    }
+
+    /// Sets the limits of a node whose event loops each have a part of them.
+    pub fn share_among_loops(&mut self, host: HostId, loops: u8) {
+        if let Some(NodeBudget { max, .. }) = self.0.get_mut(&host) {
+            *max = Traffic { datagrams: max.datagrams * u64::from(loops), bytes: max.bytes * u64::from(loops) };
+        }
+    }
+
+    /// Notes that the clock of a host is fast, so that its seconds are shorter.
+    pub fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
+        if let (Some(budget), Ok(gains)) = (self.0.get_mut(&host), u64::try_from(gains_ppm)) {
+            budget.window = budget.window.min(Span::micros(1_000_000_000_000 / (1_000_000 + gains)));
+        }
     }
 
     /// Returns an error message if a datagram is longer than its sender's limit.
@@ -61,10 +89,10 @@ impl Budget {
     /// Counts a datagram. Returns an error message if this datagram makes its sender exceed a limit per second.
     pub fn sent(&mut self, passing: &Passing<'_>) -> Option<String> {
         let budget = self.0.get_mut(&passing.from)?;
-        if EXEMPT.iter().any(|kind| passing.has(*kind)) {
+        if is_sealed(passing.bytes) || has_code(passing.bytes, |code| EXEMPT.contains(&code)) {
             return None;
         }
-        if passing.at.since(budget.window_began) >= WINDOW {
+        if passing.at.since(budget.window_began) >= budget.window {
             (budget.window_began, budget.sent) = (passing.at, Traffic::default());
         }
         budget.sent.datagrams += 1;

@@ -14,10 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::census::{Census, ProcessView};
+use super::promises::Promise;
+use super::quiet::spreading_time;
 use crate::RumorStart;
+use crate::config::Params;
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::id::RumorId;
+use crate::membership::NEWEST_PROTOCOL;
 use crate::node::{Node, Phase};
 use crate::rumor::{Order, RumorRef};
 use crate::sim::{HostId, Observer, World};
@@ -36,6 +40,12 @@ pub(super) struct ExactlyOnce {
     members: BTreeSet<Publisher>,
     /// Whether the test promises that no process is ever cut off, paused or slow, so that stricter rules apply.
     undisturbed: bool,
+    /// The number of rumors of each publisher that [`ExactlyOnce::overdue`] has dealt with.
+    judged: BTreeMap<Publisher, usize>,
+    /// The most that the rate of any clock has been wrong, in thousandths.
+    drift_permille: u64,
+    /// Whether a member of an older protocol version has run.
+    has_older: bool,
 }
 
 /// A published rumor.
@@ -50,6 +60,13 @@ struct Published {
 /// A process, and the events about rumors that it has reported.
 #[derive(Debug, Default)]
 struct Subscriber {
+    started_at: Instant,
+    /// The identity of the process as a publisher.
+    publisher: Option<Publisher>,
+    /// The event loops that do not hear rumors yet, with one bit for each.
+    deaf_loops: u32,
+    /// The last time at which the process reported a loss.
+    last_loss_at: Instant,
     /// The time at which the process became a member.
     joined_at: Option<Instant>,
     /// From this time on, the process must receive each newly published rumor, or a report that the rumor is lost.
@@ -75,8 +92,22 @@ impl ExactlyOnce {
     }
 
     /// Notes a new process.
-    pub fn started(&mut self, host: HostId) {
-        self.subscribers.insert(host, Subscriber::default());
+    pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
+        let publisher = Some(publisher_of(node));
+        self.subscribers.insert(host, Subscriber { started_at: at, publisher, deaf_loops: 1, ..Subscriber::default() });
+        self.has_older |= node.params().newest_protocol < NEWEST_PROTOCOL;
+    }
+
+    /// Notes the number of event loops of a new process.
+    pub fn set_loops(&mut self, host: HostId, loops: u8) {
+        if let Some(subscriber) = self.subscribers.get_mut(&host) {
+            subscriber.deaf_loops = u32::MAX >> (u32::BITS - u32::from(loops));
+        }
+    }
+
+    /// Notes that a clock is fast or slow, so that nodes misjudge the ages of rumors.
+    pub fn clock_rate_changed(&mut self, gains_ppm: i32) {
+        self.drift_permille = self.drift_permille.max(u64::from(gains_ppm.unsigned_abs()).div_ceil(1_000));
     }
 
     /// Notes that a process has died.
@@ -92,18 +123,21 @@ impl ExactlyOnce {
         }
     }
 
-    /// Processes the latest events of a node. Returns an error message if one of them breaks a rule.
-    pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node) -> Option<String> {
-        self.note_published(at, node);
-        if node.phase() == Phase::Joined {
-            self.members.insert(publisher_of(node));
-        } else {
-            self.members.remove(&publisher_of(node));
+    /// Processes the latest events of one event loop of a node. Returns an error message if one of them breaks a rule.
+    pub fn stepped(&mut self, at: Instant, host: HostId, event_loop: u8, node: &Node) -> Option<String> {
+        if event_loop == 0 {
+            self.note_published(at, node);
+            if node.phase() == Phase::Joined {
+                self.members.insert(publisher_of(node));
+            } else {
+                self.members.remove(&publisher_of(node));
+            }
         }
         let subscriber = self.subscribers.get_mut(&host)?;
         if node.phase() == Phase::Joined {
             subscriber.joined_at.get_or_insert(at);
-            if node.hears_rumors() {
+            subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
+            if subscriber.deaf_loops == 0 {
                 subscriber.complete_since.get_or_insert(at);
             }
         }
@@ -181,9 +215,15 @@ impl ExactlyOnce {
                 what(from)
             ));
         }
-        let retained = at.since(all[to as usize - 1].at) < node.params().rumor_retention;
+        let retention = node.params().rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
+        let retained = at.since(all[to as usize - 1].at) < retention;
         let subscriber = self.subscribers.get_mut(&host)?;
-        let mut wrong = None;
+        subscriber.last_loss_at = at;
+        let age = at.since(all[from as usize - 1].at).permille(2 * self.drift_permille);
+        let margin = node.params().ack_ceiling * 2 + age;
+        let is_early = all[from as usize - 1].at + margin < subscriber.started_at && !self.has_older;
+        let is_early = is_early && node.params().rumor_start == RumorStart::Now;
+        let mut wrong = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
         for n in from..=to {
             // If nodes have little room, they drop rumors before all members have them. A new member may learn of such
             // a rumor long after its publication. It then cannot know whether the rumor is older than its own
@@ -241,10 +281,46 @@ impl ExactlyOnce {
         all
     }
 
+    /// Judges the rumors whose time for repair has ended since the last call. `members` have been able to reach each
+    /// other since `together_since`. If one of them holds such a rumor, all others must have it too, unless they gave it
+    /// up before. Returns the members that are judged, each with an error message if it lacks a rumor.
+    pub fn overdue(
+        &mut self,
+        now: Instant,
+        together_since: Instant,
+        members: &[HostId],
+        params: &Params,
+    ) -> Vec<(HostId, Option<String>)> {
+        let within = repaired_within(params, members.len() as u32);
+        let mut verdicts = Vec::new();
+        if now.since(together_since) < within || !are_ample(params) {
+            return verdicts;
+        }
+        let retention = params.rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
+        let subscribers = || members.iter().filter_map(|host| Some((*host, self.subscribers.get(host)?)));
+        for (publisher, published) in &self.published {
+            let judged = self.judged.entry(*publisher).or_default();
+            let due = published[*judged..].iter().take_while(|rumor| now.since(rumor.at) >= within);
+            for (n, rumor) in (*judged as u64 + 1..).zip(due) {
+                *judged += 1;
+                let holds = |one: &Subscriber| one.publisher == Some(*publisher) || one.has_delivered(*publisher, n);
+                if now.since(rumor.at) >= retention || !subscribers().any(|(_, one)| holds(one)) {
+                    continue;
+                }
+                for (host, one) in subscribers().filter(|(_, one)| one.complete_since.is_some_and(|at| at <= rumor.at))
+                {
+                    let is_fine = holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
+                    let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
+                    verdicts.push((host, (!is_fine).then(|| format!("lacks {id}, which another member holds"))));
+                }
+            }
+        }
+        verdicts
+    }
+
     /// Returns whether the process on a host has delivered a rumor.
     fn has_delivered(&self, host: HostId, publisher: Publisher, n: u64) -> bool {
-        let received = self.subscribers.get(&host).and_then(|subscriber| subscriber.received.get(&publisher));
-        received.is_some_and(|received| received.delivered.contains(&n))
+        self.subscribers.get(&host).is_some_and(|subscriber| subscriber.has_delivered(publisher, n))
     }
 }
 
@@ -254,6 +330,10 @@ impl Subscriber {
     fn is_older_than_membership(&self, rumor: &Published, node: &Node) -> bool {
         let margin: Span = node.params().gossip_interval * 2;
         self.joined_at.is_none_or(|joined_at| rumor.at + margin < joined_at)
+    }
+
+    fn has_delivered(&self, publisher: Publisher, n: u64) -> bool {
+        self.received.get(&publisher).is_some_and(|received| received.delivered.contains(&n))
     }
 
     /// Returns whether this process has delivered a rumor or reported it as lost.
@@ -271,6 +351,17 @@ fn publisher_of(node: &Node) -> Publisher {
 
 /// Returns whether a node has enough room for rumors: no test publishes so many that such a node drops one early.
 fn has_ample_limits(node: &Node) -> bool {
-    let limits = node.params().limits();
+    are_ample(node.params())
+}
+
+/// Returns the time within which a member gets a rumor that it has missed: it meets a member of each other zone, and
+/// compares its rumors several times.
+fn repaired_within(params: &Params, members: u32) -> Span {
+    let contact = Span::from(params.zone_links.between("", "").interval).max(params.probe_interval);
+    contact + params.probe_interval * 4 + spreading_time(params, members) * 12
+}
+
+fn are_ample(params: &Params) -> bool {
+    let limits = params.limits();
     limits.rumors >= 4_096 && limits.rumor_window >= 4_096 && limits.rumor_bytes >= 1 << 20
 }

@@ -3,7 +3,8 @@
 //!
 //! [`Checks`] is an [`Observer`] that checks the rules that always hold, while a test runs. [`disquiet`] and
 //! [`Checks::missing`] check the present state of a world against the rules for quiet worlds. [`Quiet`] computes how
-//! long a world may take to become quiet after the last fault. Most rules have a file of their own.
+//! long a world may take to become quiet after the last fault. Most rules have a file of their own. A
+//! [`Stage`](super::swarm::Stage) also checks each [`Promise`], which holds only under certain conditions.
 //!
 //! ```
 //! use bruit::sim::check::{Checks, Quiet, disquiet};
@@ -30,6 +31,7 @@ mod false_death;
 mod missed_death;
 mod own_record;
 mod precedence;
+mod promises;
 mod quiet;
 mod raised;
 mod replicas;
@@ -38,14 +40,19 @@ mod stranger;
 
 use core::fmt;
 use core::net::SocketAddr;
+use std::collections::BTreeSet;
 
+pub use promises::{CheckedWorld, Promise};
+pub(crate) use promises::{Promises, is_ready};
 pub use quiet::Quiet;
 pub(crate) use replicas::Value as SharedKeyValue;
 
-use super::{HostId, Observer, Passing, World, Written};
+use super::{Build, HostId, Observer, Passing, World, Written};
 use crate::closed_enum::closed_enum;
 use crate::event::Event;
-use crate::node::{MemberView, Node};
+use crate::id::BootId;
+use crate::node::{MemberView, Node, Phase};
+use crate::notice::Notice;
 use crate::time::Instant;
 use allocation::Allocation;
 use budget::Budget;
@@ -53,6 +60,7 @@ use census::Census;
 use exactly_once::ExactlyOnce;
 use own_record::OwnRecord;
 use precedence::Precedence;
+use promises::Happening;
 use raised::Raised;
 use replicas::Replicas;
 use stranger::Stranger;
@@ -140,6 +148,12 @@ pub struct Checks {
     replicas: Replicas,
     allocation: Option<Allocation>,
     found: Vec<Violation>,
+    /// What has happened since the promises were last checked. `None` if nobody checks them.
+    happenings: Option<Vec<(HostId, Happening)>>,
+    /// The hosts whose present node has not been ready yet.
+    unready: BTreeSet<HostId>,
+    /// The processes that have left the cluster.
+    left: BTreeSet<BootId>,
 }
 
 impl Checks {
@@ -178,10 +192,24 @@ impl Checks {
         violations(found, world.now())
     }
 
+    /// Adds a violation that the caller has found, if there is still room for it.
+    pub(crate) fn add(&mut self, violation: Violation) {
+        if self.found.len() < VIOLATIONS_MAX {
+            self.found.push(violation);
+        }
+    }
+
+    fn note(&mut self, host: HostId, happening: Happening) {
+        if let Some(happenings) = &mut self.happenings {
+            happenings.push((host, happening));
+        }
+    }
+
     /// Adds a violation if a check has returned an error message, and if there is still room for it.
     fn report(&mut self, check: Check, at: Instant, host: HostId, what: Option<String>) {
-        let Some(what) = what.filter(|_| self.found.len() < VIOLATIONS_MAX) else { return };
-        self.found.push(Violation { check, at, host: Some(host), what });
+        if let Some(what) = what {
+            self.add(Violation { check, at, host: Some(host), what });
+        }
     }
 }
 
@@ -194,8 +222,32 @@ impl Observer for Checks {
         self.precedence.started(host);
         self.budget.started(at, host, node.params());
         self.stranger.started(host, node);
-        self.exactly_once.started(host);
+        self.exactly_once.started(at, host, node);
         self.replicas.started(host);
+        self.unready.insert(host);
+    }
+
+    fn equipped(&mut self, host: HostId, build: Build) {
+        self.budget.share_among_loops(host, build.loops());
+        self.exactly_once.set_loops(host, build.loops());
+    }
+
+    fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
+        self.budget.clock_rate_changed(host, gains_ppm);
+        self.exactly_once.clock_rate_changed(gains_ppm);
+    }
+
+    fn noticed(&mut self, _at: Instant, host: HostId, notice: &Notice) {
+        if let Notice::Released(member) = notice {
+            self.note(host, Happening::Released(*member));
+        } else if let Notice::Fence { .. } = notice {
+            self.note(host, Happening::FenceChanged);
+        }
+    }
+
+    fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node) {
+        let wrong = self.exactly_once.stepped(at, host, index, node);
+        self.report(Check::ExactlyOnce, at, host, wrong);
     }
 
     fn profile_changed(&mut self, _at: Instant, host: HostId, node: &Node) {
@@ -208,6 +260,11 @@ impl Observer for Checks {
 
     fn event(&mut self, _at: Instant, host: HostId, event: &Event) {
         self.exactly_once.event(host, event);
+        if let Event::Up(member) = event {
+            self.note(host, Happening::Up(*member));
+        } else if let Event::Failed(member) = event {
+            self.note(host, Happening::Failed(*member));
+        }
     }
 
     fn received(&mut self, _at: Instant, host: HostId, from: SocketAddr, bytes: &[u8]) {
@@ -244,8 +301,15 @@ impl Observer for Checks {
         self.report(Check::OwnRecord, at, host, own);
         self.report(Check::Silence, at, host, silence::broken(node.phase(), node.poll_timeout()));
         self.report(Check::Capacity, at, host, capacity::exceeded(&node.usage()));
-        let wrong = self.exactly_once.stepped(at, host, node);
+        let wrong = self.exactly_once.stepped(at, host, 0, node);
         self.report(Check::ExactlyOnce, at, host, wrong);
+        if self.unready.contains(&host) && is_ready(node) {
+            self.unready.remove(&host);
+            self.note(host, Happening::Ready);
+        }
+        if node.phase() == Phase::Left {
+            self.left.insert(node.me().boot);
+        }
         self.replicas.stepped(at, host, node);
         let too_long_answer = self.stranger.stepped(host, node);
         self.report(Check::Stranger, at, host, too_long_answer);

@@ -60,13 +60,7 @@ impl Quiet {
     /// ones.
     #[must_use]
     pub fn of(p: &Params, hosts: u32, further_addresses: u32) -> Self {
-        let spread = Spread {
-            fanout: p.fanout as u32,
-            loss_permille: p.expected_loss_permille,
-            one_miss_in: p.one_miss_in,
-            interval: p.gossip_interval,
-        };
-        let settle = spread.time_to_all(hosts);
+        let settle = spreading_time(p, hosts);
         let round = p.probe_interval * (2 * hosts.max(1) - 1);
         let send_hellos = (p.hello_interval * 50).permille(1_250);
         let attempt = p.revive_interval.permille(1_100);
@@ -88,4 +82,15 @@ impl Quiet {
     pub fn total(&self) -> Span {
         self.join + self.find + self.probe + self.verdict + self.repair + self.rumors + self.state
     }
+}
+
+/// Returns the time in which an update reaches all members of a cluster of `hosts` hosts.
+pub(super) fn spreading_time(p: &Params, hosts: u32) -> Span {
+    let spread = Spread {
+        fanout: p.fanout as u32,
+        loss_permille: p.expected_loss_permille,
+        one_miss_in: p.one_miss_in,
+        interval: p.gossip_interval,
+    };
+    spread.time_to_all(hosts)
 }

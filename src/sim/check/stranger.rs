@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{BootId, NodeId};
 use crate::node::Node;
+use crate::rumor::LOOPS_MAX;
 use crate::sim::passing::{has_kind, sections_of};
 use crate::sim::{HostId, Passing};
 use crate::wire::{Binding, Datagram, Kind, Section};
@@ -108,12 +109,16 @@ impl Stranger {
         if node.members().any(|member| member.addr == request.from) {
             return false;
         }
-        let Ok(datagram) = Datagram::parse(&request.bytes) else { return true };
+        let Ok(datagram) = Datagram::parse_for(&request.bytes, LOOPS_MAX) else { return true };
         let header = datagram.header;
         let known = || self.boot_ids.get(&(header.sender, header.boot_tag)).copied();
         let Some(sender) = header.introduced_boot().or_else(known).filter(|_| header.receiver.is_some()) else {
             return true;
         };
+        if datagram.sealed_by().is_some() {
+            // Only nodes of the simulation have the keys, so the tag is valid.
+            return header.receiver != Some(node.me().boot.short());
+        }
         let counter_high = header.intro.map_or(0, |(_, high)| high);
         let binding = Binding { cluster: node.cluster(), sender, receiver: Some(node.me().boot), counter_high };
         datagram.open(&binding).is_err()

@@ -4,6 +4,10 @@
 //! addresses, are paused, or get too little processor time. Links are cut and lose datagrams. Nodes join, leave, take
 //! the names of others, publish rumors, write keys and receive forged datagrams.
 //!
+//! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops and
+//! members of older versions. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
+//! search plays histories.
+//!
 //! Some rules of [`check`](super::check) must always hold, and are checked after each step. After the last action, all
 //! links are repaired and most processes that are down start again. All members must then agree within the time that
 //! [`Quiet`](super::check::Quiet) computes, and go on agreeing. If a plan breaks a rule, the search continues with
@@ -13,22 +17,31 @@
 //! kinds of them are frequent. So a common fault does not hide a rare one in every plan.
 
 mod act;
+mod features;
 mod forge;
+mod history;
 mod orderly;
 mod plan;
 mod play;
 mod publishers;
 mod replacements;
+mod scenes;
 mod script;
 mod shrink;
+mod stage;
+mod step;
 
 use std::ops::Range;
 
 pub use act::{Act, Deed, SharedDeed, value_of, value_within};
+pub use features::Features;
 pub use forge::{NOBODY as JUNK_FROM, junk};
+pub use history::History;
 pub use plan::{Plan, Size, Timed};
 pub use play::{Played, play};
 pub use shrink::shorter;
+pub use stage::{Load, Stage, numbered_keys};
+pub use step::{Step, Ways};
 
 use super::Coverage;
 use super::check::Violation;
@@ -43,7 +56,7 @@ const PLAYS_MAX: u32 = 400;
 /// The parameters of a search: which plans to play.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
-    /// The random seeds. One test plan is drawn from each.
+    /// The random seeds. One [`History`] is drawn from each.
     pub seeds: Range<u64>,
     /// The largest size that a plan may have.
     pub size: Size,
@@ -64,7 +77,7 @@ pub struct Failure {
 /// A shortened plan.
 #[derive(Clone, Debug)]
 pub struct Shorter {
-    /// The shortened plan.
+    /// The actions of the shortened history. Its other steps and its features are only in the script.
     pub plan: Plan,
     /// The first rule that the cluster breaks with the shortened plan.
     pub violation: Violation,
@@ -88,12 +101,13 @@ pub struct Report {
     pub trace_hash: u64,
 }
 
-/// Plays the plans of all seeds, on all processors at the same time.
+/// Plays the histories of all seeds, on all processors at the same time.
 #[must_use]
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Report {
     let count = u32::try_from(setup.seeds.end.saturating_sub(setup.seeds.start)).unwrap_or(u32::MAX);
     let runs = Runs { count, seed: setup.seeds.start };
-    let all = runs.play(progress, |seed| (seed, play(&Plan::draw(seed, setup.size), None)));
+    let all = runs
+        .play(progress, |seed| (seed, Played { script: String::new(), ..History::draw(seed, setup.size).play(None) }));
     let mut report =
         Report { trace_hash: super::experiment::trace_of(all.iter().map(|(_, p)| p.trace)), ..Report::default() };
     for (seed, played) in all {
@@ -120,8 +134,8 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Report {
 /// Searches for a shorter plan that breaks the same rule as the plan of `seed`, and plays it once more to record it as
 /// a script.
 fn shorten(seed: u64, size: Size, violation: &Violation) -> Option<Shorter> {
-    let plan = shorter(&Plan::draw(seed, size), violation.check, PLAYS_MAX);
-    let played = play(&plan, None);
-    let violation = played.found.into_iter().find(|found| found.check == violation.check)?;
-    Some(Shorter { plan, violation, script: played.script })
+    let history = History::draw(seed, size).shorter(violation, PLAYS_MAX);
+    let played = history.play(None);
+    let violation = played.found.into_iter().find(|found| found.rule() == violation.rule())?;
+    Some(Shorter { plan: history.plan(), violation, script: played.script })
 }

@@ -87,8 +87,7 @@ pub struct Plan {
 const PUBLISHER_PLANS_ONE_IN: u64 = 4;
 /// Among the later seeds, one in this many plans [replaces all processes](Plan::of_replacements).
 const REPLACEMENT_PLANS_ONE_IN: u64 = 8;
-/// Seeds above this one have further kinds of plans. `docs/rules.md` lists lower seeds with the bugs that they find, so
-/// their plans must not change.
+/// Seeds above this one have further kinds of plans.
 const LATER_SEEDS_ABOVE: u64 = 1_000;
 
 impl Plan {

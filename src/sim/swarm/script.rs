@@ -3,11 +3,12 @@
 
 use core::fmt::Write as _;
 use core::time::Duration;
+use std::collections::BTreeMap;
 
-use super::plan::Plan;
+use super::history::History;
 use crate::config::{Config, RumorStart};
 use crate::limits::Limits;
-use crate::sim::{Latency, Link};
+use crate::sim::{Build, Latency, Link};
 use crate::time::Span;
 
 /// A script, to which commands are appended while a plan is played.
@@ -16,13 +17,15 @@ pub(super) struct Script {
     text: String,
     /// The virtual time that a replay has reached after all commands so far.
     at: Span,
+    /// The last arguments of the commands that set something for all nodes that start later.
+    settings: BTreeMap<&'static str, String>,
 }
 
 impl Script {
-    /// Creates a script with the parameters of a plan.
-    pub fn of(plan: &Plan) -> Self {
-        let mut script = Self::default();
-        script.text += &format!("# The plan of seed {} of the swarm, or a part of it.\n", plan.seed);
+    /// Creates a script with the parameters of a history.
+    pub fn of(history: &History) -> Self {
+        let (plan, mut script) = (&history.setting, Self::default());
+        script.text += &format!("# The history of seed {} of the swarm, or a part of it.\n", plan.seed);
         script.push_command(&format!("seed {}", plan.seed));
         script.push_command(&format!("profile {}", plan.profile.name()));
         let settings = changed_settings(&plan.config, &Config::new(plan.profile));
@@ -39,7 +42,18 @@ impl Script {
         if state_value != Limits::default().state_value {
             script.push_command(&format!("limits state_value={state_value} state_bytes={state_bytes}"));
         }
+        if let Some(after) = history.features.down_after {
+            script.push_command(&format!("down-after {}", time(after)));
+        }
         script
+    }
+
+    /// Appends a command that sets something for all nodes that start later, unless it is set like this already.
+    pub fn set(&mut self, verb: &'static str, arguments: String) {
+        if self.settings.get(verb) != Some(&arguments) {
+            self.push_command(&format!("{verb} {arguments}"));
+            self.settings.insert(verb, arguments);
+        }
     }
 
     /// Appends a command.
@@ -105,6 +119,18 @@ pub(super) fn link_options(link: &Link) -> String {
         latency_option(latency),
         time(*reorder_by)
     )
+}
+
+/// Returns the options of the script commands `start` and `install` for a program, each after a space.
+pub(super) fn build_options(build: Build) -> String {
+    let option =
+        |name, of: fn(Build) -> u8| (of(build) != of(Build::default())).then(|| format!(" {name} {}", of(build)));
+    [option("loops", Build::loops), option("protocol", Build::protocol)].into_iter().flatten().collect()
+}
+
+/// Returns a list of numbers as a script writes it.
+pub(super) fn numbers(list: &[u8]) -> String {
+    list.iter().map(u8::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// Returns a latency as a script writes it.

@@ -1,63 +1,84 @@
-//! Shortens a random test plan with which a cluster breaks a rule. Tries one simplification after the other, and keeps
-//! those with which the plan still breaks the same rule.
+//! Shortens a random history with which a cluster breaks a rule. Tries one simplification after the other, and keeps
+//! those with which the history still breaks the same rule.
 //!
-//! Actions are removed first, since most of them have no influence on the failure. This is the algorithm `ddmin`
+//! Steps are removed first, since most of them have no influence on the failure. This is the algorithm `ddmin`
 //! (Zeller and Hildebrandt 2002), but only with the step that removes one piece of the list at a time. Nodes,
 //! parameters and pauses follow.
 
+use super::history::History;
 use super::plan::{Plan, SEEDS};
-use super::play::play;
 use crate::config::{Config, Mode};
 use crate::limits::Limits;
-use crate::sim::check::Check;
-use crate::sim::{Latency, Link};
+use crate::sim::Latency;
+use crate::sim::check::{Check, Violation};
 use crate::time::Span;
 
-/// A change that simplifies a plan.
-type Change = fn(&mut Plan);
+/// A change that simplifies a history.
+type Change = fn(&mut History);
 
-/// The changes that simplify parameters and topology, in the order in which they are tried.
-const SIMPLIFICATIONS: [Change; 10] = [
-    |plan| plan.buried.clear(),
-    |plan| plan.cold = false,
-    |plan| plan.zones = 1,
-    |plan| plan.within.loss_permille = 0,
-    |plan| plan.within.duplicate_permille = 0,
-    |plan| plan.within.reorder_permille = 0,
-    |plan| plan.within = Link { latency: Latency::Constant(Span::micros(250)), ..plan.within },
-    |plan| plan.modes = vec![Mode::PushPull],
-    |plan| plan.config = Config::new(plan.profile),
-    |plan| plan.limits = Limits::for_members(plan.limits.members),
+/// The changes that simplify features, parameters and topology, in the order in which they are tried.
+const SIMPLIFICATIONS: [Change; 18] = [
+    |history| history.features.encrypted = false,
+    |history| history.features.fence = None,
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_protocol(u8::MAX)),
+    |history| history.features.down_after = None,
+    |history| history.features.seeds = None,
+    |history| history.features.zones.clear(),
+    |history| history.features.zones.iter_mut().for_each(|zone| *zone = None),
+    |history| history.setting.buried.clear(),
+    |history| history.setting.cold = false,
+    |history| history.setting.zones = 1,
+    |history| history.setting.within.loss_permille = 0,
+    |history| history.setting.within.duplicate_permille = 0,
+    |history| history.setting.within.reorder_permille = 0,
+    |history| history.setting.within.latency = Latency::Constant(Span::micros(250)),
+    |history| history.setting.modes = vec![Mode::PushPull],
+    |history| history.setting.config = Config::new(history.setting.profile),
+    |history| history.setting.limits = Limits::for_members(history.setting.limits.members),
 ];
 
 /// Returns a shorter plan that still breaks the rule `check`, or the same plan if none is found. Plays at most `plays`
 /// plans.
 #[must_use]
 pub fn shorter(plan: &Plan, check: Check, plays: u32) -> Plan {
-    // An orderly plan must stay orderly. Otherwise a write could be lost without any bug.
-    let breaks_rule = |shorter: &Plan| {
-        (shorter.is_orderly() || !plan.is_orderly())
-            && play(shorter, None).found.iter().any(|violation| violation.check == check)
-    };
-    Shortening { best: plan.clone(), breaks_rule: &breaks_rule, plays }.run()
+    History::from(plan.clone()).shorter_while(&|violation| violation.check == check, plays).plan()
 }
 
-/// The state of the search for a shorter plan.
+impl History {
+    /// Returns a shorter history that breaks the same [rule](Violation::rule) as `violation`, or this one if none is
+    /// found. Plays at most `plays` histories.
+    #[must_use]
+    pub fn shorter(&self, violation: &Violation, plays: u32) -> Self {
+        self.shorter_while(&|found| found.rule() == violation.rule(), plays)
+    }
+
+    fn shorter_while(&self, is_wanted: &dyn Fn(&Violation) -> bool, plays: u32) -> Self {
+        // An orderly history must stay orderly. Otherwise a write could be lost without any bug. And no history may come
+        // under stricter rules, which it might break for another reason.
+        let strictness = |history: &Self| (history.is_orderly(), history.is_undisturbed() && !self.is_undisturbed());
+        let breaks_rule =
+            |shorter: &Self| strictness(shorter) == strictness(self) && shorter.play(None).found.iter().any(is_wanted);
+        Shortening { best: self.clone(), breaks_rule: &breaks_rule, plays }.run()
+    }
+}
+
+/// The state of the search for a shorter history.
 struct Shortening<'a> {
-    /// The simplest plan so far that breaks the rule.
-    best: Plan,
-    /// Returns whether a plan breaks the rule.
-    breaks_rule: &'a dyn Fn(&Plan) -> bool,
-    /// The number of plans that may still be played.
+    /// The simplest history so far that breaks the rule.
+    best: History,
+    /// Returns whether a history breaks the rule.
+    breaks_rule: &'a dyn Fn(&History) -> bool,
+    /// The number of histories that may still be played.
     plays: u32,
 }
 
 impl Shortening<'_> {
-    /// Simplifies the plan until no simplification helps any more, or the limit on plays is reached.
-    fn run(mut self) -> Plan {
+    /// Simplifies the history until no simplification helps any more, or the limit on plays is reached.
+    fn run(mut self) -> History {
         loop {
             let before = self.best.clone();
-            self.remove_acts();
+            self.remove_steps();
             self.remove_nodes();
             for change in SIMPLIFICATIONS {
                 self.try_changed(change);
@@ -69,30 +90,30 @@ impl Shortening<'_> {
         }
     }
 
-    /// Applies `change` to a copy of the best plan so far. If the copy differs and still breaks the rule, it becomes
-    /// the best plan. Returns whether it did.
-    fn try_changed(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
-        let mut plan = self.best.clone();
-        change(&mut plan);
-        if plan == self.best || self.plays == 0 {
+    /// Applies `change` to a copy of the best history so far. If the copy differs and still breaks the rule, it becomes
+    /// the best history. Returns whether it did.
+    fn try_changed(&mut self, change: impl FnOnce(&mut History)) -> bool {
+        let mut history = self.best.clone();
+        change(&mut history);
+        if history == self.best || self.plays == 0 {
             return false;
         }
         self.plays -= 1;
-        let still_breaks = (self.breaks_rule)(&plan);
+        let still_breaks = (self.breaks_rule)(&history);
         if still_breaks {
-            self.best = plan;
+            self.best = history;
         }
         still_breaks
     }
 
-    /// Removes pieces of the list of actions, first large ones and then smaller ones.
-    fn remove_acts(&mut self) {
-        let mut piece_len = self.best.acts.len().div_ceil(2);
+    /// Removes pieces of the list of steps, first large ones and then smaller ones.
+    fn remove_steps(&mut self) {
+        let mut piece_len = self.best.steps.len().div_ceil(2);
         while piece_len > 0 {
             let mut from = 0;
-            while from < self.best.acts.len() {
-                let to = (from + piece_len).min(self.best.acts.len());
-                if !self.try_changed(|plan| drop(plan.acts.drain(from..to))) {
+            while from < self.best.steps.len() {
+                let to = (from + piece_len).min(self.best.steps.len());
+                if !self.try_changed(|history| drop(history.steps.drain(from..to))) {
                     from = to;
                 }
             }
@@ -100,23 +121,23 @@ impl Shortening<'_> {
         }
     }
 
-    /// Finds the smallest number of nodes with which the plan still breaks the rule.
+    /// Finds the smallest number of nodes with which the history still breaks the rule.
     fn remove_nodes(&mut self) {
-        for nodes in SEEDS..self.best.nodes {
-            if self.try_changed(|plan| plan.nodes = nodes) {
+        for nodes in SEEDS.max(self.best.features.fence.map_or(0, |(voters, _)| voters))..self.best.setting.nodes {
+            if self.try_changed(|history| history.setting.nodes = nodes) {
                 return;
             }
         }
     }
 
-    /// Halves the pauses between actions, the last ones first.
+    /// Halves the pauses between steps, the last ones first.
     fn shorten_pauses(&mut self) {
-        for nth in (0..self.best.acts.len()).rev() {
-            let before = nth.checked_sub(1).map_or(Span::ZERO, |nth| self.best.acts[nth].at);
-            let half = self.best.acts[nth].at.saturating_sub(before) / 2;
+        for nth in (0..self.best.steps.len()).rev() {
+            let before = nth.checked_sub(1).map_or(Span::ZERO, |nth| self.best.steps[nth].0);
+            let half = self.best.steps[nth].0.saturating_sub(before) / 2;
             let half = Span::millis(half.as_millis());
-            let earlier = |plan: &mut Plan| {
-                plan.acts[nth..].iter_mut().for_each(|timed| timed.at = timed.at.saturating_sub(half));
+            let earlier = |history: &mut History| {
+                history.steps[nth..].iter_mut().for_each(|(at, _)| *at = at.saturating_sub(half));
             };
             if half > Span::ZERO {
                 self.try_changed(earlier);
@@ -129,34 +150,38 @@ impl Shortening<'_> {
 mod tests {
     use super::super::act::Act;
     use super::super::plan::Size;
+    use super::super::step::Step;
     use super::*;
 
     #[test]
     fn irrelevant_acts_are_removed() {
-        // Instead of playing a plan, this test considers it failed if it has at least three nodes, and a heal after a
+        // Instead of playing a history, this test considers it failed if it has at least three nodes, and a heal after a
         // partition.
-        let breaks_rule = |plan: &Plan| {
-            let at = |wanted: fn(&Act) -> bool| plan.acts.iter().position(|timed| wanted(&timed.act));
+        let breaks_rule = |history: &History| {
+            let at = |wanted: fn(&Act) -> bool| {
+                history.steps.iter().position(|(_, step)| matches!(step, Step::Act(act) if wanted(act)))
+            };
             let (partitioned, healed) = (at(|act| matches!(act, Act::Partition(_))), at(|act| *act == Act::Heal));
-            plan.nodes >= 3 && partitioned.zip(healed).is_some_and(|(partitioned, healed)| partitioned < healed)
+            history.setting.nodes >= 3
+                && partitioned.zip(healed).is_some_and(|(partitioned, healed)| partitioned < healed)
         };
         let size = Size { nodes: 12, acts: 60 };
-        let plan = (0..).map(|seed| Plan::draw(seed, size)).find(breaks_rule).expect("there is one");
-        let least = Shortening { best: plan.clone(), breaks_rule: &breaks_rule, plays: 500 }.run();
-        assert!(plan.acts.len() > 2 && breaks_rule(&least));
-        assert_eq!((least.acts.len(), least.nodes, least.zones), (2, 3, 1));
-        assert_eq!(least.config, Config::new(plan.profile));
+        let history = (0..).map(|seed| History::draw(seed, size)).find(breaks_rule).expect("there is one");
+        let least = Shortening { best: history.clone(), breaks_rule: &breaks_rule, plays: 500 }.run();
+        assert!(history.steps.len() > 2 && breaks_rule(&least));
+        assert_eq!((least.steps.len(), least.setting.nodes, least.setting.zones), (2, 3, 1));
+        assert_eq!(least.setting.config, Config::new(history.setting.profile));
     }
 
     #[test]
     fn shrinking_stops_at_the_play_limit() {
-        let plan = Plan::draw(1, Size::default());
+        let history = History::draw(1, Size::default());
         let times = core::cell::Cell::new(0);
-        let breaks_rule = |_: &Plan| {
+        let breaks_rule = |_: &History| {
             times.set(times.get() + 1);
             false
         };
-        assert_eq!(Shortening { best: plan.clone(), breaks_rule: &breaks_rule, plays: 7 }.run(), plan);
+        assert_eq!(Shortening { best: history.clone(), breaks_rule: &breaks_rule, plays: 7 }.run(), history);
         assert_eq!(times.get(), 7);
     }
 }

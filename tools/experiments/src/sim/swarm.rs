@@ -4,14 +4,14 @@
 use std::ops::Range;
 
 use bruit::Span;
-use bruit::sim::check::Violation;
+use bruit::sim::check::{Promise, Violation};
 use bruit::sim::swarm::{self, Failure as Broken, Report, Setup, Size};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, Paint, Table};
 use bruit_terminal::progress::Line;
 use serde::Serialize;
 
-/// Run clusters with random parameters, networks and faults, then heal them, and check all rules
+/// Run clusters with random features, networks and faults, then heal them, and check all rules
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Each seed that fails is printed with the command that repeats it. The first three also get a \
                         shortened script for tests/scenarios. Exit code 1 when a seed fails.")]
@@ -99,6 +99,7 @@ struct Document {
 struct Failed {
     seed: u64,
     check: &'static str,
+    promise: Option<&'static str>,
     what: String,
     replay: String,
     script: Option<String>,
@@ -117,6 +118,7 @@ fn document(args: &Args, report: &Report) -> Document {
         Failed {
             seed: broken.seed,
             check: check.name(),
+            promise: broken.violation.promise().map(Promise::name),
             what: broken.violation.to_string(),
             replay: replay(args, broken.seed),
             script: broken.shorter.as_ref().map(|shorter| shorter.script.clone()),

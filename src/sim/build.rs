@@ -1,0 +1,85 @@
+//! The program that a host runs: how many event loops it has, and which protocol versions it speaks.
+
+use std::sync::Arc;
+
+use super::host::{HostId, Process};
+use super::observe::Observer;
+use super::world::World;
+use crate::config::Params;
+use crate::membership::NEWEST_PROTOCOL;
+use crate::rumor::LOOPS_MAX;
+use crate::seal::Sealing;
+
+/// The program that a host runs. The default is this build with one event loop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Build {
+    loops: u8,
+    protocol: u8,
+}
+
+impl Default for Build {
+    fn default() -> Self {
+        Self { loops: 1, protocol: NEWEST_PROTOCOL }
+    }
+}
+
+impl Build {
+    /// Lets several event loops work for the node. Numbers outside of 1 to 32 are replaced by the nearest of these.
+    #[must_use]
+    pub fn with_loops(self, loops: u8) -> Self {
+        Self { loops: loops.clamp(1, LOOPS_MAX), ..self }
+    }
+
+    /// Plays a member of an older protocol version: the node names this version in its profile, and neither sends nor
+    /// processes the sections that later versions have added. In all other respects it is this build. A version that
+    /// does not exist is replaced by the nearest one.
+    #[must_use]
+    pub fn with_protocol(self, version: u8) -> Self {
+        Self { protocol: version.clamp(1, NEWEST_PROTOCOL), ..self }
+    }
+
+    /// Returns the number of event loops.
+    #[must_use]
+    pub const fn loops(self) -> u8 {
+        self.loops
+    }
+
+    /// Returns the newest protocol version that the node speaks.
+    #[must_use]
+    pub const fn protocol(self) -> u8 {
+        self.protocol
+    }
+
+    /// Returns the parameters of the first event loop.
+    pub(super) fn apply(self, params: &Arc<Params>) -> Arc<Params> {
+        if self == Self::default() {
+            return Arc::clone(params);
+        }
+        let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };
+        if self.loops > 1 {
+            params.divide_budgets(self.loops.into());
+        }
+        Arc::new(params)
+    }
+}
+
+impl<O: Observer> World<O> {
+    /// Installs another program on a host. The host runs it from its next [restart](World::restart) on.
+    pub fn install(&mut self, host: HostId, build: Build) {
+        self.hosts[host.index()].build = build;
+    }
+
+    /// Replaces the key file of a host. Its present process, if there is one, and all later ones use these keys.
+    ///
+    /// # Panics
+    /// If the host was started without keys.
+    pub fn set_key_file(&mut self, host: HostId, sealing: Sealing) {
+        let h = &mut self.hosts[host.index()];
+        Arc::make_mut(&mut h.spec.params).sealing = Some(sealing.clone());
+        match h.process {
+            Process::Up | Process::Starved(_) | Process::Blocked => self.set_sealing(host, sealing),
+            Process::Paused => h.set_sealing(self.now, sealing),
+            Process::Down => {}
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Records when the network and the processes last had faults of each kind, and when the cluster was last calm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::CheckedWorld;
+use crate::id::{BootId, NodeId};
+use crate::membership::NEWEST_PROTOCOL;
+use crate::node::{Node, Phase};
+use crate::sim::HostId;
+use crate::time::Instant;
+use crate::wire::State;
+
+/// A link is *rough* if it loses more than this many of a thousand datagrams.
+const SMOOTH_LOSS_PERMILLE: u32 = 20;
+/// A cluster is *calm* if its members have been together for this many probe intervals, and nothing else is wrong.
+const CALM_INTERVALS: u32 = 5;
+
+/// The last time during which a condition held.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Last {
+    #[default]
+    Never,
+    Until(Instant),
+    Now,
+}
+
+impl Last {
+    fn set(&mut self, now: Instant, holds: bool) {
+        *self = match (*self, holds) {
+            (_, true) => Self::Now,
+            (Self::Now, false) => Self::Until(now),
+            (other @ (Self::Never | Self::Until(_)), false) => other,
+        };
+    }
+
+    /// Returns whether the condition held at any time from `at` on.
+    pub fn since(self, at: Instant) -> bool {
+        match self {
+            Self::Never => false,
+            Self::Until(until) => until >= at,
+            Self::Now => true,
+        }
+    }
+}
+
+/// A process that runs, or has run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Instance {
+    pub host: HostId,
+    pub id: NodeId,
+    pub boot: BootId,
+    pub started_at: Instant,
+    /// The time at which the process died or began to leave.
+    pub ended_at: Option<Instant>,
+    /// Whether the process died before it had left.
+    pub has_crashed: bool,
+}
+
+/// The past of a world, as far as promises depend on it.
+#[derive(Debug, Default)]
+pub(super) struct Conditions {
+    /// The hosts of another cluster.
+    pub foreign: BTreeSet<HostId>,
+    /// All processes of this cluster, in the order of their starts.
+    pub instances: Vec<Instance>,
+    /// The index in `instances` of the process on each host, until it has died or left.
+    present: BTreeMap<HostId, usize>,
+    /// A link has lost datagrams.
+    pub lossy: Last,
+    /// A link has lost many datagrams, or was `narrow`, or a process was `hindered`.
+    pub rough: Last,
+    /// A process was paused or slow, or a link has limited the size or the number of datagrams.
+    pub hindered: Last,
+    /// A link was cut.
+    pub cut: Last,
+    /// A link within a zone was cut, or some members had no path to others along links that work in both directions.
+    pub split: Last,
+    /// The link between two hosts was cut in at least one direction. The lower host comes first.
+    pub cut_between: BTreeMap<(HostId, HostId), Last>,
+    /// The time from which on the link between two hosts is cut in at least one direction. The lower host comes first.
+    pub cut_from: BTreeMap<(HostId, HostId), Instant>,
+    /// The time of the last change of the cuts.
+    pub cuts_changed_at: Instant,
+    /// A member of an older protocol version has run.
+    pub older: Last,
+    /// Whether two hosts have had the same name.
+    pub has_namesakes: bool,
+    /// The time since which the network has no faults, and all members hold each other as alive.
+    pub together_since: Option<Instant>,
+    /// The last time at which the members had been together for a while, were healthy, and held nobody else as up.
+    pub calm_at: Option<Instant>,
+}
+
+impl Conditions {
+    /// Returns the hosts of this cluster whose nodes are members, and run normally.
+    pub fn members<'w>(&self, world: &'w CheckedWorld) -> impl Iterator<Item = (HostId, &'w Node)> {
+        world.running().filter(|(host, node)| node.phase() == Phase::Joined && !self.foreign.contains(host))
+    }
+
+    /// Returns the process on a host, unless it has died or left.
+    pub fn instance(&self, host: HostId) -> Option<&Instance> {
+        self.present.get(&host).map(|index| &self.instances[*index])
+    }
+
+    /// Returns whether the link between two hosts was cut at any time from `at` on.
+    pub fn was_cut(&self, a: HostId, b: HostId, at: Instant) -> bool {
+        self.cut_between.get(&(a.min(b), a.max(b))).is_some_and(|last| last.since(at))
+    }
+
+    /// Notes what the test has done to the world.
+    pub fn note_changes(&mut self, world: &CheckedWorld) {
+        let now = world.now();
+        self.note_processes(world);
+        let hindered = world.is_hindered();
+        let loss = world.network.worst_loss_permille();
+        self.hindered.set(now, hindered);
+        self.lossy.set(now, loss > 0);
+        self.rough.set(now, hindered || loss > SMOOTH_LOSS_PERMILLE || self.has_namesakes);
+        if world.network.is_cut() || self.cut == Last::Now {
+            self.note_cuts(world);
+        }
+        if self.rough == Last::Now || self.cut == Last::Now {
+            self.together_since = None;
+        }
+    }
+
+    fn note_processes(&mut self, world: &CheckedWorld) {
+        let (now, mut has_older) = (world.now(), false);
+        for host in world.hosts() {
+            let node = world.node(host).filter(|node| node.phase() != Phase::Left);
+            has_older |= node.is_some_and(|node| node.params().newest_protocol < NEWEST_PROTOCOL);
+            if self.foreign.contains(&host) {
+                continue;
+            }
+            if let Some(index) = self.present.get(&host).copied() {
+                let instance = &mut self.instances[index];
+                let same = node.filter(|node| node.me().boot == instance.boot);
+                if same.is_none_or(|node| node.phase() == Phase::Leaving) {
+                    instance.ended_at.get_or_insert(now);
+                }
+                if same.is_some() {
+                    continue;
+                }
+                instance.has_crashed = !world.observer.0.left.contains(&instance.boot);
+                self.present.remove(&host);
+            }
+            if let Some(me) = node.map(Node::me) {
+                self.has_namesakes |= self.instances.iter().any(|other| other.id == me.id && other.host != host);
+                self.present.insert(host, self.instances.len());
+                let (id, boot) = (me.id, me.boot);
+                self.instances.push(Instance { host, id, boot, started_at: now, ended_at: None, has_crashed: false });
+            }
+        }
+        self.older.set(now, has_older);
+    }
+
+    fn note_cuts(&mut self, world: &CheckedWorld) {
+        let now = world.now();
+        let works = |a, b| world.network.connects(a, b) && world.network.connects(b, a);
+        let (mut is_any_cut, mut is_zone_split) = (false, false);
+        for (a, b) in world.hosts().flat_map(|b| world.hosts().take(b.index()).map(move |a| (a, b))) {
+            let is_cut = !works(a, b);
+            if is_cut != self.cut_from.contains_key(&(a, b)) {
+                self.cuts_changed_at = now;
+                self.cut_between.entry((a, b)).or_default().set(now, is_cut);
+                if self.cut_from.remove(&(a, b)).is_none() {
+                    self.cut_from.insert((a, b), now);
+                }
+            }
+            is_any_cut |= is_cut;
+            is_zone_split |= is_cut && world.zone(a) == world.zone(b);
+        }
+        let mut unreached: Vec<HostId> = self.present.keys().copied().collect();
+        let mut reached: Vec<HostId> = unreached.pop().into_iter().collect();
+        while let Some(from) = reached.pop() {
+            reached.extend(unreached.iter().filter(|to| works(from, **to)));
+            unreached.retain(|to| !works(from, *to));
+        }
+        self.cut.set(now, is_any_cut);
+        self.split.set(now, is_zone_split || !unreached.is_empty());
+    }
+
+    /// Notes whether the members are together, and whether the cluster is calm.
+    pub fn look(&mut self, world: &CheckedWorld) {
+        let now = world.now();
+        self.note_processes(world);
+        let nodes = || self.members(world).map(|(_, node)| node);
+        let holds_alive = |node: &Node, other: &Node| {
+            let me = other.me();
+            node.member(me.id).is_some_and(|held| held.boot == me.boot && held.state == State::Alive)
+                && !node.is_unreachable(me.id)
+        };
+        let is_smooth = self.rough != Last::Now && self.cut != Last::Now;
+        let are_together = is_smooth && nodes().all(|node| nodes().all(|other| holds_alive(node, other)));
+        let since = self.together_since.unwrap_or(now);
+        let is_calm = |node: &Node| {
+            node.members().filter(|member| member.state.is_up()).count() == self.present.len()
+                && node.health() == 0
+                && now.since(since) >= node.params().probe_interval * CALM_INTERVALS
+        };
+        if are_together && nodes().count() == self.present.len() && nodes().all(is_calm) {
+            self.calm_at = Some(now);
+        }
+        let is_anybody_new = self.instances.last().is_some_and(|last| last.started_at > since);
+        self.together_since = are_together.then_some(if is_anybody_new { now } else { since });
+    }
+}

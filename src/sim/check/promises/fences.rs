@@ -1,0 +1,106 @@
+//! Checks the promises of fences: they exclude each other, they end before their holder is released, and they are valid
+//! while nothing is wrong. The first two hold whatever the network does, but only if each voter has a name of its own.
+
+use super::conditions::{Conditions, Instance};
+use super::{CheckedWorld, Promise, Verdicts};
+use crate::event::MemberRef;
+use crate::node::Node;
+use crate::sim::HostId;
+use crate::time::{Instant, Span};
+
+/// The longest time for which a vote counts or binds, in thousandths of `fence_ttl`, if a clock is slow.
+const SLOWEST_TTL_PERMILLE: u64 = 1_500;
+/// Members that have come together have their fences after this many times `fence_ttl`: the votes for their release must
+/// stop binding, and they must ask again.
+const VALID_AFTER_TTLS: u32 = 3;
+
+/// The hosts whose fences were valid while nothing was wrong.
+#[derive(Debug, Default)]
+pub(super) struct Fences {
+    /// The last time at which the cluster was calm, and all members had valid fences.
+    held_at: Option<Instant>,
+}
+
+/// Returns whether the fence of the node on a host is valid now. The process may be paused.
+fn is_valid(world: &CheckedWorld, host: HostId) -> bool {
+    world.node(host).is_some_and(|node| node.fence_deadline() > Instant::ZERO + world.clock(host))
+}
+
+/// Checks that no process of a released member has a valid fence.
+pub(super) fn judge_release(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    host: HostId,
+    member: &MemberRef,
+    verdicts: &mut Verdicts,
+) {
+    if !conditions.has_namesakes {
+        let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
+        let what = || format!("has released {}, whose fence is valid", member.name);
+        verdicts.judge(Promise::Released, host, has_fence.then(what));
+    }
+}
+
+impl Fences {
+    pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
+        let fence = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref());
+        let Some(fence) = fence.filter(|_| !conditions.has_namesakes) else { return };
+        judge_pairs(world, conditions, fence.ttl, verdicts);
+        self.judge_members(world, conditions, fence.ttl, verdicts);
+    }
+
+    /// Checks that all members have fences if a majority of the voters has run for long enough, and that they keep them
+    /// while members come and go in an orderly way.
+    fn judge_members(&mut self, world: &CheckedWorld, conditions: &Conditions, ttl: Span, verdicts: &mut Verdicts) {
+        let now = world.now();
+        let members = || conditions.members(world).filter(|(_, node)| node.params().fence.is_some());
+        let is_established = |instance: &Instance| now.since(instance.started_at) > ttl * VALID_AFTER_TTLS;
+        let is_old = |host: HostId| conditions.instance(host).is_some_and(is_established);
+        let voters = members().filter(|(host, node)| is_voter(node) && is_old(*host)).count() as u32;
+        let declared = members().filter_map(|(_, node)| declared_voters(node)).max().unwrap_or(0);
+        if voters <= declared / 2 {
+            self.held_at = None;
+            return;
+        }
+        let long_ago = now - ttl * VALID_AFTER_TTLS;
+        let has_recovered = conditions.together_since.is_some_and(|since| since < long_ago)
+            && !conditions.lossy.since(long_ago)
+            && conditions.instances.iter().all(|one| one.ended_at.is_none_or(|at| at < long_ago));
+        let is_undisturbed = |at: Instant| {
+            ![conditions.lossy, conditions.rough, conditions.cut].iter().any(|last| last.since(at))
+                && conditions.instances.iter().all(|one| !one.has_crashed || one.ended_at < Some(at))
+        };
+        self.held_at = if has_recovered { Some(now) } else { self.held_at.filter(|at| is_undisturbed(*at)) };
+        if self.held_at.is_none() {
+            return;
+        }
+        for (host, _) in members().filter(|(host, _)| is_old(*host)) {
+            let what = || format!("has no valid fence, although it reaches {voters} of {declared} voters");
+            verdicts.judge(Promise::FenceHeld, host, (!is_valid(world, host)).then(what));
+        }
+    }
+}
+
+fn is_voter(node: &Node) -> bool {
+    node.params().fence.as_ref().is_some_and(|fence| fence.voters.include(node.me().tags()))
+}
+
+fn declared_voters(node: &Node) -> Option<u32> {
+    node.params().fence.as_ref().map(|fence| fence.voters.count())
+}
+
+/// Checks that for any two valid fences there is a host with which both holders could recently exchange datagrams.
+fn judge_pairs(world: &CheckedWorld, conditions: &Conditions, ttl: Span, verdicts: &mut Verdicts) {
+    if conditions.cut_from.is_empty() {
+        return;
+    }
+    let recently = world.now() - ttl.permille(SLOWEST_TTL_PERMILLE);
+    let reached = |a: HostId, b: HostId| conditions.cut_from.get(&(a.min(b), a.max(b))).is_none_or(|at| *at > recently);
+    let own = || world.hosts().filter(|host| !conditions.foreign.contains(host));
+    let holders: Vec<HostId> = own().filter(|host| is_valid(world, *host)).collect();
+    for (nth, host) in holders.iter().enumerate() {
+        let is_apart = |other: &&HostId| !own().any(|voter| reached(*host, voter) && reached(**other, voter));
+        let what = |other: &HostId| format!("has a valid fence, and so has {} on the other side", world.name(*other));
+        verdicts.judge(Promise::OneFence, *host, holders[..nth].iter().find(is_apart).map(what));
+    }
+}

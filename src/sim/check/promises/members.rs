@@ -1,0 +1,117 @@
+//! Checks the promises about the member list: whom a node must hold as up, and whom it must not.
+
+use super::conditions::{Conditions, Instance};
+use super::{CheckedWorld, Promise, Verdicts};
+use crate::config::Params;
+use crate::event::MemberRef;
+use crate::node::Node;
+use crate::sim::HostId;
+use crate::sim::check::quiet::spreading_time;
+use crate::time::{Instant, Span};
+
+/// Checks that a new member belongs to the same cluster as the node that has added it.
+pub(super) fn judge_newcomer(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    host: HostId,
+    member: &MemberRef,
+    verdicts: &mut Verdicts,
+) {
+    // Members of older versions join whoever answers at an address.
+    if conditions.foreign.is_empty() || conditions.older.since(Instant::ZERO) {
+        return;
+    }
+    let is_foreign = conditions.foreign.iter().any(|other| world.id(*other) == member.id);
+    let is_mixed = is_foreign != conditions.foreign.contains(&host);
+    verdicts.judge(Promise::ClustersApart, host, is_mixed.then(|| format!("has admitted {}", member.name)));
+}
+
+/// Checks that a member that was declared dead has died, or had a reason of its own to seem dead.
+pub(super) fn judge_death(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    host: HostId,
+    member: &MemberRef,
+    verdicts: &mut Verdicts,
+) {
+    let Some(calm_at) = conditions.calm_at else { return };
+    let Some(subject) = conditions.instances.iter().find(|instance| instance.boot == member.boot) else { return };
+    if conditions.rough.since(calm_at) || conditions.split.since(calm_at) || world.node(host).is_none() {
+        return;
+    }
+    let is_wrong = subject.ended_at.is_none() && !conditions.was_cut(host, subject.host, calm_at);
+    let what = || format!("holds {} as dead, which runs and which it can reach", member.name);
+    verdicts.judge(Promise::BadRoute, host, is_wrong.then(what));
+}
+
+/// Checks that all members have noticed the only fault since the cluster was calm, if that is a crash or a lost zone.
+pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
+    let Some(calm_at) = conditions.calm_at else { return };
+    let has_newcomer = conditions.instances.last().is_some_and(|last| last.started_at >= calm_at);
+    if calm_at == world.now() || has_newcomer || conditions.lossy.since(calm_at) || conditions.rough.since(calm_at) {
+        return;
+    }
+    let Some((promise, at, lost)) = only_loss(world, conditions, calm_at) else { return };
+    for (host, node) in conditions.members(world).filter(|(host, _)| lost.iter().all(|lost| lost.host != *host)) {
+        let (params, hosts) = (node.params(), conditions.instances.len() as u32);
+        let within = match promise {
+            Promise::LostZone => zone_noticed_within(params, hosts, lost.len() as u32),
+            _ => crash_noticed_within(params, hosts),
+        };
+        let late = lost.iter().find(|lost| holds_up(node, lost)).filter(|_| world.now().since(at) > within);
+        let what = |lost: &Instance| format!("holds {} as up after {} ms", world.name(lost.host), within.as_millis());
+        verdicts.judge(promise, host, late.map(what));
+    }
+}
+
+/// Returns the promise that applies, the time of the fault and the processes that are lost, if either one process has
+/// crashed, or a whole zone has crashed or was cut off, and nothing else has happened.
+fn only_loss(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    calm_at: Instant,
+) -> Option<(Promise, Instant, Vec<Instance>)> {
+    let all = || conditions.instances.iter().filter(|instance| instance.ended_at.is_none_or(|at| at >= calm_at));
+    let is_zone = |lost: &[Instance]| {
+        let zone = world.zone(lost[0].host);
+        all().all(|other| (world.zone(other.host) == zone) == lost.iter().any(|lost| lost.boot == other.boot))
+    };
+    let ended: Vec<Instance> = all().filter(|instance| instance.ended_at.is_some()).copied().collect();
+    if let Some(at) = ended.first().and_then(|first| first.ended_at) {
+        let is_one_fault =
+            !conditions.cut.since(calm_at) && ended.iter().all(|one| one.has_crashed && one.ended_at == Some(at));
+        let promise = if ended.len() == 1 { Promise::CrashNoticed } else { Promise::LostZone };
+        return (is_one_fault && (ended.len() == 1 || is_zone(&ended))).then_some((promise, at, ended));
+    }
+    let at = conditions.cuts_changed_at;
+    let (one, other) = *conditions.cut_from.keys().next()?;
+    [one, other].into_iter().find_map(|inside| {
+        let is_inside = |host: HostId| world.zone(host) == world.zone(inside);
+        let is_as_expected = |a: &Instance, b: &Instance| {
+            world.network.connects(a.host, b.host) == (is_inside(a.host) == is_inside(b.host))
+        };
+        let lost: Vec<Instance> = all().filter(|instance| is_inside(instance.host)).copied().collect();
+        let is_cut_off = !lost.is_empty() && all().all(|a| all().all(|b| is_as_expected(a, b)));
+        is_cut_off.then_some((Promise::LostZone, at, lost))
+    })
+}
+
+fn holds_up(node: &Node, instance: &Instance) -> bool {
+    node.member(instance.id).is_some_and(|held| held.boot == instance.boot && held.state.is_up())
+}
+
+/// Returns the time within which all members hold a crashed one as dead: a watcher pings it within a probe interval and
+/// a margin, the probe fails, the suspicion ends even if nobody confirms it, and the verdict spreads.
+fn crash_noticed_within(p: &Params, hosts: u32) -> Span {
+    let spreading = spreading_time(p, hosts);
+    let suspicion = (p.pause_to_forgive + spreading * 2) * p.suspicion_factor;
+    p.probe_interval * 2 + p.ack_ceiling * 2 + suspicion + spreading
+}
+
+/// Returns the time within which the `lost` members of a zone are not up any more. Near members are found one after the
+/// other along the ring, by watchers whose health gets worse. A far zone is found by the next contact, after which ten
+/// pings fail.
+fn zone_noticed_within(p: &Params, hosts: u32, lost: u32) -> Span {
+    let contact = Span::from(p.zone_links.between("", "").interval).max(p.probe_interval);
+    crash_noticed_within(p, hosts) + (p.probe_interval * 2 * lost).max(contact + p.ack_ceiling * 10)
+}

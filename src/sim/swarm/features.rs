@@ -1,0 +1,124 @@
+//! Draws the features of the cluster in a random history. They are drawn independently, so all of them meet.
+
+use super::plan::{Plan, one_of};
+use crate::limits::Limits;
+use crate::membership::NEWEST_PROTOCOL;
+use crate::rng::Rng;
+use crate::sim::{Build, Coverage};
+use crate::time::Span;
+
+/// The fewest members of a large zone.
+const LARGE_ZONE: usize = 3;
+
+/// The features of a cluster that its [`Plan`] does not describe. The default adds nothing to the plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Features {
+    /// The numbers of the zones, assigned to the nodes in turn; `None` is no zone. If empty, [`Plan::zones`] applies.
+    pub zones: Vec<Option<u8>>,
+    /// The time after which the members of an unreachable zone count as dead, if it is not the default.
+    pub down_after: Option<Span>,
+    /// Whether the nodes encrypt. This needs the feature `seal`.
+    pub encrypted: bool,
+    /// The number of voters, and the time for which their votes count. The nodes with the lowest numbers vote, and all
+    /// have fences.
+    pub fence: Option<(u32, Span)>,
+    /// The programs that the hosts run, assigned to them in turn. If empty, all run the default.
+    pub builds: Vec<Build>,
+    /// The number of seed nodes, if all nodes have the same list of seeds, as in the manual. With `None`, a seed node that
+    /// restarts joins through many others.
+    pub seeds: Option<u32>,
+}
+
+impl Features {
+    /// Draws the features for a plan. Unless `has_zones` is set, the zones remain those of the plan.
+    pub(super) fn draw(rng: &mut Rng, plan: &Plan, has_zones: bool) -> Self {
+        let interval = Span::from(plan.config.probe_interval);
+        let zones = if has_zones { draw_zones(rng, plan.nodes) } else { Vec::new() };
+        let down_after = one_of(rng, &[None, Some(Span::secs(15)), Some(Span::secs(15)), Some(Span::secs(40))]);
+        let encrypted = rng.below(3) == 0;
+        let voters = one_of(rng, &[1, 3, 3, 3, 5]).min(plan.nodes);
+        let ttl = (interval * one_of(rng, &[4, 8, 12])).min(plan.config.down_retention.into());
+        let fence = (rng.below(4) == 0).then_some((voters, ttl));
+        // Version 1 has no encryption, no fences and no long values.
+        let is_basic = !encrypted && fence.is_none() && plan.limits.state_value <= Limits::default().state_value;
+        let oldest = one_of(rng, &[if is_basic { 1 } else { 2 }, 2, 3, 3]);
+        let (has_loops, has_older) = (rng.below(4) == 0, rng.below(4) == 0);
+        let draw_build = |_| {
+            let protocol = if has_older { one_of(rng, &[oldest, NEWEST_PROTOCOL]) } else { NEWEST_PROTOCOL };
+            let loops = if has_loops && protocol > 1 { one_of(rng, &[1, 1, 2, 3]) } else { 1 };
+            Build::default().with_protocol(protocol).with_loops(loops)
+        };
+        let builds = (0..plan.nodes).map(draw_build).collect();
+        Self { zones, down_after, encrypted, fence, builds, seeds: None }
+    }
+
+    /// Returns the number of the zone of a node.
+    pub(super) fn zone_of(&self, plan: &Plan, number: u32) -> Option<u8> {
+        match self.zones.len() {
+            0 => Some((number % plan.zones) as u8),
+            len => self.zones[number as usize % len],
+        }
+    }
+
+    /// Returns the number of zones that may have members.
+    pub(super) fn zone_count(&self, plan: &Plan) -> u32 {
+        let drawn = self.zones.iter().map(|zone| zone.map_or(0, |zone| u32::from(zone) + 1)).max();
+        drawn.unwrap_or(plan.zones)
+    }
+
+    /// Returns the program that a host runs at first.
+    pub(super) fn build_of(&self, number: u32) -> Build {
+        self.builds.get(number as usize % self.builds.len().max(1)).copied().unwrap_or_default()
+    }
+
+    /// Counts the features in the group `feature`.
+    pub(super) fn count(&self, plan: &Plan, coverage: &mut Coverage) {
+        let size = |zone: Option<u8>| (0..plan.nodes).filter(|number| self.zone_of(plan, *number) == zone).count();
+        let sizes: Vec<usize> = (0..self.zone_count(plan)).map(|zone| size(Some(zone as u8))).collect();
+        let large = sizes.iter().filter(|size| **size >= LARGE_ZONE).count();
+        let has_small = sizes.iter().any(|size| (1..LARGE_ZONE).contains(size));
+        let zones = match (large, has_small || size(None) > 0) {
+            (0, _) if !has_small => "no_zones",
+            (0, _) => "small_zones",
+            (1, false) => "one_zone",
+            (_, false) => "large_zones",
+            (_, true) => "mixed_zones",
+        };
+        let speaks = |version| self.builds.iter().any(|build| build.protocol() == version);
+        let default = crate::config::Config::new(plan.profile);
+        let features = [
+            (zones, true),
+            ("short_down_after", self.down_after.is_some()),
+            ("short_down_retention", plan.config.down_retention < default.down_retention),
+            ("short_rumor_retention", plan.config.rumor_retention < default.rumor_retention),
+            ("short_tombstone_retention", plan.config.tombstone_retention < default.tombstone_retention),
+            ("encryption", self.encrypted && cfg!(feature = "seal")),
+            ("fences", self.fence.is_some()),
+            ("several_loops", self.builds.iter().any(|build| build.loops() > 1)),
+            ("protocol_1", speaks(1)),
+            ("protocol_2", speaks(2)),
+            ("protocol_3", speaks(3)),
+            ("one_seed", self.seeds == Some(1)),
+        ];
+        features.iter().filter(|(_, is_on)| *is_on).for_each(|(name, _)| coverage.count("feature", name));
+    }
+}
+
+/// Returns the zones of `nodes` nodes: none, one, large ones, small ones, or a mixture.
+fn draw_zones(rng: &mut Rng, nodes: u32) -> Vec<Option<u8>> {
+    let in_turn = |count: u32| (0..count as u8).map(Some).collect();
+    match rng.below(8) {
+        0 => vec![None],
+        1 => in_turn(1),
+        2 => in_turn(nodes.div_ceil(2).min(6)),
+        3..6 => in_turn((nodes / LARGE_ZONE as u32).clamp(1, one_of(rng, &[2, 3]))),
+        _ => {
+            let others = one_of(rng, &[&[None][..], &[Some(2)], &[Some(2), Some(2)], &[None, Some(2)], &[None, None]]);
+            let large = (0..nodes - others.len() as u32).map(|number| Some((number % 2) as u8));
+            let mut all: Vec<Option<u8>> = large.chain(others.iter().copied()).collect();
+            all.rotate_right(rng.below(3) as usize);
+            all
+        }
+    }
+}

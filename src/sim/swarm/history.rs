@@ -1,0 +1,147 @@
+//! Draws a random history from a seed: a plan, the features of its cluster, background traffic, and scenes from the
+//! life of an operator.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use super::features::Features;
+use super::plan::{Plan, Size, Timed, one_of};
+use super::scenes::Scenes;
+use super::step::Step;
+use crate::config::{Config, Mode, Profile};
+use crate::limits::Limits;
+use crate::rng::Rng;
+use crate::sim::{Latency, Link};
+use crate::time::Span;
+
+/// Makes the random numbers of a history differ from those of its plan.
+const SALT: u64 = 0x0068_6973_746f_7279;
+/// One in this many histories consists of scenes alone.
+const SCENES_ONLY_ONE_IN: u64 = 3;
+
+/// Everything that happens to one simulated cluster.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct History {
+    /// The nodes and their network. Its actions are not played: they are among the `steps`.
+    pub setting: Plan,
+    /// The other features of the cluster.
+    pub features: Features,
+    /// The steps with their times, earliest first. If a step waits for something, all later ones are delayed as much.
+    pub steps: Vec<(Span, Step)>,
+}
+
+impl From<Plan> for History {
+    fn from(mut plan: Plan) -> Self {
+        let steps = plan.acts.drain(..).map(|Timed { at, act }| (at, act.into())).collect();
+        Self { setting: plan, features: Features::default(), steps }
+    }
+}
+
+impl History {
+    /// Draws the history of a seed.
+    ///
+    /// Every third history consists of scenes, such as a rolling restart or the loss of a site, in a cluster that is
+    /// otherwise healthy. There the conditions of most [promises](crate::sim::check::Promise) are met. The others are
+    /// the [plan of the seed](Plan::draw) with up to two scenes among its faults. Plans that test stricter rules get no
+    /// scenes and no zones, since these rules would no longer apply.
+    #[must_use]
+    pub fn draw(seed: u64, size: Size) -> Self {
+        let mut rng = Rng::from_seed(seed ^ SALT);
+        let is_scenes_only = seed % SCENES_ONLY_ONE_IN == 0;
+        let plan = if is_scenes_only { healthy_cluster(&mut rng, seed, size) } else { Plan::draw(seed, size) };
+        let is_strict = !is_scenes_only && (plan.is_undisturbed() || plan.is_orderly());
+        let mut features = Features::draw(&mut rng, &plan, !is_strict);
+        if is_scenes_only || !is_strict && rng.below(4) == 0 {
+            features.seeds = Some(one_of(&mut rng, &[1, 2]));
+        }
+        let mut scenes = Scenes::new(rng, &plan, &features);
+        if is_scenes_only {
+            scenes.draw_series(size.acts.clamp(3, 200).div_ceil(8));
+        } else if !is_strict {
+            scenes.draw_among(plan.acts.last().map_or(Span::ZERO, |last| last.at));
+        }
+        let (steps, buried) = scenes.finish();
+        let mut history = Self { features, ..plan.into() };
+        history.setting.buried.extend(buried);
+        history.steps.extend(steps);
+        history.steps.sort_by_key(|(at, _)| *at);
+        history
+    }
+
+    /// Returns the plan with those steps that are [actions](super::Act).
+    #[must_use]
+    pub fn plan(&self) -> Plan {
+        let act = |(at, step): &(Span, Step)| {
+            if let Step::Act(act) = step { Some(Timed { at: *at, act: *act }) } else { None }
+        };
+        Plan { acts: self.steps.iter().filter_map(act).collect(), ..self.setting.clone() }
+    }
+
+    /// Returns whether the stricter rules for [undisturbed](Plan::is_undisturbed) plans apply.
+    pub(super) fn is_undisturbed(&self) -> bool {
+        self.is_only_a_plan() && self.plan().is_undisturbed()
+    }
+
+    /// Returns whether the stricter rules for [orderly](Plan::is_orderly) plans apply.
+    pub(super) fn is_orderly(&self) -> bool {
+        self.is_only_a_plan() && self.plan().is_orderly()
+    }
+
+    /// Returns whether the zones, the seeds and the faults are those of the plan.
+    fn is_only_a_plan(&self) -> bool {
+        let is_harmless = |(_, step): &(Span, Step)| matches!(step, Step::Act(_) | Step::Traffic(..));
+        self.features.zones.is_empty() && self.features.seeds.is_none() && self.steps.iter().all(is_harmless)
+    }
+}
+
+/// Returns a plan without actions, whose settings are the defaults except for the retentions.
+fn healthy_cluster(rng: &mut Rng, seed: u64, size: Size) -> Plan {
+    let profile = one_of(rng, &[Profile::Local, Profile::Lan, Profile::Lan, Profile::Lan]);
+    let mut config = Config::new(profile);
+    config.down_retention = one_of(rng, &[Duration::from_secs(15), config.down_retention, config.down_retention]);
+    config.rumor_retention = one_of(rng, &[Duration::from_secs(5), config.rumor_retention, config.rumor_retention]);
+    config.tombstone_retention = one_of(rng, &[Duration::from_secs(10), config.tombstone_retention]);
+    let most = size.nodes.clamp(3, 48);
+    let nodes = 3 + rng.below(most - 2).max(rng.below(most - 2));
+    let latency = Latency::Uniform(Span::micros(50), Span::millis(2));
+    let rumors = one_of(rng, &[64, 4_096, 4_096, 4_096]);
+    Plan {
+        seed,
+        profile,
+        limits: Limits { rumors, ..Limits::for_members(nodes.max(32) * 2) },
+        nodes,
+        zones: 1,
+        cold: false,
+        within: Link { latency, loss_permille: one_of(rng, &[0, 0, 0, 20]), ..Link::default() },
+        between: Latency::Uniform(Span::from(config.ack_ceiling) / 20, Span::from(config.ack_ceiling) / 16),
+        config,
+        acts: Vec::new(),
+        buried: BTreeSet::new(),
+        modes: vec![Mode::PushPull],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Act;
+    use super::*;
+
+    #[test]
+    fn histories_have_all_kinds_of_steps() {
+        let mut kinds = BTreeSet::new();
+        for seed in 0..600 {
+            let history = History::draw(seed, Size::default());
+            assert_eq!(history, History::draw(seed, Size::default()));
+            assert!(history.steps.is_sorted_by_key(|(at, _)| *at) && history.setting.acts.is_empty(), "seed {seed}");
+            kinds.extend(history.steps.iter().map(|(_, step)| step.name()));
+        }
+        assert_eq!(kinds, Act::NAMES.iter().chain(Step::NAMES).copied().collect());
+    }
+
+    #[test]
+    fn a_plan_survives_as_a_history() {
+        let plan = Plan::draw(1, Size::default());
+        assert_eq!(History::from(plan.clone()).plan(), plan);
+    }
+}

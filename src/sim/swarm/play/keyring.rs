@@ -1,0 +1,80 @@
+//! Plays the replacement of keys. The commands of an operator reach the members that run and are connected. Members that
+//! were away have the new key, but go on encrypting with the old one.
+
+use std::collections::BTreeMap;
+
+use super::{Player, ProcessState};
+use crate::seal::KEYS_MAX;
+use crate::sim::swarm::script::numbers;
+use crate::sim::swarm::stage::numbered_keys;
+
+/// The key files of all hosts. Keys have numbers, and newer ones have higher numbers.
+#[derive(Debug)]
+pub(super) struct KeyFiles {
+    /// The file that new hosts get.
+    template: Vec<u8>,
+    files: BTreeMap<u32, Vec<u8>>,
+    newest: u8,
+}
+
+impl KeyFiles {
+    /// Returns `None` if the library cannot encrypt.
+    pub fn new() -> Option<Self> {
+        numbered_keys(&[1]).map(|_| Self { template: vec![1], files: BTreeMap::new(), newest: 1 })
+    }
+
+    /// Returns the file of a host. Creates it if the host is new.
+    pub fn of(&mut self, number: u32) -> &[u8] {
+        self.files.entry(number).or_insert_with(|| self.template.clone())
+    }
+}
+
+impl Player<'_> {
+    /// Changes the key files of some hosts, and the one for new hosts.
+    fn edit_keys(&mut self, hosts: &[u32], edit: impl Fn(&mut Vec<u8>)) -> Option<()> {
+        let keys = self.keys.as_mut()?;
+        edit(&mut keys.template);
+        for number in hosts {
+            let (file, host) = (keys.files.get_mut(number)?, self.hosts.get(number)?.id);
+            edit(file);
+            self.stage.world.set_key_file(host, numbered_keys(file)?);
+            self.script.push_command(&format!("keyfile {} n{number}", numbers(file)));
+        }
+        Some(())
+    }
+
+    /// Returns the hosts whose members a node holds as up, if a command reaches all of them. Otherwise the operator would
+    /// not go on.
+    fn commanded_by(&self, number: u32) -> Option<Vec<u32>> {
+        let (world, by) = (&self.stage.world, self.host_if(number, &[ProcessState::Up])?);
+        let mut commanded = Vec::new();
+        for member in world.node(by)?.members().filter(|member| member.state.is_up()) {
+            let runs_it = |number: &u32| {
+                let host = self.host_if(*number, &[ProcessState::Up]).filter(|host| world.network.connects(by, *host));
+                host.and_then(|host| world.node(host)).is_some_and(|node| node.me().boot == member.boot)
+            };
+            commanded.push(self.hosts.keys().copied().find(runs_it)?);
+        }
+        Some(commanded)
+    }
+
+    pub(super) fn install_key(&mut self) -> Option<()> {
+        let keys = self.keys.as_mut()?;
+        keys.files.values().chain([&keys.template]).all(|file| file.len() < KEYS_MAX).then_some(())?;
+        keys.newest = keys.newest.checked_add(1)?;
+        let (newest, all): (u8, Vec<u32>) = (keys.newest, self.hosts.keys().copied().collect());
+        self.edit_keys(&all, |file| file.push(newest))
+    }
+
+    pub(super) fn use_key(&mut self, by: u32) -> Option<()> {
+        let newest = self.keys.as_ref()?.newest;
+        self.edit_keys(&self.commanded_by(by)?, |file| file.sort_by_key(|key| *key != newest))
+    }
+
+    pub(super) fn remove_keys(&mut self, by: u32) -> Option<()> {
+        let (commanded, keys) = (self.commanded_by(by)?, self.keys.as_ref()?);
+        let newest = keys.newest;
+        commanded.iter().all(|number| keys.files[number][0] == newest).then_some(())?;
+        self.edit_keys(&commanded, |file| file.retain(|key| *key == newest))
+    }
+}

@@ -1,0 +1,471 @@
+//! Plays a random history: performs its steps on a simulated cluster, repairs all faults, and then checks that all
+//! members come to agree.
+
+mod acts;
+mod keyring;
+mod procedures;
+mod sites;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use super::features::Features;
+use super::history::History;
+use super::orderly::OrderlyValues;
+use super::plan::{LEASE_MAX_S, Plan, SEEDS};
+use super::script::{Script, build_options, link_options, numbers, time};
+use super::stage::{Load, Stage, numbered_keys};
+use super::step::Step;
+use crate::config::{Mode, Params, ZoneLinks};
+use crate::node::Node;
+use crate::rumor::Order;
+use crate::sim::addresses::address;
+use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
+use crate::sim::{Coverage, HostId, Link, Spec};
+use crate::time::{Instant, Span};
+use crate::voters::Voters;
+use keyring::KeyFiles;
+
+/// The tag of the voters.
+const VOTER_TAG: (&str, &str) = ("role", "voter");
+/// The number of probe intervals for which the members must continue to agree after they have first agreed.
+const STAY_INTERVALS: u32 = 10;
+
+/// The result of playing a plan.
+#[derive(Clone, Debug)]
+pub struct Played {
+    /// The violations of rules. Empty if the cluster behaved correctly.
+    pub found: Vec<Violation>,
+    /// The counters of all nodes and of the network, which show what the plan has tested.
+    pub coverage: Coverage,
+    /// The time from the repair of all faults until all members agreed; `None` if they never did.
+    pub quiet_after: Option<Span>,
+    /// The longest time that the members may need until all of them agree, counted from the repair of all faults.
+    pub quiet_within: Span,
+    /// A hash over all datagrams that were sent.
+    pub trace: u64,
+    /// The run as a script, which can be added to `tests/scenarios` as a test.
+    pub script: String,
+}
+
+/// Plays a plan. `allocations` must return how many allocations this thread has made so far. It is needed to check that
+/// nodes do not allocate memory after their start. With `None`, this is not checked.
+#[must_use]
+pub fn play(plan: &Plan, allocations: Option<fn() -> u64>) -> Played {
+    History::from(plan.clone()).play(allocations)
+}
+
+impl History {
+    /// Plays the history. `allocations` has the same meaning as for [`play`].
+    #[must_use]
+    pub fn play(&self, allocations: Option<fn() -> u64>) -> Played {
+        let mut player = Player::new(self, allocations);
+        catch_unwind(AssertUnwindSafe(|| player.play(&self.steps))).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
+            let (at, what) = (player.stage.world.now(), text.unwrap_or("a panic without a message").to_owned());
+            player.script.run_to(at.since(Instant::ZERO));
+            Played {
+                found: vec![Violation { check: Check::Panicked, at, host: None, what }],
+                coverage: Coverage::default(),
+                quiet_after: None,
+                quiet_within: Span::ZERO,
+                trace: 0,
+                script: player.script.into_text(),
+            }
+        })
+    }
+}
+
+/// The state of a host's process.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProcessState {
+    Up,
+    /// The process is paused, or gets too little processor time.
+    Hindered,
+    /// The process has died, or its node has left.
+    Down,
+}
+
+/// A host of the simulated cluster.
+#[derive(Clone, Copy)]
+struct PlannedHost {
+    id: HostId,
+    state: ProcessState,
+    /// The number in the name of the node. It differs from the number of the host if the node has the name of another
+    /// one.
+    named: u32,
+}
+
+/// A history while it is played.
+struct Player<'a> {
+    plan: &'a Plan,
+    features: &'a Features,
+    /// The probe interval of all nodes.
+    interval: Span,
+    /// The value of the setting `state_mode` in the script so far. It is the mode in which nodes spread state: push,
+    /// pull or both.
+    script_mode: Mode,
+    stage: Stage,
+    /// The hosts, by their numbers in the plan.
+    hosts: BTreeMap<u32, PlannedHost>,
+    /// The present link between hosts of the same zone.
+    within: Link,
+    /// The numbers of the hosts whose uplink has been limited.
+    limited_uplinks: BTreeSet<u32>,
+    /// The numbers of the hosts whose clocks have been made fast or slow.
+    drifting: BTreeSet<u32>,
+    /// The numbers of the hosts whose addresses a node has got as seeds.
+    used_as_seeds: BTreeSet<u32>,
+    /// How often hosts have restarted at another address.
+    moves: u32,
+    /// The time for which steps have waited so far.
+    delay: Span,
+    /// The number of keys that [`Step::Fill`] has written.
+    filled: u32,
+    /// `None` if the nodes do not encrypt.
+    keys: Option<KeyFiles>,
+    /// The numbers of the voters.
+    voters: BTreeSet<u32>,
+    /// The running hosts of another cluster.
+    foreign: Vec<HostId>,
+    /// The number of hosts of other clusters so far.
+    foreign_started: u8,
+    script: Script,
+    /// The values that the shared keys must have. `None` unless the plan [is orderly](Plan::is_orderly).
+    orderly: Option<OrderlyValues>,
+    /// The first wrong value that was found by comparing with `orderly`.
+    wrong_value: Option<Violation>,
+}
+
+impl<'a> Player<'a> {
+    fn new(history: &'a History, allocations: Option<fn() -> u64>) -> Self {
+        let (plan, features) = (&history.setting, &history.features);
+        let mut script = Script::of(history);
+        let mut checks = allocations.map_or_else(Checks::default, Checks::counting);
+        if history.is_undisturbed() {
+            checks = checks.undisturbed();
+            script.push_command("check undisturbed");
+        }
+        let orderly = history.is_orderly().then(OrderlyValues::default);
+        if orderly.is_some() {
+            checks.leave_shared_values_to_caller();
+        }
+        let mut stage = Stage::new(plan.seed, checks);
+        stage.check_promises();
+        script.push_command("check promises");
+        features.count(plan, &mut stage.world.observer.1);
+        Self {
+            plan,
+            features,
+            interval: plan.config.probe_interval.into(),
+            stage,
+            script_mode: plan.config.state_mode,
+            hosts: BTreeMap::new(),
+            within: Link::default(),
+            limited_uplinks: BTreeSet::new(),
+            drifting: BTreeSet::new(),
+            used_as_seeds: BTreeSet::new(),
+            moves: 0,
+            delay: Span::ZERO,
+            filled: 0,
+            keys: features.encrypted.then(KeyFiles::new).flatten(),
+            voters: (0..features.fence.map_or(0, |(count, _)| count)).collect(),
+            foreign: Vec::new(),
+            foreign_started: 0,
+            script,
+            orderly,
+            wrong_value: None,
+        }
+    }
+
+    /// Plays all steps, and waits until the cluster is quiet.
+    fn play(&mut self, steps: &[(Span, Step)]) -> Played {
+        self.set_loss(self.plan.within.loss_permille);
+        (0..self.plan.nodes).for_each(|number| self.start(number, number));
+        for (at, step) in steps {
+            self.run_to(*at + self.delay);
+            self.check_nodes();
+            self.check_values();
+            if self.step(*step).is_some() {
+                self.stage.world.observer.1.count("act", step.name());
+            }
+        }
+        self.repair_faults();
+        self.finish()
+    }
+
+    /// Checks the invariants of all nodes.
+    fn check_nodes(&self) {
+        let nodes = self.hosts.values().filter_map(|host| self.stage.world.node(host.id));
+        nodes.for_each(Node::check_invariants);
+    }
+
+    /// Compares the shared keys of all running nodes with the writes so far, if the plan is orderly.
+    fn check_values(&mut self) {
+        let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
+        self.wrong_value = self.hosts.values().filter(|host| host.state == ProcessState::Up).find_map(|host| {
+            let what = values.first_wrong(self.stage.world.node(host.id)?)?;
+            Some(Violation { check: Check::Replicas, at: self.stage.world.now(), host: Some(host.id), what })
+        });
+    }
+
+    /// Lets time pass until `at`.
+    fn run_to(&mut self, at: Span) {
+        self.script.run_to(at);
+        let wait = (Instant::ZERO + at).since(self.stage.world.now());
+        // If the time `at` has already come, do not run the simulation: it would process the events that are due now,
+        // before the next action. The recorded script has no command for a wait of length 0, so a replay would process
+        // these events after the next action.
+        if wait > Span::ZERO {
+            self.stage.run_for(wait);
+        }
+    }
+
+    /// Sets all links as in the plan, but with this loss.
+    fn set_loss(&mut self, loss_permille: u32) {
+        self.set_links(Link { loss_permille, ..self.plan.within });
+    }
+
+    /// Sets the link between hosts of the same zone. The link between zones is the same, but has the latency that the
+    /// plan gives for it.
+    fn set_links(&mut self, within: Link) {
+        self.within = within;
+        self.stage.world.network.set_all(within);
+        self.script.push_command(&format!("link {}", link_options(&within)));
+        let between = Link { latency: self.plan.between, ..within };
+        let zones = self.features.zone_count(self.plan);
+        for (a, b) in (0..zones).flat_map(|a| (0..zones).map(move |b| (a, b))) {
+            if a != b {
+                self.stage.world.network.set_zones(&format!("z{a}"), &format!("z{b}"), between);
+                self.script.push_command(&format!("zones z{a} z{b} {}", link_options(&between)));
+            }
+        }
+    }
+
+    /// Starts a new host. Its node gets the name of the host with the number `named`.
+    fn start(&mut self, number: u32, named: u32) {
+        let (zone, build) = (zone_name(self.features.zone_of(self.plan, number)), self.features.build_of(number));
+        let mut options = if named == number { String::new() } else { format!(" name n{named}") };
+        options += &if zone.is_empty() { String::new() } else { format!(" zone {zone}") };
+        let mut spec = Spec { zone, ..Spec::new(&format!("n{named}"), self.params_for(number)) };
+        // Other clusters take no addresses from this series.
+        spec.addr = Some(address(self.hosts.len() as u32));
+        if self.voters.contains(&number) {
+            spec.tags.push((VOTER_TAG.0.to_owned(), VOTER_TAG.1.to_owned()));
+            options += " voter";
+        }
+        let seeds = self.seeds(number);
+        self.used_as_seeds.extend(&seeds);
+        let addrs = self.addresses(&seeds);
+        let id = self.stage.world.start_build(&spec, build, &addrs).expect("a good name");
+        self.hosts.insert(number, PlannedHost { id, state: ProcessState::Up, named });
+        self.script.push_command(&format!("start n{number}{options}{}{}", build_options(build), join_option(&seeds)));
+        self.subscribe(number, id);
+    }
+
+    /// Returns the parameters of a node. Adds the settings that change to the script.
+    fn params_for(&mut self, number: u32) -> Params {
+        let mode = self.plan.mode_of(number);
+        if core::mem::replace(&mut self.script_mode, mode) != mode {
+            self.script.push_command(&format!("set state_mode={}", mode.name()));
+        }
+        let mut params = self.plan.params(number).expect("a plan has good parameters");
+        if let Some(after) = self.features.down_after {
+            params = params.with_zone_links(ZoneLinks::default().with_down_after(after.into())).expect("a good time");
+        }
+        if let (Some((_, ttl)), Some(voters)) = (self.features.fence, Voters::new(self.voters.len() as u32)) {
+            self.script.set("fence", format!("{} {}", voters.count(), time(ttl)));
+            params = params.with_fence(voters.with_tag(VOTER_TAG.0, VOTER_TAG.1), ttl.into()).expect("a good time");
+        }
+        if let Some(file) = self.keys.as_mut().map(|keys| keys.of(number)) {
+            self.script.set("keyfile", numbers(file));
+            params = params.with_sealing(numbered_keys(file).expect("a keyring")).expect("room for a seal");
+        }
+        params
+    }
+
+    /// Subscribes a process to all rumors. Every second process receives the rumors of each publisher in the order of
+    /// publication, the others in the order of arrival.
+    fn subscribe(&mut self, number: u32, host: HostId) {
+        let (order, name) = if number % 2 == 0 { (Order::Arrival, "arrival") } else { (Order::Origin, "origin") };
+        self.stage.world.subscribe(host, None, order).expect("a subscription to all topics needs no room");
+        self.script.push_command(&format!("subscribe n{number} {name}"));
+    }
+
+    /// Returns the numbers of the nodes through which a host joins: usually the seed nodes. A seed node that restarts
+    /// joins through up to 16 other nodes.
+    fn seeds(&self, number: u32) -> Vec<u32> {
+        let first = self.hosts.is_empty();
+        let others = |numbers: Vec<u32>| numbers.into_iter().filter(|n| *n != number).collect::<Vec<_>>();
+        let is_restart = self.hosts.contains_key(&number);
+        if let Some(count) = self.features.seeds {
+            return if is_restart { (0..count).collect() } else { others((0..count).collect()) };
+        }
+        let is_reused = |host: &PlannedHost| {
+            self.foreign.iter().any(|other| self.stage.world.addr(*other) == self.stage.world.addr(host.id))
+        };
+        let known = self.hosts.iter().filter(|(_, host)| !is_reused(host)).map(|(number, _)| *number);
+        match (first, is_restart, self.plan.cold) {
+            (_, true, _) if number < SEEDS => others(known.take(16).collect()),
+            (_, _, true) | (_, true, _) => others((0..SEEDS.min(self.plan.nodes)).collect()),
+            (true, false, false) => vec![],
+            (false, false, false) => others((0..SEEDS).filter(|n| self.hosts.contains_key(n)).collect()),
+        }
+    }
+
+    /// Returns the addresses of these hosts. Some of the hosts may not exist yet. Their addresses are known, because
+    /// the simulator assigns addresses in order.
+    fn addresses(&self, numbers: &[u32]) -> Vec<SocketAddr> {
+        let addr = |number: &u32| match self.hosts.get(number) {
+            Some(host) => self.stage.world.addr(host.id),
+            None => address(*number),
+        };
+        numbers.iter().map(addr).collect()
+    }
+
+    fn host(&self, number: u32) -> Option<HostId> {
+        self.hosts.get(&number).map(|host| host.id)
+    }
+
+    /// Returns the host with this number if the state of its process is one of `wanted`.
+    fn host_if(&self, number: u32, wanted: &[ProcessState]) -> Option<HostId> {
+        self.hosts.get(&number).filter(|host| wanted.contains(&host.state)).map(|host| host.id)
+    }
+
+    fn set_state(&mut self, number: u32, state: ProcessState) {
+        self.hosts.entry(number).and_modify(|host| host.state = state);
+    }
+
+    /// Performs a step. Returns `None` if it is impossible at present.
+    fn step(&mut self, step: Step) -> Option<()> {
+        match step {
+            Step::Act(act) => self.act(act),
+            Step::Traffic(number, load, every, count) => self.add_traffic(number, load, every, count),
+            Step::Fill(number, count) => self.fill(number, count),
+            Step::BadRoute(number, zone, ways) => self.spoil_route(number, zone, ways),
+            Step::SplitZones(from, to, ways) => self.split_zones(from, to, ways),
+            Step::CutOffZone(zone) => self.cut_off_zone(zone),
+            Step::LoseZone(zone, death) => self.lose_zone(zone, death),
+            Step::RemoveZone(by, zone) => self.remove_zone(by, zone),
+            Step::Roll(number, upgrades) => self.roll(number, upgrades),
+            Step::AddVoter(number) => self.add_voter(number),
+            Step::RemoveVoter(number) => self.remove_voter(number),
+            Step::InstallKey => self.install_key(),
+            Step::UseKey(by) => self.use_key(by),
+            Step::RemoveKeys(by) => self.remove_keys(by),
+            Step::ReuseAddress(number) => self.reuse_address(number),
+            Step::Drift(number, gains_ppm) => self.set_clock_rate(number, gains_ppm),
+        }
+    }
+
+    fn add_traffic(&mut self, number: u32, load: Load, every: Span, count: u32) -> Option<()> {
+        self.stage.add_traffic(self.host(number)?, load, every, count);
+        let (kind, class) = match load {
+            Load::Rumors(class) => ("rumors", class),
+            Load::Writes(class) => ("writes", class),
+        };
+        let rate = match every.as_millis() {
+            ..500 => "dense_traffic",
+            500..2_000 => "steady_traffic",
+            2_000.. => "sparse_traffic",
+        };
+        self.stage.world.observer.1.count("feature", rate);
+        self.script.push_command(&format!("traffic n{number} {kind} {} {} {count}", class.name(), time(every)));
+        Some(())
+    }
+
+    fn fill(&mut self, number: u32, count: u32) -> Option<()> {
+        let accepted = self.stage.fill(self.host_if(number, &[ProcessState::Up])?, self.filled, count);
+        self.script.push_command(&format!("fill n{number} {} {count}", self.filled));
+        self.filled += count;
+        (accepted > 0).then_some(())
+    }
+
+    fn set_clock_rate(&mut self, number: u32, gains_ppm: i32) -> Option<()> {
+        self.stage.world.set_clock_rate(self.host(number)?, gains_ppm);
+        self.drifting.insert(number);
+        self.script.push_command(&format!("drift n{number} {gains_ppm}"));
+        Some(())
+    }
+
+    /// Repairs all faults: no link is cut or loses datagrams, and all processes run except those in [`Plan::buried`].
+    fn repair_faults(&mut self) {
+        self.heal();
+        self.set_mtu(None);
+        self.end_other_cluster();
+        for number in core::mem::take(&mut self.drifting) {
+            self.set_clock_rate(number, 0);
+        }
+        let calm = Link { loss_permille: 0, duplicate_permille: 0, reorder_permille: 0, ..self.plan.within };
+        if self.within != calm {
+            self.set_links(calm);
+        }
+        for number in core::mem::take(&mut self.limited_uplinks) {
+            self.set_cable(number, None);
+        }
+        for number in self.hosts.keys().copied().collect::<Vec<_>>() {
+            self.resume(number);
+            if !self.plan.buried.contains(&number) {
+                self.restart(number, None);
+            }
+        }
+    }
+
+    /// Runs the simulation until all members have agreed for ten probe intervals. Gives up if they still disagree after
+    /// the time `within`. Returns how long it took until they agreed, and the violations that remain.
+    fn settle(&mut self, within: Span) -> (Option<Span>, Vec<Violation>) {
+        let (check_every, stay, began) = (self.interval, self.interval * STAY_INTERVALS, self.stage.world.now());
+        let mut quiet_since = None;
+        loop {
+            self.check_nodes();
+            let now = self.stage.world.now();
+            let mut violations = disquiet(&self.stage.world);
+            let (is_late, is_busy) = (now.since(began) >= within, self.stage.is_busy());
+            if is_late || violations.is_empty() && !is_busy {
+                violations.extend(self.stage.world.observer.0.missing(&self.stage.world));
+            }
+            let since = *quiet_since.get_or_insert(now);
+            if !violations.is_empty() && is_late {
+                return (None, violations);
+            } else if !violations.is_empty() || is_busy && !is_late {
+                quiet_since = None;
+            } else if now.since(since) >= stay {
+                return (Some(since.since(began)), violations);
+            }
+            self.stage.run_for(check_every);
+        }
+    }
+
+    /// Waits until all members agree, and collects the results.
+    fn finish(&mut self) -> Played {
+        let params = self.plan.params(0).expect("a plan has good parameters");
+        let within = Quiet::of(&params, self.hosts.len() as u32, self.moves).total();
+        let within = within + Span::secs(LEASE_MAX_S) + self.stage.traffic_left();
+        let (quiet_after, remaining) = self.settle(within);
+        self.check_values();
+        self.script.run_to(self.stage.world.now().since(Instant::ZERO));
+        self.script.push_command("disquiet");
+        let (checks, mut coverage) = core::mem::take(&mut self.stage.world.observer);
+        coverage.finish(&self.stage.world);
+        let mut found = checks.found().to_vec();
+        found.extend(remaining.into_iter().chain(self.wrong_value.take()));
+        let (trace, script) = (self.stage.world.trace(), core::mem::take(&mut self.script).into_text());
+        Played { found, coverage, quiet_after, quiet_within: within, trace, script }
+    }
+}
+
+/// Returns the name of the zone with this number.
+fn zone_name(zone: Option<u8>) -> String {
+    zone.map_or_else(String::new, |zone| format!("z{zone}"))
+}
+
+/// Returns a list of node names as a script writes it.
+fn names(numbers: &[u32]) -> String {
+    numbers.iter().map(|number| format!("n{number}")).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the seeds of a node, as an option of the script commands `start` and `restart`.
+fn join_option(seeds: &[u32]) -> String {
+    if seeds.is_empty() { String::new() } else { format!(" join {}", names(seeds)) }
+}

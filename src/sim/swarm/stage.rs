@@ -1,0 +1,165 @@
+//! A world in which all rules and promises are checked, and in which nodes publish and write in the background. Random
+//! histories are played on it, and so are the scripts that they print.
+
+use crate::class::Class;
+use crate::error::Refusal;
+use crate::id::Topic;
+use crate::merge_rule::MergeRule;
+use crate::node::{Input, Publication, SharedOp, SharedWrite, Write};
+use crate::seal::Sealing;
+use crate::sim::check::{CheckedWorld, Checks, Promise, Promises};
+use crate::sim::{Bounds, Coverage, HostId, World};
+use crate::time::{Instant, Span};
+
+/// What a node sends in the background.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Load {
+    /// Rumors of this class.
+    Rumors(Class),
+    /// New values of one of its own keys, with this class.
+    Writes(Class),
+}
+
+/// The background traffic of one host.
+#[derive(Clone, Copy, Debug)]
+struct Stream {
+    host: HostId,
+    load: Load,
+    every: Span,
+    next_at: Instant,
+    left: u32,
+}
+
+/// A simulated cluster with background traffic, in which the rules of [`check`](crate::sim::check) are checked.
+#[derive(Debug)]
+pub struct Stage {
+    /// The world. If time passes through its own methods, there is no background traffic, and no promise is checked.
+    pub world: CheckedWorld,
+    promises: Option<Promises>,
+    streams: Vec<Stream>,
+}
+
+impl Stage {
+    /// Creates an empty world with these checks. All randomness comes from `seed`.
+    #[must_use]
+    pub fn new(seed: u64, checks: Checks) -> Self {
+        let world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
+        Self { world, promises: None, streams: Vec::new() }
+    }
+
+    /// Checks each [`Promise`] too. Call this before time passes.
+    pub fn check_promises(&mut self) {
+        self.promises.get_or_insert_default();
+    }
+
+    /// Notes that a host belongs to another cluster, although it has the same label and the same keys.
+    pub fn note_foreign(&mut self, host: HostId) {
+        self.promises.iter_mut().for_each(|promises| promises.note_foreign(host));
+    }
+
+    /// Lets a host send `count` rumors or writes, the first one at once. Those that are due while it does not run
+    /// normally, or that its node refuses, are left out.
+    pub fn add_traffic(&mut self, host: HostId, load: Load, every: Span, count: u32) {
+        self.streams.extend((count > 0).then_some(Stream {
+            host,
+            load,
+            every,
+            next_at: self.world.now(),
+            left: count,
+        }));
+    }
+
+    /// Lets a node write `count` shared keys, numbered from `first` on. They must not have been written before. Returns
+    /// how many the node has accepted.
+    ///
+    /// # Panics
+    /// If the process does not run.
+    pub fn fill(&mut self, host: HostId, first: u32, count: u32) -> u32 {
+        let (now, wall_ms, mut accepted) = (self.world.now(), self.world.wall_clock_ms(host), 0);
+        for key in (first..first + count).map(|n| format!("once{n}")) {
+            let (op, rule) = (SharedOp::Set(&[b'.'; 40]), Some(MergeRule::Conflict));
+            let write = SharedWrite { key: key.as_bytes(), op, rule, class: Class::Normal, wall_ms };
+            // The model of all replicas is slow with many keys, so it does not learn of these.
+            if self.world.erased().command(host, Input::WriteShared(write)).is_ok() {
+                self.promises.iter_mut().for_each(|promises| promises.note_written(now, host, &key));
+                accepted += 1;
+            }
+        }
+        accepted
+    }
+
+    /// Lets `span` of virtual time pass.
+    pub fn run_for(&mut self, span: Span) {
+        let end = self.world.now() + span;
+        loop {
+            let next = (0..self.streams.len()).min_by_key(|nth| self.streams[*nth].next_at);
+            let Some(nth) = next.filter(|nth| self.streams[*nth].next_at <= end) else { return self.run_to(end) };
+            let stream = self.streams[nth];
+            self.run_to(stream.next_at);
+            self.send(stream);
+            self.streams[nth] = Stream { next_at: stream.next_at + stream.every, left: stream.left - 1, ..stream };
+            self.streams.retain(|stream| stream.left > 0);
+        }
+    }
+
+    /// Returns the time until all background traffic has been sent.
+    pub(super) fn traffic_left(&self) -> Span {
+        let left = |stream: &Stream| (stream.next_at + stream.every * stream.left).since(self.world.now());
+        self.streams.iter().map(left).max().unwrap_or(Span::ZERO)
+    }
+
+    /// Returns whether there is background traffic left, or keys of [`Stage::fill`] still have to spread.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.streams.is_empty() || self.promises.as_ref().is_some_and(Promises::are_keys_under_way)
+    }
+
+    fn run_to(&mut self, end: Instant) {
+        match &mut self.promises {
+            Some(promises) => promises.run_to(&mut self.world, end),
+            None => self.world.run_for(end.since(self.world.now())),
+        }
+    }
+
+    /// Sends the next rumor or write of a stream.
+    fn send(&mut self, Stream { host, load, left, .. }: Stream) {
+        let Some((_, node)) = self.world.running().find(|(running, _)| *running == host) else { return };
+        let (is_alone, bytes) = (node.members_up() == 1, left.to_le_bytes());
+        match load {
+            Load::Rumors(class) => {
+                let published =
+                    self.world.publish(host, Publication { topic: Topic::new("swarm"), class, payload: &bytes });
+                if is_alone && self.promises.is_some() {
+                    let now = self.world.now();
+                    let (checks, coverage) = &mut self.world.observer;
+                    coverage.count("promise", Promise::LonePublisher.name());
+                    if let Err(refusal @ Refusal::RumorsWait { .. }) = published {
+                        checks.add(Promise::LonePublisher.broken(now, host, refusal));
+                    }
+                }
+            }
+            Load::Writes(class) => {
+                let write = Write { key: b"busy", value: Some(&bytes), class, durable: false, ttl: None };
+                let _accepted = self.world.write(host, write);
+            }
+        }
+    }
+}
+
+/// Returns the keys with these numbers, of which the first one encrypts. Keys with different numbers have different
+/// ids. Returns `None` if the numbers make no keyring, or if the library was built without the feature `seal`.
+#[must_use]
+pub fn numbered_keys(numbers: &[u8]) -> Option<Sealing> {
+    #[cfg(feature = "seal")]
+    {
+        use crate::seal::{Key, Keyring};
+        let candidate = |n: u32| Key::from_bytes(&core::array::from_fn(|at| n.to_le_bytes()[at % 4]));
+        let key = |number: &u8| (0..1 << 16).map(candidate).find(|key| key.id().get() == *number);
+        Keyring::new(numbers.iter().map(key).collect::<Option<Vec<_>>>()?).ok().map(Sealing::new)
+    }
+    #[cfg(not(feature = "seal"))]
+    {
+        let _ = numbers;
+        None
+    }
+}

@@ -1,0 +1,108 @@
+//! The steps of a random history: the actions of a plan, and the faults and procedures that concern zones, keys and
+//! voters. They refer to nodes and zones by their numbers.
+
+use super::act::Act;
+use super::stage::Load;
+use crate::sim::Death;
+use crate::time::Span;
+
+/// The directions in which a route fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ways {
+    /// Datagrams to the zone are lost.
+    There,
+    /// Datagrams from the zone are lost.
+    Back,
+    /// All datagrams are lost.
+    Both,
+}
+
+/// A step of a history. A step that is impossible when its time comes is skipped, and so is one that the manual forbids
+/// then. The first field of most steps is the number of the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Step {
+    /// An action of a plan.
+    Act(Act),
+    /// The node sends in the background: at this interval, and this many times.
+    Traffic(u32, Load, Span, u32),
+    /// The node writes this many new shared keys.
+    Fill(u32, u32),
+    /// The route between the node and all members of a zone fails.
+    BadRoute(u32, u8, Ways),
+    /// The route between two zones fails. Other zones still reach both.
+    SplitZones(u8, u8, Ways),
+    /// The zone is cut off from all other nodes.
+    CutOffZone(u8),
+    /// All processes of the zone die.
+    LoseZone(u8, Death),
+    /// The node removes a zone that it cannot reach. Processes of that zone that are down stay down.
+    RemoveZone(u32, u8),
+    /// One step of a rolling restart, as in the manual: if all nodes are ready, this one leaves and starts again, and the
+    /// history waits until it is ready. If the flag is set, the host is upgraded to the newest protocol version.
+    Roll(u32, bool),
+    /// A new node with this number joins as a voter, and the number of voters is raised as in the manual.
+    AddVoter(u32),
+    /// The node, a voter, leaves for good, and the number of voters is lowered as in the manual.
+    RemoveVoter(u32),
+    /// All hosts get a new key.
+    InstallKey,
+    /// The node tells all members that it can reach to encrypt with the newest key.
+    UseKey(u32),
+    /// The node tells all members that it can reach to forget the older keys, if none of them uses these any more.
+    RemoveKeys(u32),
+    /// A member of another cluster gets the address of the node, which is down and is no seed of anybody.
+    ReuseAddress(u32),
+    /// From now on the monotonic clock of the host gains this many microseconds per second.
+    Drift(u32, i32),
+}
+
+impl Step {
+    /// The names of all kinds of steps, except for those in [`Act::NAMES`].
+    pub const NAMES: &'static [&'static str] = &[
+        "traffic",
+        "fill",
+        "bad_route",
+        "split_zones",
+        "cut_off_zone",
+        "lose_zone",
+        "remove_zone",
+        "roll",
+        "add_voter",
+        "remove_voter",
+        "install_key",
+        "use_key",
+        "remove_keys",
+        "reuse_address",
+        "drift",
+    ];
+
+    /// Returns the name of this kind of step.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Act(act) => act.name(),
+            Self::Traffic(..) => "traffic",
+            Self::Fill(..) => "fill",
+            Self::BadRoute(..) => "bad_route",
+            Self::SplitZones(..) => "split_zones",
+            Self::CutOffZone(_) => "cut_off_zone",
+            Self::LoseZone(..) => "lose_zone",
+            Self::RemoveZone(..) => "remove_zone",
+            Self::Roll(..) => "roll",
+            Self::AddVoter(_) => "add_voter",
+            Self::RemoveVoter(_) => "remove_voter",
+            Self::InstallKey => "install_key",
+            Self::UseKey(_) => "use_key",
+            Self::RemoveKeys(_) => "remove_keys",
+            Self::ReuseAddress(_) => "reuse_address",
+            Self::Drift(..) => "drift",
+        }
+    }
+}
+
+impl From<Act> for Step {
+    fn from(act: Act) -> Self {
+        Self::Act(act)
+    }
+}

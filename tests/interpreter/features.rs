@@ -1,0 +1,93 @@
+//! The commands of test scripts that concern the features of a cluster: keys, voters, programs and background traffic.
+
+use bruit::seal::Sealing;
+use bruit::sim::Build;
+use bruit::sim::check::Checks;
+use bruit::sim::swarm::{Load, Stage, numbered_keys};
+use bruit::{ConfigError, Params, Span, Voters, ZoneLinks};
+
+use super::{Interpreter, Printed, after, class_named, number, span};
+
+/// The settings of the nodes that start next, beyond their configuration and limits.
+#[derive(Default)]
+pub struct Features {
+    down_after: Option<Span>,
+    fence: Option<(Voters, Span)>,
+    keys: Option<Sealing>,
+}
+
+impl Features {
+    pub fn apply(&self, mut params: Params) -> Result<Params, ConfigError> {
+        if let Some(after) = self.down_after {
+            params = params.with_zone_links(ZoneLinks::default().with_down_after(after.into()))?;
+        }
+        if let Some((voters, ttl)) = &self.fence {
+            params = params.with_fence(voters.clone(), (*ttl).into())?;
+        }
+        match &self.keys {
+            Some(keys) => params.with_sealing(keys.clone()),
+            None => Ok(params),
+        }
+    }
+}
+
+impl Interpreter {
+    /// Chooses the checks, and the features of nodes.
+    pub(super) fn equip(&mut self, verb: &str, rest: &[&str]) -> Printed {
+        match (verb, rest) {
+            ("check", ["undisturbed"]) if self.stage.is_none() => {
+                self.stage = Some(Stage::new(self.seed, Checks::default().undisturbed()));
+            }
+            ("check", ["promises"]) => self.stage().check_promises(),
+            ("down-after", [time]) => self.features.down_after = Some(span(time)?),
+            ("fence", [count, ttl]) => self.features.fence = Some((voters(count)?, span(ttl)?)),
+            ("keyfile", [keys]) => self.features.keys = Some(sealing(keys)?),
+            ("keyfile", [keys, _]) => {
+                let host = self.host(rest, 1)?;
+                self.world().set_key_file(host, sealing(keys)?);
+            }
+            _ => return Err("these words do not fit here".to_owned()),
+        }
+        Ok(vec![])
+    }
+
+    /// Changes the program or the clock of a host, or gives it work.
+    pub(super) fn operate(&mut self, verb: &str, rest: &[&str]) -> Printed {
+        let host = self.host(rest, 0)?;
+        match (verb, &rest[1..]) {
+            ("install", options) => self.world().install(host, build(options)?),
+            ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
+            ("traffic", [kind, class, every, count]) => {
+                let load = match *kind {
+                    "rumors" => Load::Rumors(class_named(class)?),
+                    "writes" => Load::Writes(class_named(class)?),
+                    _ => return Err("rumors or writes?".to_owned()),
+                };
+                self.stage().add_traffic(host, load, span(every)?, number(count)?);
+            }
+            ("fill", [first, count]) => _ = self.stage().fill(host, number(first)?, number(count)?),
+            _ => return Err("a word is missing".to_owned()),
+        }
+        Ok(vec![])
+    }
+}
+
+/// Returns the program that the options `loops` and `protocol` describe.
+pub fn build(words: &[&str]) -> Result<Build, String> {
+    let option = |name| after(words, name).map(small_number).transpose();
+    let build = Build::default();
+    Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
+}
+
+fn voters(count: &str) -> Result<Voters, String> {
+    Ok(Voters::new(number(count)?).ok_or("there must be a voter")?.with_tag("role", "voter"))
+}
+
+fn sealing(list: &str) -> Result<Sealing, String> {
+    let numbers = list.split(',').map(small_number).collect::<Result<Vec<_>, _>>()?;
+    numbered_keys(&numbers).ok_or_else(|| format!("{list} is no keyring"))
+}
+
+fn small_number(text: &str) -> Result<u8, String> {
+    text.parse().map_err(|_| format!("{text} is not a number up to 255"))
+}
