@@ -98,7 +98,11 @@ pub fn parse<'t>(text: &'t str, path: &Path) -> Result<File<'t>, Failure> {
 fn not_toml(text: &str, line: usize, error: &Error) -> String {
     let whole = shortened(text.lines().nth(line - 1).unwrap_or_default().trim());
     let part = shortened(text.get(error.span().unwrap_or_default()).unwrap_or_default());
-    match error.message() {
+    // Word processors and web pages put these characters into a text, and people do not see the difference.
+    let typographic = whole.chars().find(|c| "“”„‘’".contains(*c) || c.is_whitespace() && !c.is_ascii());
+    let hint =
+        typographic.map(|c| format!("; the line has U+{:04X}, so type its spaces and quotes again", u32::from(c)));
+    let what = match error.message() {
         "duplicate key" if whole.starts_with('[') => {
             format!("`{whole}` appears twice; put all its keys below the first one")
         }
@@ -107,7 +111,8 @@ fn not_toml(text: &str, line: usize, error: &Error) -> String {
             format!("`{part}` must be in quotes: \"{part}\"")
         }
         message => format!("`{whole}` is not TOML: {message}"),
-    }
+    };
+    what + &hint.unwrap_or_default()
 }
 
 fn shortened(text: &str) -> String {

@@ -31,7 +31,8 @@ pub fn is_utf16(begin: &[u8]) -> bool {
     begin.starts_with(&[0xff, 0xfe]) || begin.starts_with(&[0xfe, 0xff])
 }
 
-/// Decodes the contents of a text file, without the byte order mark.
+/// Decodes the contents of a text file. Byte order marks at the beginning of a line are left out: `cat` puts them there
+/// when it joins files. If all lines end with a carriage return alone, they get line feeds instead.
 ///
 /// # Errors
 /// [`NotText`] if the file has another encoding.
@@ -39,16 +40,33 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if is_utf16(bytes) {
         let number = if bytes[0] == 0xff { u16::from_le_bytes } else { u16::from_be_bytes };
         let pairs = bytes.chunks_exact(2);
-        let whole = pairs.remainder().is_empty();
-        let units: Vec<u16> = pairs.skip(1).map(|pair| number([pair[0], pair[1]])).collect();
-        return String::from_utf16(&units).ok().filter(|_| whole).ok_or(NotText::Utf16);
+        let units = pairs.clone().map(|pair| number([pair[0], pair[1]]));
+        let chars = char::decode_utf16(units);
+        if !pairs.remainder().is_empty() || chars.clone().any(|c| c.is_err()) {
+            return Err(NotText::Utf16);
+        }
+        return Ok(plain(chars.flatten()));
     }
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let (before, from) = bytes.split_at(error.valid_up_to());
         NotText::Byte { line: before.iter().filter(|&&b| b == b'\n').count() + 1, byte: from[0] }
     })?;
     // English text in UTF-16 without a byte order mark is also valid UTF-8, but has a zero byte beside each letter.
-    if text.contains('\0') { Err(NotText::Utf16) } else { Ok(text.strip_prefix('\u{feff}').unwrap_or(text).to_owned()) }
+    if text.contains('\0') { Err(NotText::Utf16) } else { Ok(plain(text.chars())) }
+}
+
+fn plain(chars: impl Iterator<Item = char> + Clone) -> String {
+    let has_line_feeds = chars.clone().any(|c| c == '\n');
+    // There is room for all of the text. A string that grows would leave copies of secret keys in memory.
+    let mut text = String::with_capacity(chars.clone().map(char::len_utf8).sum());
+    for c in chars {
+        match c {
+            '\u{feff}' if text.is_empty() || text.ends_with('\n') => {}
+            '\r' if !has_line_feeds => text.push('\n'),
+            c => text.push(c),
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -71,6 +89,13 @@ mod tests {
         ];
         for file in files {
             assert_eq!(decode(&file), Ok(TEXT.to_owned()), "{file:02x?}");
+        }
+    }
+
+    #[test]
+    fn joined_files_and_carriage_returns_are_read() {
+        for (file, text) in [("\u{feff}a\n\u{feff}b\n", "a\nb\n"), ("a\rb\r", "a\nb\n"), ("a\r\nb", "a\r\nb")] {
+            assert_eq!(decode(file.as_bytes()).as_deref(), Ok(text), "{file:?}");
         }
     }
 

@@ -67,3 +67,11 @@ fn files_that_are_no_configuration_get_a_short_answer() {
         assert!(out.code == 5 && out.stderr.len() < 50_000 && out.stderr.contains(said), "{said}: {:.500}", out.stderr);
     }
 }
+
+#[test]
+fn typographic_characters_are_named() {
+    for (text, said) in [("name =\u{a0}\"a\"\n", "U+00A0"), ("name = “a”\n", "U+201C")] {
+        let out = bruit(&["config", "check", "--config", "/dev/stdin"], text);
+        assert!(out.code == 5 && out.stderr.contains(said), "{out:?}");
+    }
+}
