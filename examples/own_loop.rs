@@ -74,7 +74,7 @@ fn main() -> Result<(), Box<dyn core::error::Error>> {
     poll.registry().register(&mut socket, Token(0), Interest::READABLE)?;
 
     let params: bruit::Params = Config::new(Profile::Lan).try_into()?;
-    let (boot, seed) = (BootId::from_u64(getrandom::u64()?), getrandom::u64()?);
+    let (boot, seed) = (BootId::random(), getrandom::u64()?);
     let identity = Identity { name, cluster: "embed", addr: socket.local_addr()?, boot, zone: "", tags: &[] };
     let buf = vec![0; params.max_datagram()];
     // One byte more than the node accepts, so that a datagram that is too long is not truncated to a valid length.

@@ -92,12 +92,36 @@ impl NodeId {
 }
 
 /// The id of one instance of a node, which is one run of a process under the node's name: 64 random bits, drawn when
-/// the process starts.
+/// the process starts. [`BootId::random`] draws them.
+///
+/// **Never give two nodes the same boot id**, not even one after the other. If they have [keys](crate::seal), it is the
+/// nonce of the cipher, and a repeated one lets an attacker read and forge datagrams. A node with keys reports
+/// [`Notice::UnsafeBootId`](crate::Notice::UnsafeBootId) if it notices such a mistake, but it cannot notice all.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId(u64);
 
 impl BootId {
-    /// Returns the boot id with this numeric value.
+    /// Draws a new boot id, with randomness from the operating system.
+    #[must_use]
+    pub fn random() -> Self {
+        #[cfg(feature = "net")]
+        if let Ok(bits) = getrandom::u64() {
+            return Self(bits);
+        }
+        // The standard library takes the keys of this hash from the system, and changes them for each call. A forked
+        // process inherits them, but has another process id.
+        Self(core::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), std::process::id()))
+    }
+
+    /// Returns `false` for a small number, such as a counter, a process id or a time in seconds, and for a pattern of
+    /// few different digits. That happens to one of ten million random ids.
+    pub(crate) fn looks_random(self) -> bool {
+        let digits = (0..16).fold(0_u16, |seen, nth| seen | 1 << (self.0 >> (4 * nth) & 15));
+        self.0.leading_zeros() < 24 && digits.count_ones() > 3
+    }
+
+    /// Returns the boot id with this numeric value, for example one that was printed. For a new node, use
+    /// [`BootId::random`].
     #[must_use]
     pub const fn from_u64(n: u64) -> Self {
         Self(n)

@@ -35,7 +35,7 @@
 //!     name: "alpha".parse()?,
 //!     cluster: "example",
 //!     addr: "127.0.0.1:4100".parse()?,
-//!     boot: BootId::from_u64(0x5eed), // 64 fresh random bits
+//!     boot: BootId::random(), // never the same twice: it is the nonce of the cipher
 //!     zone: "",
 //!     tags: &[],
 //! };

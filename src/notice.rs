@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 #[cfg(feature = "net")]
 use crate::config::Params;
 use crate::event::MemberRef;
-use crate::id::{Name, NodeId};
+use crate::id::{BootId, Name, NodeId};
 use crate::seal::KeyId;
 use crate::time::Span;
 
@@ -142,6 +142,22 @@ pub enum Notice {
         /// The error code of the operating system. `None` on systems other than Linux, where no thread is pinned.
         os_error: Option<i32>,
     },
+    /// A member refuses the datagrams of this node, and seals its own with another key that this node has. So this node
+    /// now seals with that key: see [`Node::adopted_key`](crate::Node::adopted_key). This notice is not repeated.
+    KeyAdopted {
+        /// The address of the member.
+        at: SocketAddr,
+        /// The id of the key.
+        key: KeyId,
+    },
+    /// This node has keys, and its boot id is not fit to be the nonce of their cipher. An attacker may be able to read
+    /// and forge datagrams. Create each node with [`BootId::random`], and replace the keys.
+    UnsafeBootId {
+        /// The boot id of this node.
+        boot: BootId,
+        /// Whether a member remembers an earlier node with this id. Otherwise the id is evidently not random.
+        reused: bool,
+    },
 }
 
 impl Notice {
@@ -174,6 +190,8 @@ impl Notice {
             Self::Fence { .. } => "fence",
             Self::Released(_) => "released",
             Self::NotPinned { .. } => "not_pinned",
+            Self::KeyAdopted { .. } => "key_adopted",
+            Self::UnsafeBootId { .. } => "unsafe_boot_id",
         }
     }
 }

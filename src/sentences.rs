@@ -58,10 +58,12 @@ impl Notice {
     pub const fn severity(&self) -> Severity {
         match self {
             Self::TagsChanged | Self::Fence { valid: true } | Self::Released(_) => Severity::Info,
+            Self::UnsafeBootId { .. } => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
             | Self::UnknownKey { .. }
             | Self::Unsealed { .. }
+            | Self::KeyAdopted { .. }
             | Self::Unreachable { .. }
             | Self::AddressChanged { .. }
             | Self::SettingTooSmall { .. }
@@ -181,6 +183,17 @@ impl fmt::Display for Notice {
                 f,
                 "the node at {at} seals its datagrams with the key {key}, which this node does not have; give this node the \
                  keys of the others"
+            ),
+            Self::KeyAdopted { at, key } => write!(
+                f,
+                "the member at {at} refuses the datagrams of this node, which has missed a change of keys; this node now \
+                 seals with the key {key}, as that member does; check that all nodes have the same keys"
+            ),
+            Self::UnsafeBootId { boot, reused } => write!(
+                f,
+                "the boot id {boot} {}, and a repeated one breaks the encryption; draw a new one for each start with \
+                 `BootId::random`, and replace the keys",
+                if *reused { "was used before" } else { "is not random" }
             ),
             Self::Unsealed { at } => write!(
                 f,

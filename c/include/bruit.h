@@ -313,6 +313,9 @@ void bruit_free(bruit_node *node);
 // Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
 // have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;
 // bruit_error says what. Then drain the datagrams and the events, as after each call that takes a time.
+//
+// Take `boot` from getentropy for each node, and never use a value twice, not even after a restart. The members would
+// take the new node for the old one. Where datagrams are encrypted, the boot id is also the nonce of the cipher.
 bruit_core *bruit_core_new(const bruit_config *config, uint64_t boot, uint64_t seed, uint64_t now);
 
 // Gives the node 128 random bits that nobody else can know. Call this immediately after bruit_core_new, with bits from

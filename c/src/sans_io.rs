@@ -79,6 +79,9 @@ pub(crate) unsafe fn with<T>(
 /// Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
 /// have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;
 /// bruit_error says what. Then drain the datagrams and the events, as after each call that takes a time.
+///
+/// Take `boot` from getentropy for each node, and never use a value twice, not even after a restart. The members would
+/// take the new node for the old one. Where datagrams are encrypted, the boot id is also the nonce of the cipher.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_core_new(
     config: *const bruit_config,

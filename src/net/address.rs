@@ -80,6 +80,18 @@ pub fn default_bind(port: u16, advertised: Option<SocketAddr>, seeds: &[SocketAd
     if needs_v6 && UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok() { v6 } else { v4 }
 }
 
+/// Whether datagrams to `other` arrive at the socket of this host that is bound to `bind`, without address translation.
+pub(super) fn is_own(bind: SocketAddr, other: SocketAddr) -> bool {
+    if other.port() != bind.port() || !reaches(bind, other) {
+        return false;
+    }
+    let ip = other.ip().to_canonical();
+    if !bind.ip().is_unspecified() {
+        return ip == bind.ip().to_canonical();
+    }
+    ip.is_loopback() || route_source(other).is_some_and(|source| source.ip().to_canonical() == ip)
+}
+
 /// Returns the address from which this host sends to `other`, with any port.
 fn route_source(other: SocketAddr) -> Option<SocketAddr> {
     let any: IpAddr = if other.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

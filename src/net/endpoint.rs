@@ -222,7 +222,7 @@ impl Endpoint {
             traces: Traces::new(identity.name),
             max_datagram,
             probe_interval,
-            seeds: seeds.into(),
+            seeds: seeds.iter().copied().filter(|seed| shared.fixed.needs_seed(*seed)).collect(),
             grouped: None,
             only_rumors: false,
             end: End { shared: Arc::clone(&shared), group: None },

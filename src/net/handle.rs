@@ -36,7 +36,7 @@ use crate::id::{RumorId, Topic};
 use crate::node::{MemberView, Publication};
 use crate::notice::Notice;
 use crate::rumor::{Order, Part};
-use crate::seal::Sealing;
+use crate::seal::{KeyId, Sealing};
 
 /// The time that a reader waits for the event loop to publish present values, such as its counters. After this time,
 /// the reader uses the values that were published last.
@@ -304,7 +304,10 @@ impl Handle {
         if seeds.is_empty() {
             return self.ask(Request::Join(ArrayVec::new()));
         }
-        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| self.ask(Request::Join(some.iter().copied().collect())))
+        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| {
+            let others = some.iter().copied().filter(|seed| self.0.shared.fixed.needs_seed(*seed));
+            self.ask(Request::Join(others.collect()))
+        })
     }
 
     /// Forgets the seeds that have not answered; see [`Node::forget_silent_seeds`](crate::Node::forget_silent_seeds).
@@ -336,6 +339,20 @@ impl Handle {
             return Err(SetSealingError::NoKeys);
         }
         self.ask_all(&Request::SetSealing(sealing)).map_err(SetSealingError::Command)
+    }
+
+    /// Returns the key with which the node seals because it has missed a change of keys; see
+    /// [`Node::adopted_key`](crate::Node::adopted_key).
+    #[must_use]
+    pub fn adopted_key(&self) -> Option<KeyId> {
+        self.0.shared.vitals.adopted_key()
+    }
+
+    /// Returns the id of the key that the node lacks, if it is locked out of its cluster; see
+    /// [`Node::missing_key`](crate::Node::missing_key).
+    #[must_use]
+    pub fn missing_key(&self) -> Option<KeyId> {
+        self.0.shared.vitals.missing_key()
     }
 
     /// Removes a dead member from the cluster: this node spreads the claim that the dead member has left.

@@ -20,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 use crossbeam_channel::{Receiver, Sender};
 
 use super::buffers::Buffers;
+use super::counter_lead::{Lead, PacketCounters};
 use super::endpoint::Endpoint;
 use super::payloads::{Payloads, Ticket};
 use super::shared::Shared;
@@ -84,6 +85,7 @@ pub(super) struct LoopGroup {
     rumor_roots: Box<[AtomicU64]>,
     /// The id of a member to which the first event loop has to measure the round-trip time, or 0.
     unmeasured: AtomicU64,
+    pub counters: PacketCounters,
 }
 
 impl LoopGroup {
@@ -94,12 +96,13 @@ impl LoopGroup {
             inboxes: (0..count).map(|_| Inbox::new()).collect(),
             rumor_roots: (0..count).map(|_| AtomicU64::new(0)).collect(),
             unmeasured: AtomicU64::new(0),
+            counters: PacketCounters::new(count),
         }
     }
 
     /// Returns the number of bytes that [`LoopGroup::new`] allocates for each event loop.
     pub(super) const fn memory_bytes() -> usize {
-        Inbox::memory_bytes() + size_of::<Inbox>() + size_of::<AtomicU64>()
+        Inbox::memory_bytes() + size_of::<Inbox>() + size_of::<AtomicU64>() + PacketCounters::memory_bytes()
     }
 
     /// Names the event loops, the first one first.
@@ -160,6 +163,7 @@ pub(super) struct GroupedLoop {
     told: (Phase, u64),
     /// On a rumor loop: which records of members it has copied from the first event loop.
     copied: Option<Members>,
+    lead: Lead,
 }
 
 /// The members that a rumor loop has copied from the first event loop.
@@ -177,7 +181,7 @@ impl GroupedLoop {
             ids: vec![None; limits.members as usize].into_boxed_slice(),
         });
         let datagram = vec![0; MAX_MAX_DATAGRAM].into_boxed_slice();
-        Box::new(Self { group, index, datagram, told: (Phase::Idle, 0), copied })
+        Box::new(Self { group, index, datagram, told: (Phase::Idle, 0), copied, lead: Lead::new(index) })
     }
 
     /// Returns the memory that the first event loop shares with the handles.
@@ -198,6 +202,37 @@ impl Endpoint {
                 self.io.lost_between_loops += u64::from(!is_passed);
                 needed_by &= needed_by - 1;
             }
+        }
+    }
+
+    /// Lets a node with keys write only datagrams that cannot wait, if its packet counter is too far ahead of the unsent
+    /// datagrams of another event loop.
+    #[inline]
+    pub(super) fn limit_lead(&mut self) {
+        let Some(grouped) = self.grouped.as_deref_mut() else { return };
+        let is_limited = self.shared.fixed.has_keys && self.node.may_transmit();
+        if is_limited && !grouped.lead.begin_datagram(&grouped.group.counters) {
+            self.node.set_congested(true);
+        }
+    }
+
+    /// Wakes the event loops that wait for this one, after the kernel has taken all its datagrams.
+    #[inline]
+    pub(super) fn release_lead(&mut self) {
+        let Some(grouped) = self.grouped.as_deref_mut() else { return };
+        let mut waiting = grouped.lead.note_all_sent(&grouped.group.counters);
+        while waiting != 0 {
+            grouped.group.wake(waiting.trailing_zeros() as usize);
+            waiting &= waiting - 1;
+        }
+    }
+
+    /// Tries to write the datagrams that have waited for another event loop.
+    #[inline]
+    pub(super) fn end_wait_for_lead(&mut self, now: Instant, buffers: &mut Buffers) {
+        if self.grouped.as_deref_mut().is_some_and(|grouped| core::mem::take(&mut grouped.lead.is_waiting)) {
+            self.node.set_congested(self.backlog.full().is_some());
+            self.take_output(now, buffers);
         }
     }
 
@@ -230,6 +265,7 @@ impl Endpoint {
             node.copy_member(now, before, member);
         });
         node.follow(now, phase, (first.vitals.fingerprint(), first.vitals.state_fingerprint()));
+        node.follow_key(first.vitals.adopted_key());
     }
 
     /// Handles datagrams that other event loops have passed on, up to [`PASSED_PER_ROUND`].

@@ -3,7 +3,6 @@
 use core::fmt;
 use core::net::SocketAddr;
 use core::str::FromStr;
-use core::sync::atomic::AtomicU64;
 use std::sync::Arc;
 use std::thread;
 
@@ -188,7 +187,6 @@ impl Loop {
             return Ok((all, handle));
         }
         let group = Arc::new(LoopGroup::new(loops.count()));
-        let packet_counter = Arc::new(AtomicU64::new(0));
         let identity = Identity { addr: handle.addr(), ..*identity };
         let mut others = Vec::new();
         params.handle_only_rumors();
@@ -200,7 +198,7 @@ impl Loop {
         }
         for (index, event_loop) in all.iter_mut().enumerate() {
             let endpoint = event_loop.first().expect("the event loop was made with a node");
-            endpoint.node.divide(index as u8, loops.count, Arc::clone(&packet_counter));
+            endpoint.node.divide(index as u8, loops.count, Arc::clone(&group.counters.last));
             endpoint.grouped = Some(GroupedLoop::new(Arc::clone(&group), index, endpoint.node.params().limits()));
             endpoint.only_rumors = index > 0;
             endpoint.deliveries.set_signal(&handle.0.shared.signal);

@@ -30,6 +30,7 @@ mod backlog;
 mod batch;
 mod buffers;
 mod builder;
+mod counter_lead;
 mod counters;
 mod deliveries;
 mod ending;

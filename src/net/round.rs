@@ -59,6 +59,7 @@ impl Endpoint {
         self.io.rounds += 1;
         self.encode_measured = false;
         self.go_on_sending(woken, buffers);
+        self.end_wait_for_lead(woken, buffers);
         // If the last round left work undone, read the socket before that work, so that datagrams are not delayed.
         self.waiting.datagrams |= core::mem::take(&mut self.waiting.work);
         self.waiting.datagrams |= self.is_late(woken);
@@ -225,6 +226,7 @@ impl Endpoint {
             Request::SetSealing(sealing) => {
                 let set = self.node.set_sealing(now, sealing.clone());
                 debug_assert!(set, "the handle has checked it");
+                self.shared.vitals.store_keys(&self.node);
                 return Ok(());
             }
             Request::Reread(from) => {
@@ -294,6 +296,8 @@ impl Endpoint {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
         while let Some(notice) = self.node.poll_notice() {
+            // The reader of a notice about keys may ask the handle for them at once.
+            self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);
         }
         let Some(first) = self.node.poll_event() else { return };
@@ -329,6 +333,7 @@ impl Endpoint {
                 written = 0;
                 continue;
             };
+            self.limit_lead();
             let Some(transmit) = self.node.poll_transmit(now, buf) else { return written };
             buffers.outbound.push((transmit.to, self.port.family), transmit.len, &mut self.io);
             written += 1;
@@ -372,6 +377,7 @@ impl Endpoint {
             }
         } else {
             self.backlog.note_all_sent();
+            self.release_lead();
         }
     }
 

@@ -27,7 +27,7 @@ use crate::id::{BootId, Name, NodeId};
 use crate::id::{RumorId, Topic};
 use crate::node::{Node, Phase};
 use crate::rumor::Order;
-use crate::seal::Sealing;
+use crate::seal::{KeyId, Sealing};
 use crate::time::{Instant, Span};
 
 /// The highest number of seeds that one command carries. A longer list takes several commands.
@@ -100,6 +100,14 @@ impl Clock {
     /// Returns the time from the boot of the machine until `at`.
     fn since_boot(self, at: Instant) -> Duration {
         self.began.saturating_add(Duration::from_nanos(at.as_nanos()))
+    }
+}
+
+impl Fixed {
+    /// Whether the node is told of a seed. A node with keys does not believe its own hello when it comes back, so it
+    /// would wait for ever for a seed that is its own socket.
+    pub(super) fn needs_seed(&self, seed: SocketAddr) -> bool {
+        !self.has_keys || !super::address::is_own(self.local_addr, seed)
     }
 }
 
@@ -230,6 +238,9 @@ pub(super) struct Vitals {
     phase: AtomicU8,
     phase_after_round: AtomicU8,
     single: AtomicBool,
+    /// The ids of two keys, or 0 for none.
+    adopted_key: AtomicU8,
+    missing_key: AtomicU8,
 }
 
 const PHASES: [Phase; 5] = [Phase::Idle, Phase::Joining, Phase::Joined, Phase::Leaving, Phase::Left];
@@ -251,11 +262,25 @@ impl Vitals {
         self.fingerprint.store(node.membership_fingerprint(), Relaxed);
         self.state_fingerprint.store(node.state_root(), Relaxed);
         self.health.store(node.health(), Relaxed);
+        self.store_keys(node);
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.round_at.store(now.as_nanos(), Release);
+    }
+
+    pub(super) fn store_keys(&self, node: &Node) {
+        self.adopted_key.store(node.adopted_key().map_or(0, KeyId::get), Relaxed);
+        self.missing_key.store(node.missing_key().map_or(0, KeyId::get), Relaxed);
+    }
+
+    pub(super) fn adopted_key(&self) -> Option<KeyId> {
+        KeyId::new(self.adopted_key.load(Relaxed))
+    }
+
+    pub(super) fn missing_key(&self) -> Option<KeyId> {
+        KeyId::new(self.missing_key.load(Relaxed))
     }
 
     pub(super) fn store_phase(&self, phase: Phase) {

@@ -60,7 +60,7 @@ impl Division {
     /// Whether this event loop does something about `message`.
     #[inline]
     pub(super) const fn sends(&self, message: &Message) -> bool {
-        !self.only_rumors || is_about_rumors(message)
+        !self.only_rumors || is_about_rumors(message) || matches!(message, Message::Challenge { .. })
     }
 
     /// Whether this event loop needs a timer.

@@ -10,6 +10,7 @@ use crate::membership::{LOCAL_SLOT, PaddedPing, nonce};
 use crate::node::Node;
 use crate::node::extensions::ExtensionMessage;
 use crate::node::outbox::Outgoing;
+use crate::seal::KeyId;
 use crate::time::Span;
 use crate::wire::{
     Kind, NackReason, RawAck, RawAverages, RawHello, RawLeave, RawNack, RawPageRequest, RawPing, RawWhois, SeedStatus,
@@ -105,6 +106,11 @@ messages! {
     };
     /// Asks to join the cluster, or asks which node runs at the receiver's address.
     Hello { nonce: u64 } Alone => {
+        let hello = RawHello::new(&node.members.own_hello(&node.cx, nonce));
+        node.cx.put(writer, Kind::Hello, &hello);
+    };
+    /// A hello whose answer proves that the receiver runs. `key` is set if it is not sealed like other datagrams.
+    Challenge { nonce: u64, key: Option<KeyId> } Alone => {
         let hello = RawHello::new(&node.members.own_hello(&node.cx, nonce));
         node.cx.put(writer, Kind::Hello, &hello);
     };

@@ -204,7 +204,9 @@ pub struct Identity<'a> {
     pub cluster: &'a str,
     /// The address and port at which the other members reach the node.
     pub addr: SocketAddr,
-    /// The id of this instance, which is one run of the process: 64 fresh random bits.
+    /// The id of this instance, which is one run of the process. Take a new one from [`BootId::random`] for each node.
+    ///
+    /// **Never use one twice**, not even after a restart: it is the nonce of the cipher if the node has keys.
     pub boot: BootId,
     /// The zone of the node; may be empty.
     pub zone: &'a str,
@@ -276,7 +278,11 @@ impl Node {
         seed: u64,
         now: Instant,
     ) -> Result<Self, ConfigError> {
-        let params = params.into();
+        let mut params = params.into();
+        if params.sealing.is_some() {
+            // Take a copy if the parameters are shared, so that `set_sealing` can remove keys from them.
+            Arc::make_mut(&mut params);
+        }
         let limits = params.limits.clone();
         let mut rng = Rng::from_seed(seed);
         let me = Me {
@@ -299,6 +305,7 @@ impl Node {
         let recent_receivers = outbox::RecentReceivers::new();
         let mut node = Self { recent_receivers, stays_whole: false, members, cx, rumors, states, averaging, fences };
         node.add_self(identity)?;
+        node.cx.check_boot_id();
         Ok(node)
     }
 
@@ -455,6 +462,12 @@ impl Node {
             && self.rumors.collects()
             && !self.members.has_updates_to_push()
             && !self.states.has_state_to_push()
+    }
+
+    /// Whether [`Node::poll_transmit`] may write a datagram.
+    #[cfg(feature = "net")]
+    pub(crate) fn may_transmit(&self) -> bool {
+        !self.has_nothing_to_send()
     }
 
     /// Writes the next datagram. This function only chooses between two others, so that it needs no stack frame.

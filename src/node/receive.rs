@@ -123,7 +123,10 @@ impl Node {
             return Err(DropReason::WrongCluster.into());
         }
         if header.sender == self.cx.me.id && header.boot_tag == self.cx.me.boot.tag() {
-            self.members.on_own_datagram(&mut self.cx, from, &datagram);
+            // Anybody can send a datagram back, without the key. So it does not prove that a seed leads to this node.
+            if !self.cx.demands_seals() {
+                self.members.on_own_datagram(&mut self.cx, from, &datagram);
+            }
             return Err(DropReason::FromSelf.into());
         }
         let is_sealed = datagram.sealed_by().is_some();
@@ -162,7 +165,7 @@ impl Node {
         };
         let opened = match room {
             Some(room) => self.unseal(datagram, (&sender, counter), &binding, room),
-            None => datagram.open_all(&binding, extensions::check_one).map_err(Dropped::from),
+            None => datagram.open_all(&binding, extensions::check_one).map(Some).map_err(Dropped::from),
         };
         let sections = match opened {
             // The checksum covers the sender's whole packet counter, but the header contains only the lower half. No
@@ -177,6 +180,7 @@ impl Node {
             }
             opened => opened?,
         };
+        let Some(sections) = sections else { return Ok(()) };
         if receiver.is_none() && sections.into_iter().any(|s| !s.introduces(header.sender)) {
             cold_path();
             return Err(DropReason::Unbound.into());

@@ -12,6 +12,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
+use crate::seal::Key;
 use crate::time::Instant;
 use crate::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM, Writer};
 
@@ -141,7 +142,7 @@ impl Node {
         let counter = self.cx.next_packet_counter();
         let header = self.header(message, unknown, boot, counter);
         let room = self.members.datagram_room(&self.cx, slot, message);
-        let mut writer = Writer::sealed_by(self.cx.sender_key_id(), buf, room, &header)?;
+        let mut writer = Writer::sealed_by(self.cx.key_for(message).map(Key::id), buf, room, &header)?;
         if event_loop > 0 {
             writer.set_event_loop(event_loop);
         }
@@ -160,7 +161,7 @@ impl Node {
         self.cx.me.counter = counter;
         let counter_high = (counter >> 32) as u32;
         let binding = Binding { cluster: self.cx.me.cluster, sender: self.cx.me.boot, receiver: boot, counter_high };
-        let len = match self.cx.sender_key() {
+        let len = match self.cx.key_for(message) {
             Some(key) => writer.seal(&binding, key),
             None => writer.finish(&binding),
         };

@@ -21,6 +21,13 @@
 //! # fn main() {}
 //! ```
 //!
+//! **The boot id is the nonce of the cipher.** If two nodes, or two runs of one, seal with the same key and the same
+//! [`BootId`](crate::BootId), an attacker can read and forge datagrams. Take a new one from
+//! [`BootId::random`](crate::BootId::random) for each node that you create. `net::Builder` does that itself.
+//!
+//! A member that misses a change of keys [adopts](crate::Node::adopted_key) the key of the others if it has that key.
+//! If it does not, [`Node::missing_key`](crate::Node::missing_key) says so.
+//!
 //! Each key is made for one [`Cipher`]. A cluster changes its cipher as it replaces a key.
 //!
 //! The types exist in every build, but a key can only be made with the feature `seal`, and one for AES-256-GCM only with
@@ -32,6 +39,7 @@ mod aegis;
 #[cfg(feature = "aes")]
 mod aes;
 mod cipher;
+mod evicted;
 mod key;
 mod keyring;
 mod window;
@@ -42,7 +50,7 @@ pub use cipher::{Cipher, TAG_LEN};
 pub use key::KeyError;
 pub use key::{Key, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
-pub(crate) use window::Windows;
+pub(crate) use window::{Arrival, Verdict, Windows};
 
 use crate::closed_enum::closed_enum;
 
@@ -52,7 +60,8 @@ closed_enum! {
     SealDrop {
         /// The datagram was changed on its way, or its sender does not have the key whose id it names.
         Forged = "seal_forged",
-        /// The datagram is authentic, but has arrived before, or is much older than others from its sender.
+        /// The datagram is authentic, but has arrived before, or may have: it is much older than others from its
+        /// sender, or the sender has to answer a challenge first.
         Replayed = "seal_replayed",
         /// This node does not have the key that has sealed the datagram.
         UnknownKey = "seal_unknown_key",

@@ -1,7 +1,12 @@
 //! Recognizes datagrams that have arrived before, by the packet counters of their senders (as RFC 6479).
+//!
+//! Memory is bounded, so windows are evicted. A sender whose window may have been evicted is not believed until it has
+//! answered a challenge, which shows the counter that it has reached.
 
+use super::evicted::Evicted;
 use crate::bounded::boxed_slice;
 use crate::id::BootId;
+use crate::time::Instant;
 
 /// The number of 64-bit blocks in a window. A window has one bit for each of a sender's latest packet counters, which
 /// says whether the counter has arrived.
@@ -12,20 +17,34 @@ const OTHERS: usize = 256;
 /// Senders outside the member table are divided into groups by their boot ids. This is the number of senders in a group
 /// whose packet counters are remembered.
 const GROUP: usize = 4;
+const GROUPS: usize = OTHERS / GROUP;
 
 /// The packet counters that have arrived from one instance of a sender: one bit for each of the last 960 or more. All
 /// earlier counters count as seen.
 #[derive(Clone, Copy, Debug)]
 struct Window {
-    boot: BootId,
+    /// The sender; `None` if the window is free.
+    boot: Option<BootId>,
     highest: u64,
+    /// When the last datagram arrived that was bound to this node. Not kept for the instances in the member table.
+    bound_at: Option<Instant>,
+    /// Whether the sender was removed from the member table, and has not answered a challenge since.
+    has_departed: bool,
     /// One bit for each packet counter, in blocks of 64. The block of a counter is `counter / 64`, modulo [`BLOCKS`].
     seen: [u64; BLOCKS as usize],
 }
 
-const BLANK: Window = Window { boot: BootId::from_u64(0), highest: 0, seen: [0; BLOCKS as usize] };
+const BLANK: Window =
+    Window { boot: None, highest: 0, bound_at: None, has_departed: false, seen: [0; BLOCKS as usize] };
 
 impl Window {
+    /// Returns a window in which all counters below `counter` count as seen.
+    fn beginning_at(boot: BootId, counter: u64) -> Self {
+        let mut seen = [u64::MAX; BLOCKS as usize];
+        seen[(counter / 64 % BLOCKS) as usize] = (1 << (counter % 64)) - 1;
+        Self { boot: Some(boot), highest: counter, seen, ..BLANK }
+    }
+
     /// Notes that a packet counter has arrived. Returns `false` if it has arrived before, or is too old to tell.
     fn accept(&mut self, counter: u64) -> bool {
         let (block, newest) = (counter / 64, self.highest / 64);
@@ -43,66 +62,162 @@ impl Window {
     }
 }
 
+/// An authentic datagram.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// The slot of the sender's id in the member table, if the table has this id.
+    pub slot: Option<u32>,
+    /// Whether the table has this very instance of the sender.
+    pub is_present: bool,
+    pub boot: BootId,
+    pub counter: u64,
+    /// The present time, if the datagram is bound to this instance of the receiver.
+    pub bound_at: Option<Instant>,
+}
+
+/// Whether a datagram has arrived before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    New,
+    /// It has arrived before, or is much older than others from its sender.
+    Repeated,
+    /// The sender has departed, or its window may have been evicted. It has to answer a challenge.
+    Unknown,
+}
+
 /// The packet counters that have arrived from all senders, in one window for each sender. Each slot of the member table
 /// has one window. The windows of former members and of other senders are kept until newer windows replace them.
 #[derive(Debug)]
 pub struct Windows {
     members: Box<[Window]>,
+    /// The windows of each group are in the order of their last use, the most recent first.
     others: Box<[Window]>,
+    evicted: Evicted,
+    /// Counts evictions and departures.
+    epoch: u64,
+    /// For each group, the epoch that its last eviction or departure has begun. The answer to an earlier challenge may
+    /// be older than the datagrams that the window had seen.
+    changed_in: [u64; GROUPS],
+}
+
+const fn group_of(boot: BootId) -> usize {
+    boot.as_u64() as usize % GROUPS
 }
 
 impl Windows {
     /// Creates the windows for a member table with this number of slots.
     pub fn new(members: usize) -> Self {
-        Self { members: boxed_slice(members, BLANK), others: boxed_slice(OTHERS, BLANK) }
+        Self {
+            members: boxed_slice(members, BLANK),
+            others: boxed_slice(OTHERS, BLANK),
+            evicted: Evicted::new(members),
+            epoch: 0,
+            changed_in: [0; GROUPS],
+        }
     }
 
     /// Returns the number of bytes that [`Windows::new`] allocates.
     pub const fn memory_bytes(members: usize) -> usize {
-        (members + OTHERS) * size_of::<Window>()
+        (members + OTHERS) * size_of::<Window>() + Evicted::memory_bytes(members)
     }
 
-    /// Notes an authentic datagram. `slot` is the slot of the sender's id in the member table, if the table has this
-    /// id. `is_present` says whether the table has this very instance of the sender. Returns `false` if the datagram
-    /// has arrived before, or is too old to tell.
+    /// Returns the number that a challenge must contain, and that its answer repeats.
+    pub const fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Notes an authentic datagram, and returns whether it has arrived before.
     #[must_use]
-    pub fn accept(&mut self, slot: Option<u32>, is_present: bool, boot: BootId, counter: u64) -> bool {
-        let Some(slot) = slot.map(|slot| slot as usize) else { return self.other(boot).accept(counter) };
-        if self.members[slot].boot != boot {
-            if !is_present {
-                return self.other(boot).accept(counter);
+    #[inline]
+    pub fn accept(&mut self, arrival: &Arrival) -> Verdict {
+        match self.member(arrival).filter(|_| arrival.is_present) {
+            Some(slot) if self.members[slot].accept(arrival.counter) => Verdict::New,
+            Some(_) => Verdict::Repeated,
+            None => self.accept_other(arrival, false),
+        }
+    }
+
+    /// Notes the answer to a challenge that was sent in `epoch`. Returns `false` if it has arrived before, or may have.
+    #[must_use]
+    pub fn accept_answer(&mut self, arrival: &Arrival, epoch: u64) -> bool {
+        self.accept_other(arrival, epoch >= self.changed_in[group_of(arrival.boot)]) == Verdict::New
+    }
+
+    /// Handles any datagram. `is_fresh` is set if it was written after all that this node has forgotten.
+    #[cold]
+    fn accept_other(&mut self, arrival: &Arrival, is_fresh: bool) -> Verdict {
+        let Arrival { boot, counter, is_present, .. } = *arrival;
+        let held = self.member(arrival).map(|slot| core::mem::replace(&mut self.members[slot], BLANK));
+        let mut window = match held.or_else(|| self.take_other(boot)) {
+            Some(window) => window,
+            None if !self.evicted.may_contain(boot) => Window { boot: Some(boot), ..BLANK },
+            None if is_fresh => Window::beginning_at(boot, counter),
+            None => return Verdict::Unknown,
+        };
+        let verdict = match window.accept(counter) {
+            false => Verdict::Repeated,
+            true if window.has_departed && !is_present && !is_fresh => Verdict::Unknown,
+            true => {
+                (window.has_departed, window.bound_at) = (false, arrival.bound_at.or(window.bound_at));
+                Verdict::New
             }
-            let window = *self.other(boot);
-            let before = core::mem::replace(&mut self.members[slot], window);
-            self.keep(before);
+        };
+        match arrival.slot.filter(|_| is_present) {
+            Some(slot) => {
+                let before = core::mem::replace(&mut self.members[slot as usize], window);
+                self.keep(before);
+            }
+            None => self.keep(window),
         }
-        self.members[slot].accept(counter)
+        verdict
     }
 
-    /// Keeps the record of the packet counters of a member that has been removed from the table, in case it comes back.
-    pub fn on_slot_freed(&mut self, slot: u32) {
-        let window = core::mem::replace(&mut self.members[slot as usize], BLANK);
-        self.keep(window);
+    /// Returns when a sender outside the member table has last sent a datagram that was bound to this node.
+    pub fn bound_at(&self, arrival: &Arrival) -> Option<Instant> {
+        let group = &self.others[group_of(arrival.boot) * GROUP..][..GROUP];
+        group.iter().find(|window| window.boot == Some(arrival.boot))?.bound_at
     }
 
+    /// Notes that the instance `boot` has lost its slot in the member table, or was replaced there by the next one. Its
+    /// datagrams that an attacker has held back must not bring it back.
+    pub fn on_departure(&mut self, slot: u32, boot: BootId) {
+        let held = core::mem::replace(&mut self.members[slot as usize], BLANK);
+        self.keep(held);
+        self.begin_epoch(boot);
+        let blank = (!self.evicted.may_contain(boot)).then_some(Window { boot: Some(boot), ..BLANK });
+        if let Some(window) = self.take_other(boot).or(blank) {
+            self.keep(Window { has_departed: true, bound_at: None, ..window });
+        }
+    }
+
+    /// Returns the slot whose window belongs to the sender.
+    #[inline]
+    fn member(&self, arrival: &Arrival) -> Option<usize> {
+        arrival.slot.map(|slot| slot as usize).filter(|slot| self.members[*slot].boot == Some(arrival.boot))
+    }
+
+    /// Removes the window of a sender from its group.
+    fn take_other(&mut self, boot: BootId) -> Option<Window> {
+        let group = &mut self.others[group_of(boot) * GROUP..][..GROUP];
+        let at = group.iter().position(|window| window.boot == Some(boot))?;
+        group[at..].rotate_left(1);
+        Some(core::mem::replace(&mut group[GROUP - 1], BLANK))
+    }
+
+    /// Adds a window to its group. If the group is full, evicts the least recently used one.
     fn keep(&mut self, window: Window) {
-        if window.boot != BLANK.boot {
-            *self.other(window.boot) = window;
+        let Some(boot) = window.boot else { return };
+        let group = &mut self.others[group_of(boot) * GROUP..][..GROUP];
+        group.rotate_right(1);
+        if let Some(evicted) = core::mem::replace(&mut group[0], window).boot {
+            self.evicted.insert(evicted);
+            self.begin_epoch(evicted);
         }
     }
 
-    /// Returns the window of a sender that is not in the member table. If the sender has none yet, a new window
-    /// replaces the least recently used one in the group that the boot id selects.
-    fn other(&mut self, boot: BootId) -> &mut Window {
-        let first = boot.as_u64() as usize % (OTHERS / GROUP) * GROUP;
-        let group = &mut self.others[first..first + GROUP];
-        let at = group.iter().position(|window| window.boot == boot).unwrap_or_else(|| {
-            group[GROUP - 1] = Window { boot, ..BLANK };
-            GROUP - 1
-        });
-        // The windows of a group are in the order of their last use, the most recent first.
-        group[..=at].rotate_right(1);
-        &mut group[0]
+    const fn begin_epoch(&mut self, boot: BootId) {
+        self.epoch += 1;
+        self.changed_in[group_of(boot)] = self.epoch;
     }
 }
 
@@ -132,22 +247,45 @@ mod tests {
         assert!(window.accept(u64::MAX) && !window.accept(u64::MAX) && !window.accept(100_001));
     }
 
+    fn stranger(boot: u64, counter: u64) -> Arrival {
+        Arrival { slot: None, is_present: false, boot: BootId::from_u64(boot), counter, bound_at: None }
+    }
+
+    fn member(slot: u32, boot: u64, counter: u64) -> Arrival {
+        Arrival { slot: Some(slot), is_present: true, ..stranger(boot, counter) }
+    }
+
     #[test]
     fn windows_outlive_their_slots() {
         let mut windows = Windows::new(4);
-        let boot = |n: u64| BootId::from_u64(n);
-        assert!(windows.accept(None, false, boot(9), 1), "before it is a member");
-        assert!(!windows.accept(Some(2), true, boot(9), 1) && windows.accept(Some(2), true, boot(9), 2));
-        assert!(
-            !windows.accept(Some(2), false, boot(9), 2),
-            "the table has its next instance, which was silent so far"
-        );
-        assert!(windows.accept(Some(2), true, boot(10), 2), "the next instance");
-        assert!(!windows.accept(Some(2), false, boot(9), 2), "the former instance");
-        windows.on_slot_freed(2);
-        assert!(!windows.accept(Some(3), true, boot(10), 2), "it comes back in another slot");
+        assert_eq!(windows.accept(&stranger(9, 1)), Verdict::New, "before it is a member");
+        assert_eq!([1, 2].map(|n| windows.accept(&member(2, 9, n))), [Verdict::Repeated, Verdict::New]);
+        windows.on_departure(2, BootId::from_u64(9));
+        assert_eq!(windows.accept(&member(2, 10, 2)), Verdict::New, "the next instance");
+        let former = [2, 3].map(|n| windows.accept(&Arrival { is_present: false, ..member(2, 9, n) }));
+        assert_eq!(former, [Verdict::Repeated, Verdict::Unknown], "the former instance");
+        windows.on_departure(2, BootId::from_u64(10));
+        let back = [2, 3].map(|n| windows.accept(&member(3, 10, n)));
+        assert_eq!(back, [Verdict::Repeated, Verdict::New], "it comes back in another slot");
         let others = 100..100 + OTHERS as u64;
-        assert!(others.clone().all(|n| windows.accept(None, false, boot(n), 1)));
-        assert!(others.clone().all(|n| !windows.accept(None, false, boot(n), 1)), "as many as there is room for");
+        assert!(others.clone().all(|n| windows.accept(&stranger(n, 1)) == Verdict::New));
+        assert!(others.clone().all(|n| windows.accept(&stranger(n, 1)) == Verdict::Repeated), "as many as fit");
+    }
+
+    #[test]
+    fn an_evicted_sender_needs_a_fresh_answer() {
+        let mut windows = Windows::new(4);
+        let crowd_out = |windows: &mut Windows, from: u64| {
+            (from..from + 1_000).for_each(|n| assert_eq!(windows.accept(&stranger(n, 1)), Verdict::New));
+        };
+        assert_eq!(windows.accept(&stranger(0, 70)), Verdict::New);
+        crowd_out(&mut windows, 1_000);
+        assert_eq!([stranger(0, 70), member(1, 0, 70)].map(|one| windows.accept(&one)), [Verdict::Unknown; 2]);
+        let epoch = windows.epoch();
+        assert!(windows.accept_answer(&stranger(0, 80), epoch) && !windows.accept_answer(&stranger(0, 80), epoch));
+        let verdicts = [3, 70, 79, 81].map(|n| windows.accept(&stranger(0, n)));
+        assert_eq!(verdicts, [Verdict::Repeated, Verdict::Repeated, Verdict::Repeated, Verdict::New]);
+        crowd_out(&mut windows, 2_000);
+        assert!(!windows.accept_answer(&stranger(0, 80), epoch), "the answer was recorded too");
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of sealing: what strangers can do to a sealed cluster, and how a running cluster begins to seal, changes its
 //! keys and stops.
 
+mod away;
 #[path = "../common/cast.rs"]
 mod cast;
 #[path = "../common/envelope.rs"]
@@ -11,14 +12,27 @@ mod long_rumors;
 mod pair;
 #[path = "../common/record.rs"]
 mod record;
+mod replays;
 mod rollout;
+mod secrets;
 mod strangers;
 
+use core::net::SocketAddr;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::LazyLock;
+
 use bruit::seal::{Cipher, Key, Keyring, Sealing};
+use bruit::sim::{Fate, World};
 use bruit::{Config, Limits, Params};
 
 /// Returns one of several keys, all with different ids. They are for both ciphers in turn.
 pub fn key(nth: u8) -> Key {
+    static KEYS: LazyLock<Vec<Key>> = LazyLock::new(distinct_keys);
+    KEYS[usize::from(nth)].clone()
+}
+
+fn distinct_keys() -> Vec<Key> {
     let ciphers = [Cipher::Aegis128L, Cipher::Aes256Gcm];
     let keys = (0..=u8::MAX).map(|n| {
         let cipher = ciphers[usize::from(n % 2)];
@@ -30,7 +44,7 @@ pub fn key(nth: u8) -> Key {
             distinct.push(key);
         }
     }
-    distinct.swap_remove(nth.into())
+    distinct
 }
 
 /// Returns the settings of a node with these keys that seals and demands seals.
@@ -46,4 +60,25 @@ pub fn plain_params() -> Params {
 /// Returns the parameters of a node with keys.
 pub fn params(sealing: Sealing) -> Params {
     plain_params().with_sealing(sealing).expect("rumors are short enough")
+}
+
+/// A datagram that an attacker has seen.
+pub struct Recorded {
+    /// The address of the sender.
+    pub from: SocketAddr,
+    /// The address of the receiver.
+    pub to: SocketAddr,
+    /// The UDP payload.
+    pub bytes: Vec<u8>,
+}
+
+/// Returns a list that gets every datagram that a node sends from now on.
+pub fn record_all(world: &mut World) -> Rc<RefCell<Vec<Recorded>>> {
+    let recorded = Rc::new(RefCell::new(Vec::new()));
+    let list = Rc::clone(&recorded);
+    world.meddle(Some(Box::new(move |sent| {
+        list.borrow_mut().push(Recorded { from: sent.from_addr, to: sent.to_addr, bytes: sent.bytes.to_vec() });
+        Fate::Pass
+    })));
+    recorded
 }

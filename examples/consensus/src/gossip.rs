@@ -44,8 +44,7 @@ impl Gossip {
     ) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(32))?;
         let addr = socket.local_addr()?;
-        // Each start of a process needs 64 fresh random bits. In this program, no name starts twice.
-        let boot = BootId::from_u64(name.id().as_u64() ^ u64::from(std::process::id()));
+        let boot = BootId::random();
         let identity = Identity { name, cluster: "settings", addr, boot, zone: "", tags: &[] };
         let buf = vec![0; params.max_datagram()];
         let node = Node::new(params, &identity, boot.as_u64(), bruit::Instant::ZERO)?;

@@ -112,6 +112,7 @@ impl Members {
         let member = *self.table.get(slot);
         debug_assert!(!member.state.is_up(), "only members that are down are forgotten");
         let forgotten = self.member_ref(cx, slot);
+        self.note_forgetting(slot);
         self.forgotten.remember(ForgottenMember {
             id: member.id,
             boot: member.boot,
@@ -140,10 +141,8 @@ impl Members {
         self.changes.note(MembershipChange::Forgotten(id));
         self.arm_forget(cx);
         self.past_instances.remember(self.table.get(slot).boot);
+        cx.note_departure(slot, self.table.get(slot).boot);
         self.table.remove(slot);
-        if let Some(sealer) = &mut cx.sealer {
-            sealer.on_slot_freed(slot);
-        }
         self.note_changed(slot);
         debug_assert_eq!(self.listed_count() + 1, self.table.len());
     }

@@ -2,19 +2,22 @@
 //!
 //! A node that was down while the cluster changed its key must not found a cluster of its own. Datagrams that it cannot
 //! open prove that the cluster exists.
+//!
+//! A member that was cut off during the change, and lacks the new key, is locked out. It can verify nothing that the
+//! others send, so it believes their headers only if it has lost at least half of its members anyway.
 
 use core::net::SocketAddr;
 
 use crate::membership::JoinTarget;
-use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
+use crate::node::{Node, Phase};
 use crate::notice::Notice;
-use crate::seal::SealDrop;
+use crate::seal::{KeyId, SealDrop, Sealing};
 use crate::time::{Instant, Span};
-use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER};
+use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER, State};
 
 /// The pause after the first notice about datagrams that this node drops because of their encryption, or the lack of
 /// it. Each further pause is twice as long.
@@ -23,11 +26,38 @@ const PAUSE_MIN: Span = Span::secs(10);
 /// of it.
 const PAUSE_MAX: Span = Span::secs(3_600);
 
-/// The time of the next notice about datagrams that this node drops because of their encryption, or the lack of it.
+/// A node counts as locked out for this many times `revive_interval` after the last datagram that has shown it. That
+/// covers three attempts to reconnect at their longest interval.
+const LOCKED_OUT_FOR: u32 = 30;
+
+/// The conclusions from datagrams that this node drops because of their encryption, or the lack of it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::node) struct Unopened {
     next_notice_at: Option<Instant>,
     pause: Span,
+    locked_out: Option<LockedOut>,
+    /// When the lost members were last counted for a datagram.
+    counted_at: Option<Instant>,
+    /// The number of members that were up when this node began to forget dead ones that outnumbered them.
+    outnumbered_at: Option<u32>,
+}
+
+/// The members that this node has lost seal with a key that it lacks.
+#[derive(Clone, Copy, Debug)]
+struct LockedOut {
+    key: KeyId,
+    /// The number of members that were up. If it rises, the cluster may be whole again.
+    up: u32,
+    until: Instant,
+}
+
+impl Unopened {
+    /// Notes that this node has other keys. Ends the pause between notices: if this node still cannot open a datagram,
+    /// it reports that at once.
+    pub(in crate::node) fn on_settings(&mut self, sealing: &Sealing) {
+        (self.next_notice_at, self.pause) = (None, Span::ZERO);
+        self.locked_out = self.locked_out.filter(|locked| sealing.keys().get(locked.key).is_none());
+    }
 }
 
 /// If a member has answered with a datagram for which this node has no key, this node founds no cluster for this many
@@ -57,6 +87,9 @@ impl Members {
         const ANSWER: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let header = &datagram.header;
         let is_hello = header.intro.is_some() && header.receiver.is_none();
+        if let (Phase::Joined, Some(key)) = (cx.phase, datagram.sealed_by()) {
+            self.look_for_lockout(cx, from, datagram, key);
+        }
         match cx.phase {
             // A hello of another joining node does not prove that the cluster exists, so look at answers only.
             Phase::Joining if !is_hello => {
@@ -88,6 +121,73 @@ impl Members {
         target.map(|target| target.unopened_at = Some(cx.now)).is_some()
     }
 
+    /// Whether a hello to a join target at this address is unanswered.
+    pub(in crate::node) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
+        self.join.targets.iter().any(|target| target.addr == addr && target.nonce != 0)
+    }
+
+    /// Whether the member at a slot is not up, although it has not left.
+    fn is_lost(&self, slot: u32) -> bool {
+        self.table.get(slot).state == State::Dead
+    }
+
+    /// Whether this node has lost at least `count` of the members in its table.
+    fn has_lost(&self, count: u32) -> bool {
+        let mut lost = self.roster.down().iter().filter(|slot| self.is_lost(**slot));
+        self.roster.down_len() >= count && lost.nth(count as usize - 1).is_some()
+    }
+
+    /// Whether this node had lost at least half of its members when it began to forget them, and has gained none since.
+    fn has_forgotten_half(&self) -> bool {
+        self.unopened.outnumbered_at.is_some_and(|up| self.up_count() <= up)
+    }
+
+    /// Notes that the member at a slot is about to be forgotten.
+    pub(super) fn note_forgetting(&mut self, slot: u32) {
+        if self.is_lost(slot) && !self.has_forgotten_half() {
+            self.unopened.outnumbered_at = self.has_lost(self.up_count()).then(|| self.up_count());
+        }
+    }
+
+    fn lockout(&self, cx: &Context) -> Option<LockedOut> {
+        let lasts = |locked: &LockedOut| cx.now < locked.until && self.up_count() <= locked.up;
+        self.unopened.locked_out.filter(|locked| cx.phase == Phase::Joined && lasts(locked))
+    }
+
+    /// Concludes that this node is locked out, if a lost member seals with an unknown key, and at least half of the
+    /// members are lost.
+    fn look_for_lockout(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>, key: KeyId) {
+        let (header, now, up) = (&datagram.header, cx.now, self.up_count());
+        // The sender of a retired key is the one that is locked out.
+        if cx.has_retired(key) || self.unopened.counted_at.is_some_and(|at| now.since(at) < cx.params.hello_interval) {
+            return;
+        }
+        self.unopened.outnumbered_at = self.unopened.outnumbered_at.filter(|before| up <= *before);
+        let known = match self.table.find(header.sender) {
+            Some(slot) => self.is_lost(slot).then(|| (self.table.get(slot).boot, self.table.addr(slot))),
+            None if self.has_forgotten_half() => self.forgotten.get(header.sender).map(|gone| (gone.boot, gone.addr)),
+            None => None,
+        };
+        let Some((boot, addr)) = known else { return };
+        // The member may have restarted since. It may also have got a wrong key then, so it must be a member, which
+        // answers hellos, and more than half must be lost.
+        let lost = match boot.tag() == header.boot_tag {
+            true => up,
+            false if header.intro.is_none() && addr == from => up + 1,
+            false => return,
+        };
+        self.unopened.counted_at = Some(now);
+        if !self.has_forgotten_half() && !self.has_lost(lost) {
+            return;
+        }
+        if self.lockout(cx).is_none() {
+            self.unopened.next_notice_at = None;
+        }
+        let until = now + cx.params.revive_interval * LOCKED_OUT_FOR;
+        self.unopened.locked_out = Some(LockedOut { key, up, until });
+        self.report_unopened(cx, from, datagram, SealDrop::UnknownKey);
+    }
+
     /// Reports the datagram to the operator, unless the pause after the last such notice is not over yet.
     fn report_unopened(&mut self, cx: &mut Context, at: SocketAddr, datagram: &Datagram<'_>, reason: SealDrop) {
         let now = cx.now;
@@ -95,11 +195,23 @@ impl Members {
             return;
         }
         let pause = (self.unopened.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.unopened = Unopened { next_notice_at: Some(now + pause), pause };
+        (self.unopened.next_notice_at, self.unopened.pause) = (Some(now + pause), pause);
         match (reason, datagram.sealed_by()) {
             (SealDrop::UnknownKey, Some(key)) => cx.notify(Notice::UnknownKey { at, key }),
             (SealDrop::Unsealed, _) => cx.notify(Notice::Unsealed { at }),
             (SealDrop::UnknownKey | SealDrop::Forged | SealDrop::Replayed, _) => {}
         }
+    }
+}
+
+impl Node {
+    /// Returns the id of the key that this member lacks, if it is locked out: it has lost at least half of the members,
+    /// and they seal with that key. [`Node::set_sealing`] with the key lets it in again.
+    ///
+    /// Datagrams with an unknown key cannot be verified. So they never make a node count as locked out while most of
+    /// its members are up, or if the others have left.
+    #[must_use]
+    pub fn missing_key(&self) -> Option<KeyId> {
+        self.members.lockout(&self.cx).map(|locked| locked.key)
     }
 }

@@ -282,6 +282,7 @@ impl Members {
             self.table.contact_mut(slot).rtt = rtt;
         } else {
             self.past_instances.remember(before.boot);
+            cx.note_departure(slot, before.boot);
         }
         self.note_changed(slot);
         self.complete_entry(cx, slot, profile);

@@ -53,6 +53,9 @@ pub struct Keyring {
     pub unknown: Vec<String>,
     /// The ids of keys that an operator has removed lately. A new key must have another id.
     pub removed: Vec<String>,
+    /// The members that are dead or cannot be reached. No other field counts them.
+    #[serde(default)]
+    pub unreachable: Vec<String>,
 }
 
 /// The use of one key in the whole cluster.
@@ -120,7 +123,7 @@ impl Keyring {
         };
         let unknown = members.iter().filter(|(_, held)| held.is_none()).map(|(name, _)| name.clone()).collect();
         let keys = ids.into_iter().map(row).collect();
-        Self { schema: 1, own, file, members: members.len(), keys, unknown, removed }
+        Self { schema: 1, own, file, members: members.len(), keys, unknown, removed, unreachable: Vec::new() }
     }
 
     /// Returns the use of the key with this id, or `None` if no member has it.

@@ -14,7 +14,9 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             vec![("asked", (*asked).into()), ("waited_ms", waited.as_millis().into())]
         }
         Notice::OtherCluster { at } | Notice::Unsealed { at } => vec![("at", at.to_string().into())],
-        Notice::UnknownKey { at, key } => vec![("at", at.to_string().into()), ("key", key.to_string().into())],
+        Notice::UnknownKey { at, key } | Notice::KeyAdopted { at, key } => {
+            vec![("at", at.to_string().into()), ("key", key.to_string().into())]
+        }
         Notice::Unreachable { addr, seen, members } => vec![
             ("addr", addr.to_string().into()),
             ("seen", seen.map_or(Value::Null, |seen| seen.to_string().into())),

@@ -225,6 +225,9 @@ pub struct Info {
     /// How the agent encrypts its datagrams. Null if it does not, and missing in answers from earlier builds.
     #[serde(default)]
     pub seal: Option<Seal>,
+    /// The id of the key that the agent lacks, if it is locked out of its cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_key: Option<String>,
 }
 
 /// How an agent encrypts and authenticates its datagrams.

@@ -186,6 +186,7 @@ pub fn info(shared: &Shared) -> Info {
         voters,
         fence: shared.has_fence.then(|| fence(shared.handle.fence())),
         seal: shared.sealing().as_ref().map(seal),
+        missing_key: shared.handle.missing_key().map(|key| key.to_string()),
     }
 }
 

@@ -2,11 +2,11 @@
 //!
 //! The main thread reads the file every two seconds. So it does not matter how the file is changed: in place, by a new
 //! file with the same name, or by another target of a symbolic link, as Kubernetes changes a Secret. The agent takes a
-//! change only when it finds the same keys twice in succession. Otherwise it could take a file that is half written.
+//! change only when it finds the same text twice in succession. Otherwise it could take a file that is half written.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use bruit::seal::Sealing;
 use bruit_terminal::input::is_pipe;
 
 use super::{Agent, reload};
@@ -16,15 +16,17 @@ use crate::key_file;
 /// The time between two looks at the key file.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// The content of the key file: the keys, or the reason why they cannot be read.
-type Found = Result<Option<Sealing>, String>;
+/// The content of the key file: a keyed hash of its text, or the reason why it cannot be read. The file may still have
+/// keys that were removed, and those must not stay in memory.
+type Found = Result<u64, String>;
 
 /// The latest findings in the key file.
 pub struct KeyWatch {
     /// When to look again. `None` if the agent has no key file, or has read its keys from a pipe.
     due: Option<Instant>,
-    /// The last content that the agent has taken or refused.
-    settled: Found,
+    hasher: RandomState,
+    /// The last content that the agent has taken or refused. `None` at first: the file may have changed since the start.
+    settled: Option<Found>,
     /// A change that was found at the last look.
     changed: Option<Found>,
 }
@@ -32,9 +34,19 @@ pub struct KeyWatch {
 impl KeyWatch {
     /// Begins to watch the key file from which the agent has taken its keys.
     pub fn new(agent: &Agent) -> Self {
-        let taken = agent.shared.sealing();
-        let is_file = taken.is_some() && !agent.settings.key_file.as_deref().is_some_and(is_pipe);
-        Self { due: is_file.then(|| Instant::now() + EVERY), settled: Ok(taken), changed: None }
+        let is_file = agent.settings.key_file.as_deref().is_some_and(|path| !is_pipe(path));
+        let due = is_file.then(|| Instant::now() + EVERY);
+        let mut watch = Self { due, hasher: RandomState::new(), settled: None, changed: None };
+        if is_file {
+            watch.changed = watch.read(agent);
+        }
+        watch
+    }
+
+    /// Returns what the key file has, or `None` if the agent has none.
+    fn read(&self, agent: &Agent) -> Option<Found> {
+        let text = key_file::read_text(agent.settings.key_file.as_ref()?);
+        Some(text.map(|text| self.hasher.hash_one(text.as_str())).map_err(|failure| failure.to_string()))
     }
 
     /// Returns the time of the next look.
@@ -49,7 +61,7 @@ impl KeyWatch {
             return;
         }
         self.due = Some(Instant::now() + EVERY);
-        let found = key_file::sealing(&agent.settings).map_err(|failure| failure.to_string());
+        let Some(found) = self.read(agent) else { return };
         if !self.is_new(&found) {
             return;
         }
@@ -61,11 +73,11 @@ impl KeyWatch {
     /// Notes what the file has. Returns whether this is a change that was there at the last look already.
     fn is_new(&mut self, found: &Found) -> bool {
         let before = self.changed.take();
-        if *found == self.settled {
+        if self.settled.as_ref() == Some(found) {
             return false;
         }
         if before.as_ref() == Some(found) {
-            self.settled.clone_from(found);
+            self.settled = before;
             return true;
         }
         self.changed = Some(found.clone());
@@ -75,18 +87,13 @@ impl KeyWatch {
 
 #[cfg(test)]
 mod tests {
-    use bruit::seal::{Key, Keyring};
-
     use super::*;
 
     #[test]
     fn a_change_is_taken_once_it_lasts() {
-        let keys = |n: u8| {
-            let ring = Keyring::new([Key::from_bytes(&core::array::from_fn(|at| n + at as u8))]).expect("one key");
-            Ok(Some(Sealing::new(ring)))
-        };
+        let keys = |hash: u64| Ok(hash);
         let half = || Err("line 2: a key has 64 hexadecimal digits, not 9 characters".to_owned());
-        let mut watch = KeyWatch { due: None, settled: keys(1), changed: None };
+        let mut watch = KeyWatch { due: None, hasher: RandomState::new(), settled: Some(keys(1)), changed: None };
         let looks = [
             (keys(1), false, "as at the start"),
             (half(), false, "half written"),

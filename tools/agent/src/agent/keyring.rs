@@ -5,7 +5,8 @@
 //! not write the file, it remembers the difference until the file is changed or the agent ends.
 //!
 //! After a restart, such a file may begin with a key that the other members have removed meanwhile. So an agent that
-//! cannot join encrypts with each of its keys in turn.
+//! cannot join encrypts with each of its keys in turn. An agent that misses the commands while it runs needs no help: its
+//! node adopts the key of the others, and the commands arrive then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -191,20 +192,24 @@ impl State {
         }
     }
 
-    /// Returns the description of the agent's keys for the other agents.
-    fn held(&self, sealing: &Sealing) -> Held {
+    /// Returns the description of the agent's keys for the other agents. `adopted` is the key with which the node
+    /// encrypts in spite of `sealing`.
+    fn held(&self, sealing: &Sealing, adopted: Option<KeyId>) -> Held {
         let ids = |ids: &mut dyn Iterator<Item = KeyId>| ids.map(|id| id.to_string()).collect::<Vec<_>>();
-        let keys = ids(&mut sealing.keys().ids());
+        let mut keys = ids(&mut sealing.keys().ids());
+        if let Some(adopted) = adopted {
+            keys.sort_by_key(|key| *key != adopted.to_string());
+        }
         let mut file = ids(&mut self.file.iter().copied());
         if file == keys {
             file.clear();
         }
-        Held { keys, unsealed: sealing.sends_unsealed(), file }
+        Held { keys, unsealed: sealing.sends_unsealed() && adopted.is_none(), file }
     }
 
     /// Tells the other agents which keys this one has. Returns `false` if the event loop is too busy.
     fn tell(&mut self, handle: &Handle, sealing: &Sealing, log: &Log) -> bool {
-        let text = output::json(&self.held(sealing)).into_bytes();
+        let text = output::json(&self.held(sealing, handle.adopted_key())).into_bytes();
         if text == self.told {
             return true;
         }
@@ -309,8 +314,14 @@ fn follow(shared: &Shared, joined: bool, log: &Log) -> bool {
         state.choose(&members.filter_map(|member| others.remove(&member.id)).collect::<Vec<_>>());
         state.told.clear();
     }
-    state.heed(commands);
     let Some(before) = shared.sealing() else { return true };
+    // A new command overrules the key that the node has adopted, even if the order of the keys stays the same.
+    let is_new = |(value, id): &(Vec<u8>, KeyId)| *value != state.followed && *id == before.keys().first().id();
+    let overrules = handle.adopted_key().is_some() && commands.first.as_ref().is_some_and(is_new);
+    if overrules && handle.set_sealing(before.clone()).is_err() {
+        return false;
+    }
+    state.heed(commands);
     let sealing = state.arranged(&before);
     if apply(shared, &sealing, log).is_err() {
         return false;
@@ -370,14 +381,17 @@ pub fn list(shared: &Shared) -> Result<keyring::Keyring, Failure> {
     let mut held = held(handle).map_err(answers::refused)?;
     let removed = Commands::read(handle).map_err(answers::refused)?.removed;
     let state = locked(&shared.following.state);
-    held.insert(handle.id(), state.held(&sealing));
+    held.insert(handle.id(), state.held(&sealing, handle.adopted_key()));
     let mut members = handle.members();
-    members.retain(|member| member.state.is_up());
     members.sort_by_key(|member| member.name);
+    let absent = members.iter().filter(|member| !member.state.is_up() && member.state != bruit::wire::State::Left);
+    let unreachable = absent.map(|member| member.name.to_string()).collect();
+    members.retain(|member| member.state.is_up());
     let members: Vec<_> = members.iter().map(|member| (member.name.to_string(), held.remove(&member.id))).collect();
     let removed = removed.iter().map(ToString::to_string).collect();
     let path = state.path.display().to_string();
     let mut doc = keyring::Keyring::new(handle.name().to_string(), path, &members, removed);
+    doc.unreachable = unreachable;
     for key in &mut doc.keys {
         let own = keyring::id(&key.key).and_then(|id| sealing.keys().get(id));
         key.cipher = own.map(|key| key.cipher().name().to_owned());

@@ -527,6 +527,9 @@ fn log_notices(shared: &Shared, log: &Log) {
             log.event(notice.severity(), notice.name(), fields, &sentence);
             shared.monitor.note_notice(&notice, &shared.handle);
             shared.advertising.heed(&notice, shared, log);
+            if matches!(notice, Notice::KeyAdopted { .. }) {
+                shared.following.wake(false);
+            }
             if matches!(notice, Notice::ZoneUnreachable { .. } | Notice::ZoneReachable { .. } | Notice::TagsChanged) {
                 shared.standings.report(&shared.handle, &shared.subscribers, log);
             }

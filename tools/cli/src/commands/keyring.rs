@@ -50,6 +50,7 @@ pub struct Install {
 /// Make all members encrypt with another key, when all of them have it
 ///
 /// Waits until every member has the key. Exit code 4 if that takes too long; the error names the members without it.
+/// Members that are dead or cannot be reached are named, and not waited for.
 #[derive(Debug, clap::Args)]
 pub struct Change {
     #[command(flatten)]
@@ -108,6 +109,9 @@ fn table(doc: &Keyring, paint: Paint) -> String {
     let mut text = table.render(paint);
     if !doc.unknown.is_empty() {
         text += &format!("these members do not say which keys they have: {}\n", doc.unknown.join(", "));
+    }
+    if !doc.unreachable.is_empty() {
+        text += &format!("these members cannot be reached, and are not counted: {}\n", doc.unreachable.join(", "));
     }
     for key in &doc.keys {
         let first = key.first_in_file.iter().filter(|name| !key.only_in_file.contains(name));
@@ -211,7 +215,8 @@ fn change(to: &To) -> Result<(), Failure> {
             .advise("the others follow when they are reachable; `bruit keyring list` shows the progress"));
     }
     drop(progress);
-    output::print(&format!("all {all} members encrypt with the key {key}\n"))
+    let (which, absent) = not_reached(&doc, &format!("the key {key}"));
+    output::print(&format!("all {all} {which} encrypt with the key {key}\n{absent}"))
 }
 
 fn remove(to: &To) -> Result<(), Failure> {
@@ -227,7 +232,21 @@ fn remove(to: &To) -> Result<(), Failure> {
     }
     let rest = doc.key(&key).map_or(&[][..], |key| &key.only_in_file);
     let rest = in_files(&key, rest, "will accept it again after a restart");
-    output::print(&format!("none of {} members has the key {key} any more\n{rest}", doc.members))
+    let (which, absent) = not_reached(&doc, "the key with which the others encrypt");
+    output::print(&format!("none of {} {which} has the key {key} any more\n{rest}{absent}", doc.members))
+}
+
+/// Returns the words for the members that a command has reached, and a line that names the others, if there are any.
+/// They need the key `needed`.
+fn not_reached(doc: &Keyring, needed: &str) -> (&'static str, String) {
+    if doc.unreachable.is_empty() {
+        return ("members", String::new());
+    }
+    let line = format!(
+        "not reached: {}; each follows when it is back, if it has {needed}; otherwise run `bruit keyring install` there\n",
+        doc.unreachable.join(", ")
+    );
+    ("reachable members", line)
 }
 
 /// Asks the agent again and again until the condition holds or the time is over. Returns the last answer.

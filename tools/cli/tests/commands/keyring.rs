@@ -155,3 +155,25 @@ fn wrong_keys_are_explained() {
     assert!(many.code == 5 && many.stderr.contains("more than 4 keys"), "{many:?}");
     assert_eq!(fs::read_to_string(dir.join("a.key")).ok().as_deref(), Some(OLD), "the file is unchanged");
 }
+
+#[test]
+fn agents_that_were_away_follow_or_say_that_they_are_locked_out() {
+    let dir = scratch("keyring-away");
+    let agents: [Agent; 3] = cluster(&dir, OLD);
+    let [a, b, c] = &agents;
+    let (new, old) = (key_file(&dir, "new.key", NEW), present_key(a));
+    [a, b].iter().for_each(|agent| check(&agent.ask(&["keyring", "install", &new]), 0, "has the keys"));
+    let id = other_key(a, &old);
+    Agent::signal_all(&agents[1..], "STOP");
+    until("b and c are dead", || listed(a)["unreachable"] == json!(["b", "c"]));
+    check(&a.ask(&["keyring", "use", &id, "--timeout", TIMEOUT]), 0, "not reached: b, c;");
+    check(&a.ask(&["keyring", "remove", &old, "--timeout", TIMEOUT]), 0, "not reached: b, c;");
+    Agent::signal_all(&agents[1..], "CONT");
+    let info = |agent: &Agent| agent.ask(&["info", "--json"]).json();
+    until("b follows the commands", || info(b)["seal"]["keys"] == json!([id]));
+    until("c says which key it lacks", || info(c)["missing_key"] == json!(id));
+    assert_eq!([a, b].map(|agent| info(agent)["missing_key"].clone()), [Value::Null, Value::Null]);
+    check(&c.ask(&["keyring", "install", &new]), 0, "members have the key");
+    until("c follows too", || info(c)["seal"]["keys"] == json!([id]) && info(c)["missing_key"].is_null());
+    agents.iter().for_each(|agent| agent.wait(&["--members", "3"]));
+}

@@ -31,6 +31,9 @@ fn runs(since_last_round: Duration) -> Result<(), String> {
 /// The reason, as text for people.
 pub fn ready(shared: &Shared) -> Result<(), String> {
     healthy(shared)?;
+    if let Some(key) = shared.handle.missing_key() {
+        return Err(format!("the agent is locked out: the other members encrypt with the key {key}, which it lacks"));
+    }
     let why = match shared.handle.info().phase {
         Phase::Joined if shared.departures.announced().contains(&shared.handle.id()) => {
             Some("the agent will leave the cluster soon")

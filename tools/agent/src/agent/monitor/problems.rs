@@ -93,6 +93,10 @@ impl Found {
 /// that change all the time, such as durations, are in the advice instead.
 pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Recent) -> Vec<Problem> {
     let mut found = Found(Vec::new());
+    if let Some(key) = snapshot.missing_key {
+        let text = format!("This agent is locked out: the other members encrypt with the key {key}, which it lacks");
+        found.add(Severity::Critical, "locked_out", text, "Run `bruit keyring install FILE` on its host");
+    }
     let lines = recent.warnings(&NOTICES, NOTICE_FOR);
     let obstacle = OBSTACLES.iter().find(|(event, _)| lines.iter().any(|line| line.event == *event));
     let unreachable = monitor.reachability.advice(snapshot);

@@ -26,6 +26,8 @@ pub struct LastKnown(Mutex<(Vec<Zone>, Option<SeenVoters>)>);
 pub struct Snapshot {
     pub info: Info,
     pub stats: Stats,
+    /// The id of the key that the agent lacks, if it is locked out.
+    pub missing_key: Option<bruit::seal::KeyId>,
     pub ranges: Vec<Ranges>,
     pub members: Vec<Member>,
     pub zones: Vec<Zone>,
@@ -57,6 +59,7 @@ impl Snapshot {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { monitor.conflicts.still(handle) } else { monitor.conflicts.last() },
             stats: handle.stats(),
+            missing_key: handle.missing_key(),
             ranges: handle.ranges(),
             members: handle.members(),
             info,

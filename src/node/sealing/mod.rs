@@ -4,19 +4,26 @@
 //! The format is in `src/wire/sealed.rs`, and the cipher in `src/seal`. A node has this component only if its parameters
 //! have keys.
 
+mod challenges;
+mod key_choice;
+
 use core::net::SocketAddr;
+use std::sync::Arc;
 
 use crate::bounded::boxed_slice;
 use crate::config::Params;
 use crate::error::DropReason;
+use crate::id::BootId;
 use crate::node::context::Context;
 use crate::node::extensions;
-use crate::node::members::Unopened;
+use crate::node::messages::Message;
 use crate::node::receive::Sender;
 use crate::node::{Node, Phase};
+use crate::notice::Notice;
 use crate::seal::{Key, KeyId, SealDrop, SealDrops, Sealing, Windows};
 use crate::time::Instant;
 use crate::wire::{Binding, Datagram, MAX_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, Sections};
+use key_choice::KeyChoice;
 
 /// The reason why a datagram was dropped: a general one, or one that concerns the seal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +48,7 @@ impl From<SealDrop> for Dropped {
 #[derive(Debug)]
 pub(super) struct Sealer {
     settings: Sealing,
+    choice: KeyChoice,
     windows: Windows,
     /// The buffer into which datagrams are decrypted. While the node handles a sealed datagram, the buffer is taken
     /// out, and an empty one is here instead.
@@ -52,7 +60,7 @@ impl Sealer {
     pub(super) fn new(params: &Params) -> Option<Box<Self>> {
         let settings = params.sealing.clone()?;
         let windows = Windows::new(params.limits.members as usize);
-        Some(Box::new(Self { settings, windows, room: boxed_slice(MAX_MAX_DATAGRAM, 0) }))
+        Some(Box::new(Self { settings, choice: KeyChoice::default(), windows, room: boxed_slice(MAX_MAX_DATAGRAM, 0) }))
     }
 
     /// Returns the number of bytes that [`Sealer::new`] allocates.
@@ -60,12 +68,6 @@ impl Sealer {
         let members = params.limits.members as usize;
         let bytes = size_of::<Self>() + Windows::memory_bytes(members) + MAX_MAX_DATAGRAM;
         if params.sealing.is_some() { bytes } else { 0 }
-    }
-
-    /// Notes that a member has lost its slot. The packet counters that have arrived from it are kept elsewhere, so that
-    /// its datagrams are not accepted twice.
-    pub(super) fn on_slot_freed(&mut self, slot: u32) {
-        self.windows.on_slot_freed(slot);
     }
 
     /// Checks the authentication tag of a datagram, and decrypts the sections into `room`.
@@ -80,7 +82,42 @@ impl Context {
     /// Returns the key with which this node seals, or `None` if it sends its datagrams unsealed.
     #[inline]
     pub(super) fn sender_key(&self) -> Option<&Key> {
-        self.sealer.as_ref().and_then(|sealer| sealer.settings.sender_key())
+        let sealer = self.sealer.as_ref()?;
+        let adopted = sealer.choice.adopted.and_then(|id| sealer.settings.keys().get(id));
+        adopted.or_else(|| sealer.settings.sender_key())
+    }
+
+    /// Returns the key with which a message is sealed, or `None` if it is sent unsealed.
+    #[inline(always)]
+    pub(super) fn key_for(&self, message: Message) -> Option<&Key> {
+        if let (Message::Challenge { key: Some(id), .. }, Some(sealer)) = (message, &self.sealer) {
+            return sealer.settings.keys().get(id).or_else(|| self.sender_key());
+        }
+        self.sender_key()
+    }
+
+    /// Whether this node accepts only sealed datagrams.
+    pub(super) fn demands_seals(&self) -> bool {
+        self.sealer.as_ref().is_some_and(|sealer| !sealer.settings.accepts_unsealed())
+    }
+
+    /// Whether this node has stopped sealing with a key of this id, or has removed it.
+    pub(super) fn has_retired(&self, key: KeyId) -> bool {
+        self.sealer.as_ref().is_some_and(|sealer| sealer.choice.is_retired(key))
+    }
+
+    /// Notes that the instance `boot` has lost its slot in the member table, or was replaced there by the next one.
+    pub(super) fn note_departure(&mut self, slot: u32, boot: BootId) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.windows.on_departure(slot, boot);
+        }
+    }
+
+    /// Reports a boot id that must not be the nonce of a cipher, if this node has keys.
+    pub(super) fn check_boot_id(&mut self) {
+        if self.sealer.is_some() && !self.me.boot.looks_random() {
+            self.notify(Notice::UnsafeBootId { boot: self.me.boot, reused: false });
+        }
     }
 
     /// Returns the id of the key with which this node seals.
@@ -138,6 +175,10 @@ impl Context {
 impl Node {
     /// Handles a sealed datagram that this node has the key for.
     pub(super) fn on_sealed(&mut self, from: SocketAddr, datagram: &Datagram<'_>) -> Result<(), Dropped> {
+        let is_whois = datagram.header.receiver.is_none() && datagram.header.intro.is_none();
+        if is_whois && datagram.sealed_by() != self.cx.sender_key_id() {
+            self.on_hello_refused(from, datagram);
+        }
         let Some(sealer) = &mut self.cx.sealer else { return Err(SealDrop::UnknownKey.into()) };
         let mut room = core::mem::take(&mut sealer.room);
         let done = self.on_readable(from, datagram, Some(&mut room));
@@ -147,7 +188,7 @@ impl Node {
         done
     }
 
-    /// Opens a sealed datagram, and checks that it has not arrived before.
+    /// Opens a sealed datagram, and checks that it has not arrived before. Returns `None` if nothing is left to do.
     #[inline]
     pub(super) fn unseal<'r>(
         &mut self,
@@ -155,19 +196,21 @@ impl Node {
         (sender, counter): (&Sender, u64),
         binding: &Binding,
         room: &'r mut [u8],
-    ) -> Result<Sections<'r>, Dropped> {
-        let Some(sealer) = &mut self.cx.sealer else { return Err(SealDrop::UnknownKey.into()) };
-        let sections = sealer.unseal(datagram, binding, room)?;
-        let slot = sender.slot.or_else(|| self.members.table.find(sender.id));
-        if !sealer.windows.accept(slot, sender.slot.is_some(), sender.boot, counter) {
-            return Err(SealDrop::Replayed.into());
+    ) -> Result<Option<Sections<'r>>, Dropped> {
+        let Some(sealer) = &self.cx.sealer else { return Err(SealDrop::UnknownKey.into()) };
+        let sections = Sections::check_all(sealer.unseal(datagram, binding, room)?, extensions::check_one)?;
+        if !self.check_freshness(datagram, (sender, counter), sections)? {
+            return Ok(None);
         }
-        Ok(Sections::check_all(sections, extensions::check_one)?)
+        if datagram.sealed_by() != self.cx.sender_key_id() {
+            self.on_other_key(datagram, sender);
+        }
+        Ok(Some(sections))
     }
 
     /// Replaces the keys of this node. `sealing` also says whether this node seals its datagrams, and whether it
     /// demands seals from others. A node that could not join, because it did not have the key of its cluster, tries
-    /// again soon.
+    /// again soon. The node keeps no copy of the keys that `sealing` lacks, not even in [`Node::params`].
     ///
     /// Returns `false`, and changes nothing, if the node was created without keys, because it has no memory for sealing
     /// then. See [`Params::with_sealing`].
@@ -175,9 +218,11 @@ impl Node {
     pub fn set_sealing(&mut self, now: Instant, sealing: Sealing) -> bool {
         self.cx.now = now;
         let Some(sealer) = &mut self.cx.sealer else { return false };
+        sealer.choice.on_settings(&sealer.settings, &sealing, self.cx.phase == Phase::Joined);
+        self.members.unopened.on_settings(&sealing);
+        // A node with keys shares its parameters with no other, so this allocates nothing.
+        Arc::make_mut(&mut self.cx.params).sealing = Some(sealing.clone());
         sealer.settings = sealing;
-        // End the pause between notices. If this node still cannot open a datagram, it then reports that at once.
-        self.members.unopened = Unopened::default();
         if self.cx.phase == Phase::Joining {
             self.members.send_hellos_soon(&mut self.cx);
         }

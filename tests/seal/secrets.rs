@@ -1,0 +1,59 @@
+//! The secrets of a node: its keys, and its boot id as the nonce.
+
+use std::sync::Arc;
+
+use bruit::{BootId, Identity, Instant, Node, Notice, Params, Span};
+
+use crate::pair::{Pair, addr};
+use crate::{key, params, plain_params, sealing};
+
+fn node(params: impl Into<Arc<Params>>, nth: usize, boot: BootId) -> Node {
+    let name = ["anna", "berta"][nth].parse().expect("a name");
+    let identity = Identity { name, cluster: "pair", addr: addr(nth), boot, zone: "", tags: &[] };
+    Node::new(params, &identity, 1, Instant::ZERO).expect("an identity")
+}
+
+#[test]
+fn a_node_keeps_no_key_of_its_start() {
+    let shared = Arc::new(params(sealing(&[0])));
+    let mut node = node(Arc::clone(&shared), 0, BootId::random());
+    assert_eq!(Arc::strong_count(&shared), 1, "the node does not keep the shared parameters alive");
+    assert!(node.set_sealing(Instant::ZERO, sealing(&[1])));
+    let ids: Vec<_> = node.params().sealing().expect("it has keys").keys().ids().collect();
+    assert_eq!(ids, [key(1).id()]);
+}
+
+#[test]
+fn boot_ids_that_are_not_random_are_reported() {
+    let cases = [
+        (0x5eed, true, "a constant"),
+        (1_790_000_000, true, "a time in seconds"),
+        (0xabab_abab_abab_abab, true, "a pattern"),
+        (0x003c_9f17_e2d4_5b68, false, "random, with zeros by chance"),
+    ];
+    for (bits, is_reported, why) in cases {
+        let boot = BootId::from_u64(bits);
+        let expected = is_reported.then_some(Notice::UnsafeBootId { boot, reused: false });
+        assert_eq!(node(params(sealing(&[0])), 0, boot).poll_notice(), expected, "{why}");
+        assert_eq!(node(plain_params(), 0, boot).poll_notice(), None, "without keys it is no nonce");
+    }
+    assert_ne!(BootId::random(), BootId::random());
+}
+
+#[test]
+fn a_boot_id_that_a_member_remembers_is_reported() {
+    let (params, boot) = (params(sealing(&[0])), BootId::from_u64(0x713c_9f17_e2d4_5b68));
+    let nodes = [node(params.clone(), 0, BootId::from_u64(0x8d02_44c1_7be9_a356)), node(params.clone(), 1, boot)];
+    let mut pair = Pair { nodes, now: Instant::ZERO + Span::secs(1) };
+    pair.nodes[0].join(pair.now, &[]).expect("a first join");
+    for is_reused in [false, true] {
+        pair.nodes[1] = node(params.clone(), 1, boot);
+        pair.nodes[1].join(pair.now, &[addr(0)]).expect("a first join");
+        let end = pair.now + Span::secs(60);
+        while pair.nodes[1].phase() != bruit::Phase::Joined && pair.now < end {
+            pair.step(|_, _| ());
+        }
+        let mut notices = core::iter::from_fn(|| pair.nodes[1].poll_notice());
+        assert_eq!(notices.any(|notice| notice == Notice::UnsafeBootId { boot, reused: true }), is_reused);
+    }
+}
