@@ -29,6 +29,8 @@ trait IncomingExtension<'a>: Body<'a> {
 trait OutgoingExtension: Copy {
     /// Whether the message is sent at once or within the rate limits, and whether other content may be added to it.
     const MODE: SendMode;
+    /// Whether [`OutgoingExtension::write`] writes sections of older kinds if either side lacks the new one.
+    const HAS_OLDER_FORM: bool = false;
 
     /// Writes the content into an empty datagram.
     fn write(&self, node: &mut Node, writer: &mut Writer<'_>);
@@ -82,7 +84,7 @@ macro_rules! extensions {
 
             pub(in crate::node) fn write(&self, node: &mut Node, writer: &mut Writer<'_>) {
                 match self {
-                    $($(Self::$name(content) => if node.knows(ExtensionKind::$name) {
+                    $($(Self::$name(content) => if node.knows(ExtensionKind::$name) || <$content as OutgoingExtension>::HAS_OLDER_FORM {
                         <$content as OutgoingExtension>::write(content, node, writer);
                     },)?)*
                 }

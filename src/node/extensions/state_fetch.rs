@@ -136,6 +136,7 @@ pub struct MissingState;
 
 impl OutgoingExtension for MissingState {
     const MODE: SendMode = SendMode::Alone;
+    const HAS_OLDER_FORM: bool = true;
 
     fn write(&self, node: &mut Node, writer: &mut Writer<'_>) {
         node.states.write_state_fetch(&mut node.cx, &node.members, writer);

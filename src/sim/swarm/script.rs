@@ -17,6 +17,8 @@ pub(super) struct Script {
     text: String,
     /// The virtual time that a replay has reached after all commands so far.
     at: Span,
+    /// The virtual time of the next command.
+    next_at: Span,
     /// The last arguments of the commands that set something for all nodes that start later.
     settings: BTreeMap<&'static str, String>,
 }
@@ -58,18 +60,25 @@ impl Script {
 
     /// Appends a command.
     pub fn push_command(&mut self, command: &str) {
+        self.flush();
         self.text += &format!("> {command}\n");
     }
 
-    /// Appends a command that lets time pass until `at`, unless it is already that time.
+    /// Lets time pass until `at`, unless it is already that time.
     pub fn run_to(&mut self, at: Span) {
-        if at > self.at {
-            self.push_command(&format!("run {}", time(at.saturating_sub(self.at))));
-            self.at = at;
+        self.next_at = self.next_at.max(at);
+    }
+
+    /// Writes one command for all the time that has passed since the last one.
+    fn flush(&mut self) {
+        if self.next_at > self.at {
+            self.text += &format!("> run {}\n", time(self.next_at.saturating_sub(self.at)));
+            self.at = self.next_at;
         }
     }
 
-    pub fn into_text(self) -> String {
+    pub fn into_text(mut self) -> String {
+        self.flush();
         self.text
     }
 }

@@ -2,7 +2,7 @@
 //! updates have spread.
 //!
 //! The check keeps a simple reference model, which contains each write that a node has accepted. Members that can
-//! exchange datagrams must hold the keys and values of that model. There are four exceptions:
+//! exchange datagrams must hold the keys and values of that model. There are five exceptions:
 //!
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
@@ -10,6 +10,9 @@
 //! - If two processes of one name had the same generation (the number that counts the starts of a name), the model does
 //!   not know which of their writes remain. Members must only agree with each other. The check compares the entries
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
+//! - A member that takes over the contribution of another writer to a shared key writes it again, together with its own.
+//!   The two cases above apply to such a write too: all its holders may have died, and a second process of the same
+//!   name and generation may replace it ("Names that return" in `docs/protocol.md`).
 //! - If some member has no room for another key, a member may lack writes, but not those that it says it has received
 //!   (rule R8).
 //! - If a write that unsets a shared key does not reach a member within `tombstone_retention`, the old value may come
@@ -52,6 +55,8 @@ pub(super) struct Replicas {
     processes: BTreeMap<LogId, BTreeSet<BootId>>,
     /// The generation of each node that is a member now, by host. This number counts the starts of the node's name.
     members: BTreeMap<HostId, u32>,
+    /// The version of the last write of each node, by host.
+    versions: BTreeMap<HostId, u64>,
     /// The write that a program has requested from a node, until the node has accepted it.
     requested: Option<Requested>,
     /// Whether the values of shared keys are only compared among the members, and not with the model.
@@ -111,6 +116,12 @@ impl Replicas {
             return;
         }
         self.unsets.stepped(at, node);
+        if !self.shared.is_empty() {
+            let version = node.watermark(log.owner, log.generation);
+            if self.versions.insert(host, version) != Some(version) && self.requested.is_none() {
+                self.shared.note_takeovers(log, node);
+            }
+        }
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {
             return;

@@ -121,7 +121,11 @@ impl Contribution {
 /// All contributions to each shared key, one for each write, oldest first. A contribution is the result of all writes
 /// that one writer has made so far.
 #[derive(Debug, Default)]
-pub(super) struct SharedKeys(BTreeMap<Vec<u8>, Vec<Contribution>>);
+pub(super) struct SharedKeys {
+    contributions: BTreeMap<Vec<u8>, Vec<Contribution>>,
+    /// For each key, the last version in each log at which its owner has continued contributions of others.
+    takeovers: BTreeMap<Vec<u8>, BTreeMap<LogId, u64>>,
+}
 
 /// Returns the writers' contributions that determine the value of a key: those that no other one in the list replaces.
 fn not_replaced<'a>(all: &[&'a Contribution]) -> Vec<&'a Contribution> {
@@ -130,10 +134,33 @@ fn not_replaced<'a>(all: &[&'a Contribution]) -> Vec<&'a Contribution> {
 }
 
 impl SharedKeys {
+    pub fn is_empty(&self) -> bool {
+        self.contributions.is_empty()
+    }
+
+    /// Notes the keys for which a node, whose present log is `log`, holds copies of other contributions in its own.
+    pub fn note_takeovers(&mut self, log: LogId, node: &Node) {
+        let is_own = |stamp: &Stamp| (stamp.owner, stamp.life) == (log.owner, log.generation);
+        for key in self.contributions.keys() {
+            if let Some((holder, _)) = node.shared_writes(key).find(|(holder, write)| is_own(holder) && !is_own(write))
+            {
+                self.takeovers.entry(key.clone()).or_default().insert(log, holder.version);
+            }
+        }
+    }
+
+    /// Returns whether a takeover of a key may be lost: members have the log of its writer only up to an earlier
+    /// version, or two processes have written that log.
+    fn has_lost_takeover(&self, key: &[u8], received: &ReceivedWrites) -> bool {
+        self.takeovers.get(key).into_iter().flatten().any(|(log, version)| {
+            received.ambiguous.contains(log) || received.contains(*log, 1) && !received.contains(*log, *version)
+        })
+    }
+
     /// Adds a write that a node has accepted. Computes the node's new contribution (the result of all its writes to the
     /// key) from the contributions that it held before.
     pub fn add(&mut self, key: &[u8], log: LogId, version: u64, request: SharedRequest) {
-        let all = self.0.entry(key.to_vec()).or_default();
+        let all = self.contributions.entry(key.to_vec()).or_default();
         let is_held = |c: &&Contribution| request.held.iter().any(|held| held.covers(&c.stamp));
         let held: Vec<&Contribution> = all.iter().filter(is_held).collect();
         let current = not_replaced(&held);
@@ -191,7 +218,8 @@ impl SharedKeys {
 
     /// Returns an error message for the first shared key that has a wrong value at a node.
     pub fn wrong(&self, received: &ReceivedWrites, unsets: &Unsets, node: &Node) -> Option<String> {
-        self.0.iter().filter(|(key, _)| !unsets.may_be_undone(key, received)).find_map(|(key, all)| {
+        let is_certain = |key: &[u8]| !unsets.may_be_undone(key, received) && !self.has_lost_takeover(key, received);
+        self.contributions.iter().filter(|(key, _)| is_certain(key)).find_map(|(key, all)| {
             // After a takeover, members forget the log of the writer. The write then counts as arrived if a
             // contribution has a copy of it.
             let is_copied = |c: &Contribution| node.shared_writes(key).any(|(_, write)| write.covers(&c.stamp));
@@ -217,7 +245,7 @@ impl SharedKeys {
 
     /// Returns an error message for the first shared key whose value at `node` is not the one at `other`.
     pub fn difference(&self, node: &Node, other: &Node) -> Option<String> {
-        self.0.keys().find_map(|key| {
+        self.contributions.keys().find_map(|key| {
             let (got, theirs) = (Value::at(node, key), Value::at(other, key));
             (got != theirs).then(|| format!("holds {got:?} as {}, but another member {theirs:?}", key.escape_ascii()))
         })
