@@ -9,6 +9,7 @@ mod interpreter;
 mod late_mail;
 mod mongering_against_paper;
 mod plan_detection;
+mod promises;
 mod random_histories;
 mod replicas;
 mod ring_watch;

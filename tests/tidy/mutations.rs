@@ -1,4 +1,4 @@
-//! Checks the patches in `tests/mutations`. Each patch plants a bug, which a certain test must find. The patches must
+//! Checks the patches in `tests/mutations`. Each patch plants a bug, which a certain check or test must find. The patches must
 //! still apply, and docs/rules.md must list each of them with its test. `.ci/mutations` applies them and runs these
 //! tests.
 
@@ -39,10 +39,13 @@ fn rules_page_lists_every_patch() {
         let name = patch.file_stem().and_then(|name| name.to_str()).expect("a plain name");
         let mut lines = text.lines();
         let mut next = || lines.next().and_then(|line| line.split_once(": ")).expect("what it is stands above it");
-        let ((rule, bug), (_, seed), (_, check)) = (next(), next(), next());
+        let ((rule, bug), (_, seeds), (_, check)) = (next(), next(), next());
         let row = format!("| {rule} | `{name}` | {bug} |");
         let row = rules.lines().find(|line| line.starts_with(&row));
-        let found = format!("| {seed} | {check} |");
-        assert!(row.is_some_and(|row| row.ends_with(&found)), "{name}: {rule} {bug}, found by seed {seed}, {check}");
+        let found = format!("| {seeds} | {check} |");
+        assert!(
+            row.is_some_and(|row| row.ends_with(&found)),
+            "{name}: {rule} {bug}, found by {check} in the seeds {seeds}"
+        );
     }
 }

@@ -118,7 +118,7 @@ impl Replicas {
         self.unsets.stepped(at, node);
         if !self.shared.is_empty() {
             let version = node.watermark(log.owner, log.generation);
-            if self.versions.insert(host, version) != Some(version) && self.requested.is_none() {
+            if self.versions.insert(host, version) != Some(version) {
                 self.shared.note_takeovers(log, node);
             }
         }
