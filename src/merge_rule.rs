@@ -7,8 +7,8 @@ closed_enum! {
     MergeRule {
         /// All values remain, and the conflict is reported until a member overwrites them.
         Conflict = "conflict",
-        /// The last write wins, by the wall clocks of the writers (a hybrid logical clock). Other concurrent writes are
-        /// lost.
+        /// The last write wins. The wall clocks of the writers decide between concurrent writes (a hybrid logical
+        /// clock), and the others of these are lost.
         Latest = "latest",
         /// The highest value wins.
         Max = "max",

@@ -185,10 +185,7 @@ fn invalid_shared_writes_are_refused() {
     assert_eq!(refused(&mut world, op("n", SharedOp::Add(1))), Refusal::CounterOverflow);
     let late = SharedWrite { wall_ms: 100_000_000, ..with(MergeRule::Latest, set("l", "x")) };
     world.write_shared(hosts[0], late).expect("taken");
-    let behind = SharedWrite { wall_ms: 99_000_000, ..late };
-    assert_eq!(refused(&mut world, behind), Refusal::ClockBehind { behind_ms: 1_000_000 });
-    // A write is accepted if the writer's clock is up to a minute behind the clock of the last writer. It then counts
-    // as the latest.
+    // A write is accepted although the writer's clock is behind that of the last writer. It then counts as the latest.
     let slightly = SharedWrite { wall_ms: 99_950_000, ..with(MergeRule::Latest, set("l", "y")) };
     world.write_shared(hosts[1], SharedWrite { wall_ms: 1, ..set("other", "x") }).expect("taken");
     world.write_shared(hosts[0], slightly).expect("taken");

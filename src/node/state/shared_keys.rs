@@ -25,8 +25,8 @@ const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 /// The number of bytes that a contribution needs besides its copies of other contributions: for the head and one
 /// number.
 const CONTRIBUTION_LEN_MIN: usize = 20;
-/// The maximum time by which the latest write of a key may be ahead of this node's clock: one minute. If it is further
-/// ahead, this node refuses to write the key.
+/// The maximum time by which the hybrid clock follows a write that is ahead of this node's wall clock: one minute.
+/// Earlier builds refuse to write a key that is further ahead.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 /// The number of bits of a hybrid clock that count the writes within one millisecond.
 pub(super) const LOGICAL_BITS: u32 = 16;
@@ -64,7 +64,8 @@ pub struct SharedWrite<'a> {
     pub rule: Option<MergeRule>,
     /// The urgency of the change.
     pub class: Class,
-    /// The time that the writer's wall clock shows, in milliseconds since 1970. Only [`MergeRule::Latest`] uses it.
+    /// The time that the writer's wall clock shows, in milliseconds since 1970. Only [`MergeRule::Latest`] uses it,
+    /// and only to order concurrent writes: a write replaces the values that its node holds, whatever the clocks show.
     pub wall_ms: u64,
 }
 
@@ -87,7 +88,8 @@ impl States {
         }
         let mut scratch = self.take_scratch();
         let room = self.value_len_max(cx, write.key);
-        let encoded = self.encode_write(cx, members, write, rule, &mut scratch[..room]);
+        let clock = if rule == MergeRule::Latest { self.next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
+        let encoded = self.encode_write(cx, members, write, (rule, clock), &mut scratch[..room]);
         let result = encoded.and_then(|len| {
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_own(cx, members, write.key, &scratch[..len], nature, ttl)
@@ -113,10 +115,12 @@ impl States {
     fn replaced_by_expired(&self, expired: u32) -> Option<u32> {
         let (key, value) = self.store.key_value(expired);
         let (by, stamp) = (Contribution::read(value)?, self.stamp_of(expired));
+        // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
+        let counts = !self.is_superseded(key, expired);
         let is_replaced = |(slot, held): &(u32, Contribution<'_>)| {
             let other = self.stamp_of(*slot);
             let both_latest = by.head.rule == MergeRule::Latest && held.head.rule == MergeRule::Latest;
-            let is_earlier = both_latest && (held.head.clock, other) < (by.head.clock, stamp);
+            let is_earlier = counts && both_latest && (held.head.clock, other) < (by.head.clock, stamp);
             *slot != expired && (by.supersedes(&other) || is_earlier)
         };
         self.contributions_to(key).find(is_replaced).map(|(slot, _)| slot)
@@ -148,11 +152,10 @@ impl States {
         cx: &mut Context,
         members: &Members,
         write: &SharedWrite<'_>,
-        rule: MergeRule,
+        (rule, clock): (MergeRule, u64),
         buf: &mut [u8],
     ) -> Result<usize, Refusal> {
         let absent = write.op == SharedOp::Unset;
-        let clock = if rule == MergeRule::Latest { self.next_clock(write)? } else { 0 };
         let head = ContributionHead { rule, absent, retracts: false, clock };
         let log = self.own_log(cx, members)?;
         let (life, version) = (self.store.log(log).life, self.store.log(log).complete + 1);
@@ -215,21 +218,28 @@ impl States {
                 return Err(value_too_long(value, 1));
             }
         }
+        // Without room for the stamps, only a later time can replace the other values.
+        if rule == MergeRule::Latest && !has_named_all {
+            let after_all = self.next_clock(write, u64::MAX);
+            if after_all > clock {
+                return self.encode_write(cx, members, write, (rule, after_all), buf);
+            }
+        }
         let len = writer.len();
         debug_assert!(Contribution::read(&buf[..len]).is_some_and(|written| written.head == head));
         Ok(len)
     }
 
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
-    /// contributions to the key that are held here.
-    fn next_clock(&self, write: &SharedWrite<'_>) -> Result<u64, Refusal> {
-        let highest = self.contributions_to(write.key).map(|(_, held)| held.head.clock).max().unwrap_or(0);
-        let ahead_ms = (highest >> LOGICAL_BITS).saturating_sub(write.wall_ms);
-        if ahead_ms > CLOCK_AHEAD_MAX_MS {
-            return Err(Refusal::ClockBehind { behind_ms: ahead_ms });
-        }
+    /// contributions to the key that are held here, and are at most `ahead_max_ms` ahead of the writer's wall clock.
+    ///
+    /// If a contribution is further ahead, one of the two clocks is wrong. The write replaces it all the same, because
+    /// it names its stamp. To follow its time would pass the error on to all later writes of the key.
+    fn next_clock(&self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
+        let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
+        let clocks = self.contributions_to(write.key).map(|(_, held)| held.head.clock);
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
-        Ok(wall.max(highest.saturating_add(1)))
+        wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
     }
 
     /// Adds the stamps of the writes that this node's next contribution replaces, so that other members drop them:

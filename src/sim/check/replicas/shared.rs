@@ -174,7 +174,8 @@ impl SharedKeys {
         let own = || current.iter().filter(|c| c.stamp.owner == log.owner && !c.absent);
         let stamp = Stamp { owner: log.owner, life: log.generation, version };
         let absent = matches!(request.operation, Operation::Unset);
-        let highest = held.iter().map(|c| c.clock).max().unwrap_or(0);
+        // The hybrid clock does not follow a write that is more than a minute ahead.
+        let highest = held.iter().map(|c| c.clock).filter(|c| c >> 16 <= request.wall_ms + 60_000).max().unwrap_or(0);
         let clock = if rule == MergeRule::Latest { (request.wall_ms << 16).max(highest + 1) } else { 0 };
         let (replaced, value) = (BTreeMap::new(), Vec::new());
         let (added, elements, removed) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
