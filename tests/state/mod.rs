@@ -4,6 +4,7 @@
 mod alike;
 mod broken_memory;
 mod bulk;
+mod busy;
 mod clocks;
 mod continued;
 mod full;

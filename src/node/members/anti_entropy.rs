@@ -54,6 +54,9 @@ pub(in crate::node) struct Repair {
     last_difference: Option<(FingerprintPair, Instant)>,
     /// The last time at which a peer had the same fingerprint as this node.
     agreed_at: Instant,
+    /// The times since which the fingerprints of the predecessor in the ring, and those of all far members, have
+    /// differed from this node's without a comparison.
+    witness_differs_since: [Option<Instant>; 2],
     /// Whether the datagram that is being processed has claims about members whose profiles this node lacks. Their ids
     /// are in `profiles_wanted`.
     lacks_subject: bool,
@@ -81,6 +84,7 @@ impl Repair {
             differs_since: None,
             last_difference: None,
             agreed_at: now,
+            witness_differs_since: [None; 2],
             not_before: now,
             new_generations: 0,
             calm_comparisons: 0,
@@ -159,9 +163,27 @@ impl Members {
         if self.fingerprint.root() as u32 == theirs {
             self.repair.agreed_at = now;
             self.repair.differs_since = None;
+            if self.repair.witness_differs_since != [None; 2] {
+                self.forget_difference_of_witness(slot);
+            }
             cx.differences.forget(FingerprintKind::Members, || self.peer_at(slot));
         } else {
             self.on_other_fingerprint(cx, slot, theirs);
+        }
+    }
+
+    /// Returns since when the member at `slot` has differed, if it is a witness: the predecessor in the ring, or a far
+    /// member. Members that lack the same updates agree with each other, but the witness of one of them differs.
+    fn witness_differs_since(&mut self, slot: u32) -> Option<&mut Option<Instant>> {
+        let is_far = self.is_far(slot);
+        let is_witness = is_far || self.probe_phase.is_predecessor(slot);
+        is_witness.then(|| &mut self.repair.witness_differs_since[usize::from(is_far)])
+    }
+
+    #[cold]
+    fn forget_difference_of_witness(&mut self, slot: u32) {
+        if let Some(since) = self.witness_differs_since(slot) {
+            *since = None;
         }
     }
 
@@ -170,8 +192,10 @@ impl Members {
     fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let (now, peer, settle) = (cx.now, self.peer_at(slot), self.settle_time());
         // If members change all the time, the fingerprint is never stable. So compare anyway if the last peer with the
-        // same fingerprint was heard long ago.
-        let has_not_agreed_for_long = now.since(self.repair.agreed_at) > settle * 10;
+        // same fingerprint was heard long ago, or if a witness has differed for as long.
+        let witness_since = self.witness_differs_since(slot).map_or(now, |since| *since.get_or_insert(now));
+        let is_overdue = now.since(witness_since) > settle * 10;
+        let has_not_agreed_for_long = is_overdue || now.since(self.repair.agreed_at) > settle * 10;
         let is_stable = self.fingerprint.stable_since().is_some_and(|since| now.since(since) >= settle);
         if !is_stable {
             self.repair.last_difference = None;
@@ -184,7 +208,7 @@ impl Members {
         // difference to it counts at once.
         let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
         let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
-        if now.since(since) < settle
+        if now.since(since) < settle && !is_overdue
             || now < self.repair.not_before
             || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)
             || !self.may_begin_repair(cx, slot, RepairKind::Members)
@@ -193,6 +217,7 @@ impl Members {
             return;
         }
         self.repair.not_before = now + settle;
+        self.forget_difference_of_witness(slot);
         cx.differences.note_comparison(now, FingerprintKind::Members, peer, fingerprints, settle);
         cx.counters.repairs_begun += 1;
         cx.push(self.outgoing(slot, Message::Sums));

@@ -34,6 +34,8 @@ pub(super) struct SyncStatus {
     differs_since: Option<Instant>,
     /// The same, but only for the fingerprints of the predecessor in the ring.
     predecessor_differs_since: Option<Instant>,
+    /// The same, but only for the fingerprints of far members, and only since the last comparison with one of them.
+    far_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
     agreed_at: Instant,
     /// The number of comparisons in succession that have brought no new entry.
@@ -55,6 +57,7 @@ impl SyncStatus {
         Self {
             differs_since: None,
             predecessor_differs_since: None,
+            far_differs_since: None,
             agreed_at: now,
             next_comparison_at: now,
             fruitless: 0,
@@ -104,6 +107,9 @@ impl States {
             if members.probe_phase.is_predecessor(slot) {
                 self.sync.predecessor_differs_since = None;
             }
+            if self.sync.far_differs_since.is_some() && members.is_far(slot) {
+                self.sync.far_differs_since = None;
+            }
             self.end_pulling();
             self.sync.reset_wait();
             let _no_namesake = self.sync.take_namesake_witness(Some(slot));
@@ -132,8 +138,16 @@ impl States {
         let sync = &mut self.sync;
         let since = *sync.differs_since.get_or_insert(now);
         // If keys change all the time, the fingerprint is never stable. So if no peer has had an equal fingerprint for
-        // a long time, a comparison begins although the fingerprint still changes.
-        let restless = now.since(sync.agreed_at) >= settle * 4;
+        // a long time, a comparison begins although the fingerprint still changes. Members that lack the same entries
+        // agree with each other, so it is enough if the predecessor or the other zones have not had one.
+        let witness_differs_since = if members.is_far(slot) {
+            *sync.far_differs_since.get_or_insert(now)
+        } else if members.probe_phase.is_predecessor(slot) {
+            *sync.predecessor_differs_since.get_or_insert(now)
+        } else {
+            now
+        };
+        let restless = now.since(sync.agreed_at.min(witness_differs_since)) >= settle * 4;
         // Datagrams from other zones are rare. Between two of them, this node receives equal fingerprints from members
         // of its own zone, and `differs_since` is reset. So do not wait until a difference from a member of another
         // zone has lasted.
@@ -160,6 +174,9 @@ impl States {
         let sync = &mut self.sync;
         sync.next_comparison_at = now + (settle / 2) * (1 << sync.fruitless.min(DOUBLINGS_MAX));
         sync.fruitless += 1;
+        if members.is_far(slot) {
+            sync.far_differs_since = None;
+        }
         let (comparisons, owner) = (sync.fruitless, sync.diverged_owner);
         if comparisons % REPORT_AFTER == 0 {
             cx.emit(Event::Diverged { peer: members.table.get(slot).id, owner, comparisons });

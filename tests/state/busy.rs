@@ -1,0 +1,75 @@
+//! Tests that members repair their keys and their member tables while these keep changing. Several members lack the same
+//! data, so each of them often hears a fingerprint that equals its own.
+
+use bruit::sim::{Bounds, Fate, HostId, Latency, Link, Spec, World};
+use bruit::wire::Section;
+use bruit::{Config, Limits, Span};
+
+use super::support::{Cluster, Watch, own, params, value_at, write};
+
+/// Returns a running cluster of eight members. The second half is in the zone `zones[1]`.
+fn halves(seed: u64, zones: [&str; 2]) -> (Cluster, Vec<HostId>) {
+    let params = params(&Config::default(), &Limits::for_members(16));
+    let spec = |n: usize| Spec { zone: zones[n / 4].to_owned(), ..Spec::new(&format!("n{n}"), params.clone()) };
+    let mut world = World::watched(seed, Bounds { events: 0, ..Bounds::default() }, Watch::default());
+    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
+    let hosts = world.form(&(0..8).map(spec).collect::<Vec<_>>()).expect("good specs");
+    world.run_for(Span::secs(5));
+    (world, hosts)
+}
+
+/// Drops the datagrams to the hosts `deaf` that have a section for which `is_hidden` holds.
+fn hide(world: &mut Cluster, deaf: &[HostId], is_hidden: impl Fn(Section<'_>) -> bool + 'static) {
+    let deaf = deaf.to_vec();
+    world.meddle(Some(Box::new(move |passing| {
+        let is_for_deaf = passing.to.is_some_and(|to| deaf.contains(&to));
+        if is_for_deaf && passing.sections().into_iter().flatten().any(&is_hidden) { Fate::Drop } else { Fate::Pass }
+    })));
+}
+
+/// Calls `change` ten times a second, with a new text each time.
+fn keep_changing(world: &mut Cluster, seconds: u32, mut change: impl FnMut(&mut Cluster, &str)) {
+    for _ in 0..seconds * 10 {
+        let text = world.now().as_nanos().to_string();
+        change(world, &text);
+        world.run_for(Span::millis(100));
+    }
+}
+
+#[test]
+fn a_missed_write_is_repaired_while_others_write() {
+    for (seed, zones) in (0..).zip([["", ""], ["a", "b"], ["", ""], ["a", "b"]]) {
+        let (mut world, hosts) = halves(seed, zones);
+        let change =
+            |world: &mut Cluster, text: &str| write(world, hosts[1], own("busy", text)).expect("there is room");
+        keep_changing(&mut world, 2, change);
+        hide(&mut world, &hosts[4..], |section| matches!(section, Section::StatePage(_)));
+        write(&mut world, hosts[0], own("k", "v")).expect("there is room");
+        keep_changing(&mut world, 2, change);
+        world.meddle(None);
+        keep_changing(&mut world, 30, change);
+        let holders = hosts.iter().filter(|host| value_at(&world, **host, hosts[0], "k").is_some()).count();
+        assert_eq!(holders, 8, "seed {seed}, {zones:?}");
+    }
+}
+
+#[test]
+fn a_missed_update_is_repaired_while_others_change() {
+    for (seed, zones) in (0..).zip([["", ""], ["a", "b"], ["", ""], ["a", "b"]]) {
+        let (mut world, hosts) = halves(seed, zones);
+        let change = |world: &mut Cluster, text: &str| world.set_tags(hosts[5], &[("busy", text)]).expect("short tags");
+        keep_changing(&mut world, 2, change);
+        let id = world.id(hosts[0]);
+        hide(&mut world, &hosts[4..], move |section| match section {
+            Section::Profiles(profiles) => profiles.into_iter().any(|profile| profile.claim.subject == id),
+            _ => false,
+        });
+        world.set_tags(hosts[0], &[("k", "v")]).expect("short tags");
+        keep_changing(&mut world, 2, change);
+        world.meddle(None);
+        keep_changing(&mut world, 30, change);
+        let informed =
+            world.running().filter(|(_, node)| node.member(id).is_some_and(|member| member.tags().count() == 1));
+        assert_eq!(informed.count(), 8, "seed {seed}, {zones:?}");
+    }
+}
