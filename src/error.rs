@@ -100,7 +100,8 @@ pub enum Refusal {
     /// sent it to too few members. That rumor may be from another node. The limits on datagrams and bytes determine how
     /// fast the node sends.
     ///
-    /// A bulk rumor is refused in more cases: as long as this node has not finished sending the oldest rumor.
+    /// A bulk rumor is refused in more cases: as long as this node has not finished sending the oldest rumor. A node
+    /// for which no other member is up refuses no rumor for this reason.
     RumorsWait {
         /// The class of the refused rumor.
         class: Class,
@@ -150,8 +151,8 @@ pub enum Refusal {
         /// The merge rule of the shared key. It decides how concurrent writes are combined.
         rule: MergeRule,
     },
-    /// This node's clock is too far behind the clock of the last writer of the shared key. A new write would seem older
-    /// than the last write.
+    /// This node's clock is too far behind the clock of the last writer of the shared key. Only earlier builds refuse a
+    /// write for this reason.
     ClockBehind {
         /// How far this node's clock is behind that of the last writer, in milliseconds.
         behind_ms: u64,

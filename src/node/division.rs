@@ -22,6 +22,7 @@ use crate::event::Event;
 use crate::id::NodeId;
 use crate::membership::Capacity;
 use crate::node::context::Context;
+use crate::node::extensions::ExtensionMessage;
 use crate::node::extensions::loops::RawLoops;
 use crate::node::messages::Message;
 use crate::node::receive::Sender;
@@ -101,6 +102,7 @@ const fn is_about_rumors(message: &Message) -> bool {
             | Message::RumorFeedback { .. }
             | Message::RumorSync
             | Message::RumorPage { .. }
+            | Message::Extension { content: ExtensionMessage::RumorStartRequest(_) | ExtensionMessage::RumorStart(_) }
     )
 }
 

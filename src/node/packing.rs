@@ -410,8 +410,7 @@ impl Node {
         if self.members.gossip.note_claims() {
             self.members.repeat_latest_deaths(&self.cx);
         }
-        self.rumors.push_collected();
-        self.rumors.schedule_fresh_origins(&mut self.cx, &self.members);
+        self.rumors.begin_round(&mut self.cx, &self.members);
         let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;
         let has_data = self.rumors.has_rumors_to_send() || self.states.has_state_to_send(&self.cx);
         let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.pulls_state(&self.cx));

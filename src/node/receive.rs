@@ -468,11 +468,17 @@ impl Node {
 
     /// Does the work of [`Self::dispatch`] on a rumor loop, which handles only the sections about rumors.
     fn dispatch_rumors(&mut self, sender: &Sender, sections: Sections<'_>) {
+        let mut has_extensions = false;
         for section in sections {
             let admitted = if sender.slot.is_some() { Ok(()) } else { self.admit_data(sender) };
             if let Err(reason) = admitted.and_then(|()| self.on_rumor_section(sender, &section)) {
                 self.cx.counters.count_drop(reason);
+            } else if matches!(section, Section::Unknown(_)) {
+                has_extensions = true;
             }
+        }
+        if has_extensions {
+            self.on_rumor_extensions(*sender, sections);
         }
     }
 

@@ -41,6 +41,12 @@ impl LossReports {
         }
     }
 
+    /// Returns the sequence number up to which no reporting member can supply a rumor, if the origin lacks them too.
+    #[must_use]
+    pub fn of_origin(&self) -> Option<u64> {
+        self.origin_lacks_them.then_some(self.up_to)
+    }
+
     /// Returns the sequence number up to which the missing rumors can be given up, if there is enough evidence that
     /// no member has them. `others` is the number of other members that are up, and `refusals` is the number of
     /// requests that were answered without the first missing rumor.
@@ -50,7 +56,7 @@ impl LossReports {
         // A small cluster needs fewer refusals: together with the reports, as many as it has other members.
         let refusals_needed = others.saturating_sub(reports_needed).min(u32::from(REFUSALS_ENOUGH));
         let is_enough = u32::from(self.count) >= reports_needed && u32::from(refusals) >= refusals_needed;
-        (is_enough && self.origin_lacks_them).then_some(self.up_to)
+        self.of_origin().filter(|_| is_enough)
     }
 }
 

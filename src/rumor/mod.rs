@@ -11,6 +11,7 @@
 //! - `loss_reports`: when the missing rumors are given up
 //! - `forgotten_origins`: for each origin that has left the table, the sequence number up to which all rumors have
 //!   arrived or were given up
+//! - `own_history`: how many rumors this node had published at earlier times
 //! - `store`: the rumors that are retained, so that other members can request them
 //! - `push_queue`: the new rumors that must be forwarded at once
 //! - `batch_head`: the first of these rumors in their wire form, which several peers get
@@ -31,6 +32,7 @@ mod forgotten_origins;
 mod fresh_origins;
 mod loss_reports;
 mod origins;
+mod own_history;
 mod part;
 mod peer_loops;
 mod push_queue;
@@ -47,6 +49,7 @@ pub(crate) use forgotten_origins::ForgottenOrigins;
 pub(crate) use fresh_origins::FreshOrigins;
 pub(crate) use loss_reports::LossReports;
 pub(crate) use origins::{Gap, Origin, Origins};
+pub(crate) use own_history::OwnHistory;
 pub use part::{LOOPS_MAX, Part};
 pub(crate) use peer_loops::PeerLoops;
 pub(crate) use push_queue::PushQueue;

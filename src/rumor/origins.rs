@@ -58,6 +58,8 @@ pub struct Origin {
     pub is_fresh: bool,
     /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
     is_used: bool,
+    /// Whether `maybe_before_join` is final, so that later missing rumors can be reported as lost without a question.
+    pub knows_start: bool,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,
     /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
@@ -249,6 +251,7 @@ impl Origins {
             digest_expires: Instant::EARLIEST,
             is_used: true,
             is_fresh: false,
+            knows_start: false,
             retained: 0,
             held: 0,
             last_arrival,

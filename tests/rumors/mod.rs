@@ -1,6 +1,9 @@
 //! Tests rumors in simulated clusters. Each rumor must reach every member quickly and exactly once, or be reported as
 //! lost.
 
+mod alone;
+mod before_join;
+mod busy;
 mod histories;
 mod lost;
 mod order;

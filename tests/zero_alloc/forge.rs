@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::{
     Binding, Claim, Cookie, Digest, Draft, Header, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature,
@@ -118,6 +119,13 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let vote = request.answer(Span::millis(dice.next_u32().into()));
         // If there is no room, the datagram is sent without the section.
         let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { vote.write(&mut writer) };
+    }
+    if dice.below(8) == 0 {
+        let origin = &parties[dice.below(parties.len() as u32) as usize];
+        let ago = Span::nanos(dice.next_u64() >> dice.below(64));
+        let request = RawRumorStartRequest::new(origin.id, origin.boot.tag(), ago);
+        let answer = request.answer(dice.next_u64() >> (16 + dice.below(48)));
+        let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { answer.write(&mut writer) };
     }
     let sections_at = if intro { bruit::wire::OVERHEAD_INTRO } else { bruit::wire::OVERHEAD } - 8;
     let len = writer.finish(&binding);

@@ -8,6 +8,7 @@
 
 pub mod loops;
 pub mod padding;
+pub mod rumor_start;
 pub mod state_fetch;
 pub mod state_piece;
 pub mod vote;
@@ -117,6 +118,10 @@ extensions! {
     48 Vote(&'a vote::RawVote) sent as vote::RawVote = "vote",
     /// The number of event loops of the sender. The receiver can send rumors straight to the one that handles them.
     49 Loops(&'a loops::RawLoops) sent as loops::RawLoops = "loops",
+    /// Asks how many rumors an origin had published when the sender joined.
+    66 RumorStartRequest(&'a rumor_start::RawRumorStartRequest) sent as rumor_start::StartRequest = "rumor_start_request",
+    /// The sequence number up to which the rumors of an origin are older than the membership of the receiver.
+    67 RumorStart(&'a rumor_start::RawRumorStart) sent as rumor_start::RawRumorStart = "rumor_start",
 }
 
 impl ExtensionKind {
@@ -172,6 +177,19 @@ impl Node {
     /// an older protocol version.
     fn knows(&self, kind: ExtensionKind) -> bool {
         kind.oldest_protocol() <= self.cx.params.newest_protocol
+    }
+
+    /// Does the work of [`Self::on_extensions`] on a rumor loop, which handles only the sections about rumors.
+    pub(super) fn on_rumor_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
+        for section in sections.extensions() {
+            let is_about_rumors =
+                |kind: &ExtensionKind| matches!(kind, ExtensionKind::RumorStartRequest | ExtensionKind::RumorStart);
+            if let Some(kind) =
+                ExtensionKind::from_code(section.code).filter(|kind| is_about_rumors(kind) && self.knows(*kind))
+            {
+                kind.process(section.count, section.body, self, sender);
+            }
+        }
     }
 
     /// Processes the sections of kinds above 30 in a datagram. Those that this build does not know are only counted.

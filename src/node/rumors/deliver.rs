@@ -50,11 +50,7 @@ impl Rumors {
     ) {
         let (origin, sequence) = (entry.origin, entry.sequence);
         let complete = self.origins.get(origin).window.complete();
-        // The time of the publication is an estimate. So a rumor is also delivered if it seems to be from up to one
-        // gossip interval before this node joined. That does less harm than missing a rumor from after the join.
-        let margin = cx.params.gossip_interval;
-        let is_before = |joined_at| entry.published_at + margin < joined_at;
-        let is_too_early = cx.params.rumor_start == RumorStart::Now && self.joined_at.is_none_or(is_before);
+        let is_too_early = cx.params.rumor_start == RumorStart::Now && self.is_before_join(cx, entry.published_at);
         match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
             Some(Order::Origin) if sequence > complete => {
                 cold_path();

@@ -39,6 +39,12 @@ impl Rumors {
         cx.counters.sent_many(Kind::RumorDigests, u64::from(sent));
     }
 
+    /// Sends the digest of an origin in the next gossip rounds, although none of its rumors is new.
+    pub(super) fn repeat_digest(&mut self, cx: &mut Context, origin: u32) {
+        self.digest_queue.put(origin, 0, 0);
+        cx.arm_gossip_round();
+    }
+
     /// Writes the digest of this node's own rumors, if it has published any.
     #[inline(never)]
     pub(in crate::node) fn write_own_digest(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {

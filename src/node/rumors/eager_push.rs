@@ -131,7 +131,7 @@ impl Rumors {
     }
 
     /// Forwards the rumors that were collected for this gossip round.
-    pub(in crate::node) fn push_collected(&mut self) {
+    pub(super) fn push_collected(&mut self) {
         self.push_now |= !self.push_queue.is_empty();
     }
 

@@ -11,6 +11,24 @@ use crate::node::rumors::Rumors;
 use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 
 impl Rumors {
+    /// Prepares a gossip round.
+    ///
+    /// If no other member is up, the waiting rumors leave the queue. They would keep new rumors out of the store when
+    /// the next member comes, which learns from digests which of them it needs.
+    pub(in crate::node) fn begin_round(&mut self, cx: &mut Context, members: &Members) {
+        self.push_collected();
+        self.schedule_fresh_origins(cx, members);
+        self.note_own_history();
+        if members.roster.up_len() == 0 && cx.params.rumor_digests {
+            self.gossip_queue.begin_burst();
+            for class in Class::ALL {
+                while let Some((index, _)) = self.gossip_queue.least_sent(*class as usize) {
+                    self.gossip_queue.remove(index);
+                }
+            }
+        }
+    }
+
     /// Whether rumors or digests wait for gossip rounds.
     pub(in crate::node) fn has_rumors_to_send(&self) -> bool {
         !self.gossip_queue.is_empty() || !self.digest_queue.is_empty() || !self.fresh_origins.is_empty()

@@ -16,10 +16,12 @@
 //! - `settling`: adds origins to the fingerprint once none of their rumors is missing, and forgets departed ones.
 //! - `sync`: compares the rumors of all origins with a peer whose fingerprint differs, page by page (a walk).
 //! - `start`: finds out where the rumors of each origin begin for a node that has just joined.
+//! - `before_join`: finds out whether rumors that are found missing later were published before this node joined.
 //!
 //! An origin is a node that publishes rumors. It is *settled* once no new rumor of it has arrived for as long as an
 //! update needs to reach all members. Only settled origins count in the fingerprint of the rumors (the *root*).
 
+mod before_join;
 mod deliver;
 mod digests;
 mod eager_push;
@@ -45,7 +47,9 @@ use crate::id::RumorId;
 use crate::limits::Limits;
 use crate::node::Phase;
 use crate::node::context::Context;
-use crate::rumor::{ForgottenOrigins, FreshOrigins, Origins, PeerLoops, PushQueue, RumorStore, Subscriptions};
+use crate::rumor::{
+    ForgottenOrigins, FreshOrigins, Origins, OwnHistory, PeerLoops, PushQueue, RumorStore, Subscriptions,
+};
 use crate::time::Instant;
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 
@@ -92,6 +96,8 @@ pub(super) struct Rumors {
     next_checks: Deadlines,
     /// The last rumor that this node has published.
     published: Option<RumorId>,
+    /// How many rumors this node had published at earlier times.
+    history: OwnHistory,
     /// The time at which this node first became a member. By default, it does not deliver rumors that were published
     /// earlier.
     joined_at: Option<Instant>,
@@ -121,6 +127,7 @@ impl Rumors {
             push_now: false,
             peer_loops: PeerLoops::new(),
             published: None,
+            history: OwnHistory::new(),
             root: 0,
             root_of_others: 0,
             root_changed_at: now,
@@ -142,6 +149,7 @@ impl Rumors {
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)
             + FreshOrigins::memory_bytes(origins)
             + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
+            + OwnHistory::memory_bytes()
             + Deadlines::memory_bytes(origins)
             + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })
     }

@@ -98,7 +98,7 @@ impl Rumors {
     ///
     /// Fails if this would evict a rumor that was sent to fewer members than one gossip round reaches. If only one
     /// other member had received it, the rumor could be lost with that member. A bulk rumor does not evict any rumor
-    /// that is still being sent.
+    /// that is still being sent. If no other member is up, no rumor waits for anybody.
     #[inline(always)]
     fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
         match self.room_after_quick_eviction(len) {
@@ -123,7 +123,7 @@ impl Rumors {
             let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
             let sends = self.gossip_queue.status(index).map(|(_, sends)| sends);
             let is_needed = sends.is_some_and(|sends| class == Class::Bulk || sends < self.enough_sends(cx, members));
-            if is_needed || self.push_queue.oldest() == Some(index) {
+            if (is_needed || self.push_queue.oldest() == Some(index)) && members.roster.up_len() > 0 {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             self.evict_rumor(cx, members);
@@ -135,6 +135,14 @@ impl Rumors {
     fn enough_sends(&self, cx: &Context, members: &Members) -> u32 {
         let peers = (cx.params.fanout as u32).min(members.roster.up_len());
         peers.min(self.rumor_sends(cx, members)).max(1)
+    }
+
+    /// Adds the last rumor of this node to its history, if it is new. Called in each gossip round.
+    pub(super) fn note_own_history(&mut self) {
+        let Some(last) = self.published.filter(|last| !self.history.ends_with(last.sequence)) else { return };
+        if let Some(origin) = self.origins.find(last.origin, last.boot) {
+            self.history.note(self.origins.get(origin).last_published, last.sequence);
+        }
     }
 
     pub(in crate::node) fn on_subscribe(

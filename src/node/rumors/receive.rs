@@ -200,7 +200,7 @@ impl Rumors {
         }
         let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
         let sequence = rumor.id.sequence;
-        match self.admit_rumor(cx, members, origin, rumor.id, rumor.payload.len()) {
+        match self.admit_rumor(cx, members, origin, &rumor, age) {
             Some(Marked::Known) => {
                 cx.counters.rumors_known += 1;
                 self.note_duplicate(cx, origin, sequence, rumor.class);
@@ -213,20 +213,26 @@ impl Rumors {
         }
     }
 
-    /// Checks a rumor, and marks it as received. `len` is the length of its payload. Returns `None` if the rumor is
-    /// refused.
+    /// Checks a rumor, and marks it as received. Returns `None` if the rumor is refused.
     fn admit_rumor(
         &mut self,
         cx: &mut Context,
         members: &Members,
         origin: u32,
-        id: RumorId,
-        len: usize,
+        rumor: &Rumor<'_>,
+        age: Span,
     ) -> Option<Marked> {
-        let record = self.origins.get(origin);
+        let (id, len, record) = (rumor.id, rumor.payload.len(), self.origins.get(origin));
         if id.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
             let is_own = self.is_own(cx, id.origin, id.boot);
             cx.note_implausible_rumor(is_own);
+            return None;
+        }
+        let may_leave_gap = id.sequence - 1 > record.window.complete();
+        if may_leave_gap
+            && !record.knows_start
+            && !self.admits_before_start_is_known(cx, members, origin, (id.sequence, cx.now - age))
+        {
             return None;
         }
         if len > payload_max(&cx.params.limits) {
@@ -234,7 +240,7 @@ impl Rumors {
             self.report_too_long_rumor(cx, members, origin, id.sequence, len);
             return None;
         }
-        if record.window.has(self.origins.bits(origin), id.sequence) {
+        if self.origins.get(origin).window.has(self.origins.bits(origin), id.sequence) {
             return Some(Marked::Known);
         }
         // The rumor is marked only after the eviction, because the eviction can give up missing rumors. If this rumor

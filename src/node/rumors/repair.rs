@@ -27,6 +27,9 @@ use crate::node::rumors::settling::settled_sum;
 pub(super) const RUNS_MAX: usize = 4;
 /// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
 const LONGEST_WAIT_INTERVALS: u32 = 64;
+/// If an origin has gone, members that miss the same rumors count as reports of their loss only after the retention
+/// time divided by this number.
+const PATIENCE_PART: u32 = 4;
 /// Origins that are due within a short time are checked for missing rumors together. This time is a gossip interval
 /// divided by this number.
 const CHECKS_IN_AN_INTERVAL: u32 = 16;
@@ -97,6 +100,9 @@ impl Rumors {
             cx.note_implausible_rumor(is_own);
             return;
         }
+        if highest > record.window.highest() {
+            self.note_if_start_is_past(origin);
+        }
         let starting = self.starting;
         let record = self.origins.get_mut(origin);
         record.window.note_used(highest);
@@ -111,6 +117,11 @@ impl Rumors {
         let record = self.origins.get_mut(origin);
         let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
         if lacking_to > record.window.complete() {
+            // Digests also come in gossip rounds. Only those that follow a request, or the origin's, cause a question.
+            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
+            if let Some(slot) = sender.slot.filter(|_| is_chosen && !record.knows_start && !starting) {
+                self.ask_for_start(cx, members, origin, slot, digest);
+            }
             // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
             // that sends this value may still have the missing rumors.
             if digest.kept < u16::MAX {
@@ -118,6 +129,17 @@ impl Rumors {
             }
         } else if has_first_missing {
             record.loss_reports = LossReports::default();
+        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
+            // The sender misses these rumors too. If the origin was cut off, all members do, and only the origin can
+            // name those that are lost. To wait for more would let its later rumors expire as well. If the origin has
+            // gone, members that hold the rumors get some time to become reachable.
+            let record = self.origins.get(origin);
+            let patience = cx.params.rumor_retention / PATIENCE_PART;
+            let counts =
+                self.is_up(cx, members, record) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
+            if let Some(up_to) = record.loss_reports.of_origin().filter(|_| counts) {
+                self.note_loss_report(cx, members, sender, origin, up_to);
+            }
         }
         self.note_origin_change(cx, members, origin);
         let record = self.origins.get(origin);
@@ -141,42 +163,6 @@ impl Rumors {
             let due = self.note_request(cx, members, origin, sender.slot, Cause::Offer);
             self.check_origin_by(cx, origin, due);
         }
-    }
-
-    /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
-    /// published before this node joined.
-    fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
-        if self.may_predate_join(cx, members, origin) {
-            let record = self.origins.get_mut(origin);
-            record.maybe_before_join = record.maybe_before_join.max(up_to);
-        }
-    }
-
-    /// Whether all rumors of an origin may have been published before this node joined.
-    ///
-    /// Once an origin has died or left, members stop sending digests of it when its last rumor is older than the
-    /// retention time. They do not all stop at the same moment. So a node may first learn of such an origin after it
-    /// has joined, from a member that still sends digests of it.
-    ///
-    /// The answer is no in these cases:
-    /// - A rumor has arrived that the origin published after this node joined.
-    /// - The origin may have been a member together with this node: see [`may_have_been_member`].
-    /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
-    ///   yet.
-    /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
-    ///   digests of origins that left before the join.
-    fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
-        let now = cx.now;
-        let settle = members.settle_time();
-        let digests_end = cx.params.rumor_retention + settle;
-        let record = self.origins.get(origin);
-        let Some(gap) = record.gap else { return false };
-        let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
-        // `add_origin` has set the time of the last arrival to this distant past.
-        let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
-        let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
-        let missing_for_long = now.since(gap.since) >= settle;
-        all_are_old && joined_lately && missing_for_long && !may_have_been_member(members, record)
     }
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
@@ -247,7 +233,9 @@ impl Rumors {
         }
         let record = self.origins.get_mut(origin);
         record.loss_reports.add(slot, up_to, origin_lacks_them);
-        if let Some(up_to) = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals()) {
+        let verdict = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals());
+        if let Some(up_to) = verdict.filter(|_| !self.awaits_start(cx, members, origin)) {
+            self.end_wait_for_start(cx, members, origin);
             self.give_up(cx, members, origin, up_to);
         }
     }
@@ -369,8 +357,8 @@ impl Rumors {
     /// Requests the missing rumors of an origin from a member, unless an earlier request is still open. Returns the
     /// time of the next check.
     ///
-    /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone, every second
-    /// request goes to that zone: to the origin or to a random member. All other requests go to a random member among
+    /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone or has gone,
+    /// every second request goes to the origin or to [another zone](far_holder). All other requests go to a random member among
     /// those that this node probes itself. This member is drawn once for all origins that are due now (`drawn`), so
     /// that one datagram requests the rumors of many origins. It also gets the requests for another zone if a slow link
     /// does not permit them now.
@@ -398,10 +386,10 @@ impl Rumors {
             .table
             .find(id)
             .filter(|slot| is_its_turn && *slot != LOCAL_SLOT && members.table.get(*slot).state.is_up());
-        // If the origin is in another zone, all members of this node's zone may miss its rumors. So every second
-        // request goes to the zone of the origin.
-        let far_origin = members.table.find(id).filter(|slot| requests.turn() % 2 == 1 && members.is_far(*slot));
-        let selected = origin_slot.or_else(|| members.random_in_zone_of(&mut cx.rng, far_origin?));
+        // If the origin is or was in another zone, all members of this node's zone may miss its rumors.
+        let is_far_turn = requests.turn() % 2 == 1 && members.zones.uses_bridges();
+        let is_up = self.is_up(cx, members, record);
+        let selected = origin_slot.or_else(|| is_far_turn.then(|| far_holder(cx, members, id, is_up)).flatten());
         let request = RepairKind::RumorRequest(record.window.highest() - record.window.complete());
         let selected = selected.filter(|slot| members.may_begin_repair(cx, *slot, request));
         if selected.is_none() && drawn.is_none() {
@@ -416,7 +404,13 @@ impl Rumors {
             }
             cx.counters.rumors_asked += 1;
         }
-        self.note_request(cx, members, origin, slot, Cause::Timer)
+        let due = self.note_request(cx, members, origin, slot, Cause::Timer);
+        // An origin with a gap does not count in the fingerprint, and if it has gone, the gap may stay until its rumors
+        // have expired. So a member that has missed all of them can only learn of them from digests.
+        if !is_up && cx.params.rumor_digests && due.since(now) >= members.settle_time() {
+            self.repeat_digest(cx, origin);
+        }
+        due
     }
 
     /// Whether this instance of an origin is up. The origin can be this node itself.
@@ -425,16 +419,16 @@ impl Rumors {
     }
 }
 
-/// Whether the member table holds this instance of an origin, or may have held it.
-///
-/// If too many instances have left the table to remember them all, every instance of a known member is assumed to have
-/// been in it. It is better to report rumors from before the join as lost than to lose later ones silently.
-fn may_have_been_member(members: &Members, record: &Origin) -> bool {
-    let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
-    let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();
-    slot.is_some_and(|slot| members.table.get(slot).boot.tag() == record.boot)
-        || members.past_instances.contains(record.boot)
-        || members.past_instances.is_full() && is_known()
+/// Returns a random member of another zone that may hold the rumors of the origin `id`: one of the origin's zone if the
+/// origin is up, and otherwise any. Returns `None` if the origin is up and near.
+fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<u32> {
+    if is_up {
+        let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;
+        return members.random_in_zone_of(&mut cx.rng, slot);
+    }
+    let mut drawn = [0; 1];
+    let found = members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot));
+    drawn[..found].first().copied()
 }
 
 /// Whether the member `id` is up, and the lower half of its boot id is `boot`.
@@ -452,7 +446,7 @@ pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: 
 /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
 /// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
 /// some rumors.
-fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
+pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
     let interval = cx.params.gossip_interval;
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));

@@ -41,7 +41,7 @@ impl Rumors {
         if found == 0 || waited >= try_for || !cx.params.rumor_digests {
             self.starting = false;
         } else {
-            self.begin_rumor_walk(cx, members, drawn[0]);
+            self.begin_rumor_walk(cx, members, drawn[0], false);
         }
     }
 }

@@ -5,6 +5,9 @@
 //! sender, in the order of their ids. Each answer is one datagram of digests (a page). A node that has just joined does
 //! the same.
 //!
+//! While the fingerprint of a node changes, it also differs from those of peers that miss nothing. But rumors may come
+//! for ever, and missing ones expire. So a node that keeps seeing differences walks at a steady pace.
+//!
 //! Over a link of limited bandwidth, a peer may stop answering after a few pages. So a walk over such a link begins at a
 //! random id and wraps around. Otherwise the origins with high ids would never be compared.
 
@@ -19,16 +22,23 @@ use crate::node::members::Members;
 use crate::node::messages::Message;
 use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
-use crate::node::rumors::Rumors;
+use crate::node::rumors::{DIGESTS_IN_A_BURST, Rumors};
 use crate::node::timers::Timer;
 use crate::time::{Instant, Span};
-use crate::wire::{Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
+use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
 
 /// The maximum number of requests for one page of digests.
 const TRIES_MAX: u8 = 3;
 /// A walk requests the digests of all origins from a peer. The wait before the next walk doubles after each one that
 /// has found nothing new, but at most this many times.
 const DOUBLINGS: u32 = 6;
+/// The pause between two walks while the fingerprint keeps changing, in settle times.
+const RESTLESS_PAUSE: u32 = 4;
+/// That pause is a gossip interval longer for each so many origins, so that the walks take a few datagrams a second
+/// however many pages they have.
+const ORIGINS_PER_INTERVAL: u32 = 8;
+/// That pause is short enough for this many walks within the retention time.
+const WALKS_IN_RETENTION: u32 = 6;
 
 /// A walk in progress: this node requests the digests of all origins from one peer, page by page.
 #[derive(Debug)]
@@ -47,6 +57,8 @@ pub(super) struct RumorWalk {
     tries: u8,
     /// Whether the pages so far have shown a new origin or a missing rumor.
     has_found_news: bool,
+    /// Whether the walk began while the fingerprint of this node was changing.
+    is_restless: bool,
 }
 
 impl RumorWalk {
@@ -66,11 +78,36 @@ pub(super) struct WalkPace {
     not_before: Instant,
     /// The number of successive walks that have found nothing new, at most [`DOUBLINGS`].
     useless_walks: u32,
+    /// The times of the first and the last difference to a near peer, in a series without a long pause or a walk.
+    differences: Option<(Instant, Instant)>,
+    /// The earliest time of the next walk with a far peer while the fingerprint changes. Datagrams from other zones are
+    /// rare, so near peers must not use up their turn.
+    far_not_before: Instant,
 }
 
 impl WalkPace {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { not_before: now, useless_walks: 0 }
+        Self { not_before: now, useless_walks: 0, differences: None, far_not_before: now }
+    }
+
+    /// Notes that the fingerprint of a peer differs. Returns whether a walk is due although this node's fingerprint
+    /// changes. `pause` is the time between two such walks.
+    fn note_difference(&mut self, now: Instant, is_far: bool, pause: Span) -> bool {
+        if is_far {
+            return self.far_not_before <= now;
+        }
+        let first = self.differences.filter(|(_, last)| now.since(*last) <= pause).map_or(now, |(first, _)| first);
+        self.differences = Some((first, now));
+        now.since(first) >= pause
+    }
+
+    /// Notes that a walk with a peer begins.
+    fn note_walk(&mut self, now: Instant, is_far: bool, pause: Span) {
+        if is_far {
+            self.far_not_before = now + pause;
+        } else {
+            self.differences = None;
+        }
     }
 }
 
@@ -98,29 +135,52 @@ impl Rumors {
     #[inline(never)]
     fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: u32, (theirs, counter): (u16, u32)) {
         let (now, peer, settle) = (cx.now, members.peer_at(slot), members.settle_time());
-        // Shortly after this node's fingerprint has changed, it may differ from the peer's although neither node misses
-        // a rumor.
-        let is_stable = now.since(self.root_changed_at) >= settle * 2;
-        if !is_stable || self.walk.is_some() || now < self.walk_pace.not_before {
+        let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (self.origins.len() / ORIGINS_PER_INTERVAL);
+        let pause = pause.min(cx.params.rumor_retention / WALKS_IN_RETENTION).max(settle);
+        let (is_far, is_restless) = (members.is_far(slot), self.is_restless(cx, members));
+        let is_overdue = self.walk_pace.note_difference(now, is_far, pause);
+        if self.walk.is_some() {
             return;
         }
         let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
-        if cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
-            && members.may_begin_repair(cx, slot, RepairKind::RumorWalk)
-        {
-            cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
-            self.begin_rumor_walk(cx, members, slot);
+        let is_due = if is_restless {
+            is_overdue
+        } else {
+            self.walk_pace.not_before <= now && cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
+        };
+        if is_due && members.may_begin_repair(cx, slot, RepairKind::RumorWalk) {
+            if !is_restless {
+                cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
+            }
+            self.walk_pace.note_walk(now, is_far, pause);
+            self.begin_rumor_walk(cx, members, slot, is_restless);
         }
     }
 
-    /// Begins to request the digests of all origins from a member.
-    pub(super) fn begin_rumor_walk(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+    /// Whether the fingerprint of this node has changed so recently that it may differ from a peer's although neither
+    /// node misses a rumor.
+    fn is_restless(&self, cx: &Context, members: &Members) -> bool {
+        cx.now.since(self.root_changed_at) < members.settle_time() * 2
+    }
+
+    /// Begins to request the digests of all origins from a member. `is_restless` is set if the reason is a difference
+    /// while the fingerprint of this node changes.
+    pub(super) fn begin_rumor_walk(&mut self, cx: &mut Context, members: &Members, slot: u32, is_restless: bool) {
         debug_assert!(self.walk.is_none(), "one walk at a time");
         let boot = members.table.get(slot).boot;
         let nonce = cx.rng.next_u32();
         cx.counters.rumor_walks += 1;
         let start = NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 });
-        self.walk = Some(RumorWalk { peer: slot, boot, nonce, start, from: start, tries: 0, has_found_news: false });
+        self.walk = Some(RumorWalk {
+            peer: slot,
+            boot,
+            nonce,
+            start,
+            from: start,
+            tries: 0,
+            has_found_news: false,
+            is_restless,
+        });
         self.request_page(cx, members);
     }
 
@@ -154,11 +214,13 @@ impl Rumors {
         let now = cx.now;
         let Some(walk) = self.walk.take() else { return };
         cx.disarm(Timer::RumorWalk);
-        let settle = members.settle_time();
-        let pace = &mut self.walk_pace;
-        pace.useless_walks = if walk.has_found_news { 0 } else { (pace.useless_walks + 1).min(DOUBLINGS) };
-        let wait: Span = settle * (1 << pace.useless_walks);
-        pace.not_before = if is_complete { now + wait } else { now };
+        // Most walks find nothing while the fingerprint changes. They must not delay the next one after it has settled.
+        if !walk.is_restless {
+            let pace = &mut self.walk_pace;
+            pace.useless_walks = if walk.has_found_news { 0 } else { (pace.useless_walks + 1).min(DOUBLINGS) };
+            let wait: Span = members.settle_time() * (1 << pace.useless_walks);
+            pace.not_before = if is_complete { now + wait } else { now };
+        }
         if is_complete {
             self.starting = false;
         } else if self.starting {
@@ -236,6 +298,9 @@ impl Rumors {
         sender: Sender,
         page: &RumorPage<'_>,
     ) {
+        if cx.phase == Phase::Joined && !self.starting && self.is_restless(cx, members) {
+            self.repeat_digests_that_page_lacks(cx, page);
+        }
         let is_awaited = |walk: &RumorWalk| walk.nonce == page.nonce() && walk.from == page.first();
         if !self.walk.as_ref().is_some_and(is_awaited) {
             if cx.division.part.is_whole() {
@@ -261,6 +326,23 @@ impl Rumors {
             None => self.end_walk(cx, members, true),
         }
     }
+
+    /// Sends the digests of the settled origins again of which a page shows fewer rumors than this node has. This node
+    /// may be the only one that has them. While the fingerprints change, few of the others' walks would lead to it.
+    fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
+        let is_lacking = |origin: &u32| {
+            let record = self.origins.get(*origin);
+            let has_all = |digest: Digest| {
+                (digest.origin, digest.boot) == (record.id, record.boot)
+                    && digest.complete + u64::from(digest.ahead) >= record.window.complete()
+            };
+            let is_retained = cx.now < record.last_published + cx.params.rumor_retention;
+            record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
+        };
+        let mut lacking = ArrayVec::<u32, DIGESTS_IN_A_BURST>::new();
+        lacking.extend(self.origins.range(page.first(), page.last()).filter(is_lacking).take(DIGESTS_IN_A_BURST));
+        lacking.into_iter().for_each(|origin| self.repeat_digest(cx, origin));
+    }
 }
 
 #[cfg(test)]
@@ -281,7 +363,8 @@ mod tests {
         ] {
             let [start, from, last] = [start, from, last].map(NodeId::from_u64);
             let boot = BootId::from_u64(1);
-            let walk = RumorWalk { peer: 1, boot, nonce: 0, start, from, tries: 1, has_found_news: false };
+            let walk =
+                RumorWalk { peer: 1, boot, nonce: 0, start, from, tries: 1, has_found_news: false, is_restless: false };
             assert_eq!(walk.after(last), expected.map(NodeId::from_u64), "{walk:?} up to {last:?}");
         }
     }

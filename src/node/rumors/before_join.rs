@@ -1,0 +1,242 @@
+//! Finds out whether missing rumors were published before this node joined. Such rumors are not reported as lost.
+//!
+//! The walk of a new member (see `start`) shows only the rumors that one peer knows. The node may learn of older ones at
+//! any later time: a partition heals, or the node has founded a cluster and is then found by its former members. So
+//! before it gives up the first rumors of an origin, it asks how many the origin had published when this node joined.
+//! The origin knows that. Other members answer from the rumors that they still store.
+//!
+//! Earlier builds do not answer. For them, the node relies on the ages of the rumors that they can still supply.
+
+use core::num::NonZeroU64;
+
+use crate::error::DropReason;
+use crate::membership::LOCAL_SLOT;
+use crate::node::context::Context;
+use crate::node::extensions::rumor_start::{RawRumorStart, RawRumorStartRequest, StartRequest};
+use crate::node::members::Members;
+use crate::node::receive::Sender;
+use crate::node::rumors::Rumors;
+use crate::node::rumors::publish::payload_max;
+use crate::node::rumors::repair::waits_for;
+use crate::rumor::Origin;
+use crate::time::Instant;
+use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
+
+/// How long missing rumors wait for the answer of their origin before they may be given up, in settle times.
+const ANSWER_WAIT: u32 = 2;
+
+impl Rumors {
+    /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
+    /// after this node joined. Must be called before a gap opens.
+    #[inline]
+    pub(super) fn note_if_start_is_past(&mut self, origin: u32) {
+        let record = self.origins.get(origin);
+        // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
+        let is_past = || record.retained > 0 && self.joined_at.is_some_and(|at| at < record.last_published);
+        if !record.knows_start && !record.window.has_gap() && is_past() {
+            self.origins.get_mut(origin).knows_start = true;
+        }
+    }
+
+    /// Whether the missing rumors of an origin must not be given up yet, because they may be from before the join, and
+    /// an answer may still come.
+    pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+        let record = self.origins.get(origin);
+        let is_recent = |since| cx.now.since(since) < members.settle_time() * ANSWER_WAIT;
+        !record.knows_start && record.gap.is_none_or(|gap| is_recent(gap.since))
+    }
+
+    /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
+    /// the rumor must be left for a later request, because it would push missing rumors out of the window too early.
+    #[cold]
+    pub(super) fn admits_before_start_is_known(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+        (sequence, published_at): (u64, Instant),
+    ) -> bool {
+        self.note_if_start_is_past(origin);
+        let is_earlier = self.is_before_join(cx, published_at);
+        let record = self.origins.get_mut(origin);
+        if is_earlier {
+            record.maybe_before_join = record.maybe_before_join.max(sequence);
+        }
+        let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
+        if pushed_out <= record.window.complete().max(record.maybe_before_join) {
+            return true;
+        }
+        if self.awaits_start(cx, members, origin) {
+            self.origins.get_mut(origin).window.note_used(sequence);
+            self.note_origin_change(cx, members, origin);
+            return false;
+        }
+        self.end_wait_for_start(cx, members, origin);
+        true
+    }
+
+    /// Whether a rumor was published before this node joined. The time of a publication is an estimate, so a rumor from
+    /// the last gossip interval before the join counts as later. That does less harm than missing one from after it.
+    #[inline(always)]
+    pub(super) fn is_before_join(&self, cx: &Context, published_at: Instant) -> bool {
+        self.joined_at.is_none_or(|joined_at| published_at + cx.params.gossip_interval < joined_at)
+    }
+
+    /// Asks the member at `slot`, whose digest shows that it lacks the first missing rumor of an origin, which rumors
+    /// are from before the join. Asks the origin too, if it is up.
+    pub(super) fn ask_for_start(&self, cx: &mut Context, members: &Members, origin: u32, slot: u32, digest: &Digest) {
+        let record = self.origins.get(origin);
+        let supplied_after = digest.complete.checked_sub(u64::from(digest.kept)).filter(|_| digest.kept > 0);
+        let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
+        // If there is no room, the next digest causes another request.
+        let _queued = cx.try_push(members.outgoing(slot, request.into()));
+        let of_origin = members.table.find(record.id).filter(|other| *other != slot && *other != LOCAL_SLOT);
+        if let Some(receiver) = of_origin.filter(|_| self.is_up(cx, members, record)) {
+            let request = StartRequest { origin, receiver, supplied_after: None };
+            let _queued = cx.try_push(members.outgoing(receiver, request.into()));
+        }
+    }
+
+    /// Writes the question which rumors of an origin are from before the join. Also requests the first rumor that the
+    /// receiver can supply: its age may answer the question, even if the receiver runs an earlier build.
+    pub(in crate::node) fn write_start_request(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        request: &StartRequest,
+        writer: &mut Writer<'_>,
+    ) {
+        let (Some(record), Some(joined_at)) = (self.origins.at(request.origin), self.joined_at) else { return };
+        if let Some(base) = request.supplied_after {
+            let ids = RumorIds { origin: record.id, boot: record.boot, base: base.get(), which: 1 };
+            cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
+        }
+        let ago = cx.now.since(joined_at) + members.travel_time(request.receiver).unwrap_or_default();
+        let written = RawRumorStartRequest::new(record.id, record.boot, ago).write(writer);
+        debug_assert!(written, "the datagram is nearly empty");
+    }
+
+    /// Tells a member how many rumors an origin had published when that member joined, as far as this node knows.
+    pub(in crate::node) fn on_start_request(&self, cx: &mut Context, sender: Sender, request: &RawRumorStartRequest) {
+        let (id, boot) = request.origin();
+        if sender.slot.is_none() {
+            return cx.counters.count_drop(DropReason::UnknownSender);
+        }
+        let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
+        let at = cx.now - request.ago();
+        let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
+        let sequence = self.last_stored_before(origin, at).max(remembered);
+        if let Err(reason) = cx.answer(sender, request.answer(sequence).into()) {
+            cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Returns the sequence number of the last rumor of an origin in the store that was published before the time `at`,
+    /// or 0. The search may end at an earlier rumor if some in between are lost.
+    fn last_stored_before(&self, origin: u32, at: Instant) -> u64 {
+        let (mut low, mut high, mut found) = (1, self.origins.get(origin).window.complete(), 0);
+        while low <= high {
+            let middle = low + (high - low) / 2;
+            match self.store.find(origin, middle).map(|index| self.store.get(index).published_at < at) {
+                Some(true) => (found, low) = (middle, middle + 1),
+                Some(false) => high = middle - 1,
+                None => low = middle + 1,
+            }
+        }
+        found
+    }
+
+    /// Notes which rumors of an origin are from before the join. Only the answer of the origin itself is final.
+    pub(in crate::node) fn on_start_answer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        answer: &RawRumorStart,
+    ) {
+        let (id, boot) = answer.request().origin();
+        let (Some(slot), Some(joined_at)) = (sender.slot, self.joined_at) else { return };
+        let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
+        // If the request has waited on its way, the answer is about a later time than the join.
+        let delay = cx.now.since(joined_at).saturating_sub(answer.request().ago());
+        if delay > members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip) {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        let record = self.origins.get_mut(origin);
+        if !record.knows_start {
+            record.maybe_before_join = record.maybe_before_join.max(answer.sequence());
+            record.knows_start = (sender.id, sender.boot.tag()) == (id, boot);
+        }
+    }
+
+    /// Stops waiting for an answer, because missing rumors of an origin are given up now.
+    ///
+    /// If the origin is up and has not answered, it runs an earlier build. The rumors that it lacks are from before the
+    /// join if they have expired, and this node joined less than the retention time ago. They must have expired if
+    /// there are too few later rumors to have evicted them.
+    pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: u32) {
+        let (record, limits) = (self.origins.get(origin), &cx.params.limits);
+        let is_young = self.joined_at.is_some_and(|at| cx.now.since(at) < cx.params.rumor_retention);
+        let has_expired = |lacking_to: &u64| {
+            let later = record.window.highest().saturating_sub(*lacking_to);
+            let bytes = later.saturating_mul(payload_max(limits) as u64).saturating_add(self.store.bytes_used().into());
+            later + u64::from(self.store.len()) < u64::from(limits.rumors / 2)
+                && bytes < u64::from(limits.rumor_bytes / 2)
+        };
+        let is_silent = !record.knows_start && self.is_up(cx, members, record);
+        let before_join =
+            record.loss_reports.of_origin().filter(|to| is_silent && is_young && has_expired(to)).unwrap_or(0);
+        let record = self.origins.get_mut(origin);
+        record.maybe_before_join = record.maybe_before_join.max(before_join);
+        record.knows_start = true;
+    }
+
+    /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
+    /// published before this node joined.
+    pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+        if self.may_predate_join(cx, members, origin) {
+            let record = self.origins.get_mut(origin);
+            record.maybe_before_join = record.maybe_before_join.max(up_to);
+        }
+    }
+
+    /// Whether all rumors of an origin may have been published before this node joined.
+    ///
+    /// Once an origin has died or left, members stop sending digests of it when its last rumor is older than the
+    /// retention time. They do not all stop at the same moment. So a node may first learn of such an origin after it
+    /// has joined, from a member that still sends digests of it.
+    ///
+    /// The answer is no in these cases:
+    /// - A rumor has arrived that the origin published after this node joined.
+    /// - The origin may have been a member together with this node: see [`may_have_been_member`].
+    /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
+    ///   yet.
+    /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
+    ///   digests of origins that left before the join.
+    fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+        let now = cx.now;
+        let settle = members.settle_time();
+        let digests_end = cx.params.rumor_retention + settle;
+        let record = self.origins.get(origin);
+        let Some(gap) = record.gap else { return false };
+        let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
+        // `add_origin` has set the time of the last arrival to this distant past.
+        let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
+        let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
+        let missing_for_long = now.since(gap.since) >= settle;
+        all_are_old && joined_lately && missing_for_long && !may_have_been_member(members, record)
+    }
+}
+
+/// Whether the member table holds this instance of an origin, or may have held it.
+///
+/// If too many instances have left the table to remember them all, every instance of a known member is assumed to have
+/// been in it. It is better to report rumors from before the join as lost than to lose later ones silently.
+fn may_have_been_member(members: &Members, record: &Origin) -> bool {
+    let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
+    let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();
+    slot.is_some_and(|slot| members.table.get(slot).boot.tag() == record.boot)
+        || members.past_instances.contains(record.boot)
+        || members.past_instances.is_full() && is_known()
+}
