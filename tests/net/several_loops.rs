@@ -256,3 +256,29 @@ fn the_reader_of_joined_may_publish_at_once() {
         }
     }
 }
+
+#[test]
+fn no_loop_reports_losses_from_before_the_start() {
+    const RETENTION: Duration = Duration::from_secs(6);
+    let config = Config { rumor_retention: RETENTION, ..Config::new(Profile::Local) };
+    let params = Params::new(&config, &Limits::for_members(16)).expect("consistent");
+    let mut publishers: Vec<Handle> = Vec::new();
+    for name in ["anna", "bert", "carla"] {
+        let seeds: Vec<SocketAddr> = publishers.iter().take(1).map(Handle::addr).collect();
+        let publisher = start(name, loopback(), &seeds, params.clone(), 2);
+        assert!(publisher.wait_joined(PATIENCE));
+        publisher.publish(Topic::new("t"), Class::Urgent, b"before").expect("a member publishes");
+        publishers.push(publisher);
+    }
+    let late = start("late", loopback(), &[], params, 4);
+    late.subscribe(None, Order::Origin).expect("room");
+    // The rumors expire. After so long, only the answers of their origins show that they are older than the node.
+    std::thread::sleep(RETENTION + Duration::from_millis(200));
+    late.join(&[publishers[0].addr()]).expect("one seed");
+    until("it sees all", || late.members().iter().filter(|member| member.state.is_up()).count() == 4);
+    for publisher in &publishers {
+        let id = publisher.publish(Topic::new("t"), Class::Urgent, b"after").expect("a member publishes");
+        let heard = late.next_rumor(PATIENCE);
+        assert!(matches!(&heard, Some(Delivery::Rumor(rumor)) if rumor.id == id), "{heard:?}");
+    }
+}

@@ -24,6 +24,10 @@ use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
 /// How long missing rumors wait for the answer of their origin before they may be given up, in settle times.
 const ANSWER_WAIT: u32 = 2;
+/// If the origin is known to answer, they wait at least for the retention time divided by this number.
+const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
+/// The protocol version from which on members answer.
+const ANSWERS_VERSION: u8 = 4;
 
 impl Rumors {
     /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
@@ -42,8 +46,15 @@ impl Rumors {
     /// an answer may still come.
     pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: u32) -> bool {
         let record = self.origins.get(origin);
-        let is_recent = |since| cx.now.since(since) < members.settle_time() * ANSWER_WAIT;
-        !record.knows_start && record.gap.is_none_or(|gap| is_recent(gap.since))
+        if record.knows_start {
+            return false;
+        }
+        let mut wait = members.settle_time() * ANSWER_WAIT;
+        let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION;
+        if self.is_up(cx, members, record) && members.table.find(record.id).is_some_and(answers) {
+            wait = wait.max(cx.params.rumor_retention / CERTAIN_ANSWER_WAIT_PART);
+        }
+        record.gap.is_none_or(|gap| cx.now.since(gap.since) < wait)
     }
 
     /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
