@@ -144,7 +144,7 @@ pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
 pub use membership::{Capacity, JoinRefusal, TagKey, Tags, TagsError, ZoneTraffic};
 pub use merge_rule::MergeRule;
 pub use node::{
-    Coverage, Estimate, Identity, Input, MemberView, Node, Phase, Publication, SharedContribution, SharedOp,
+    Coverage, Estimate, Handover, Identity, Input, MemberView, Node, Phase, Publication, SharedContribution, SharedOp,
     SharedValue, SharedWrite, StateView, Transmit, Write, ZoneView, extensions,
 };
 pub use notice::Notice;

@@ -158,6 +158,12 @@ pub enum Notice {
         /// Whether a member remembers an earlier node with this id. Otherwise the id is evidently not random.
         reused: bool,
     },
+    /// This node has become [ready](crate::Node::is_ready) although no member has confirmed that it holds all keys. They
+    /// may not fit, or the members that have them may have gone. The node goes on comparing its keys with those of others.
+    StateIncomplete {
+        /// The time for which this node has waited.
+        waited: Span,
+    },
 }
 
 impl Notice {
@@ -192,6 +198,7 @@ impl Notice {
             Self::NotPinned { .. } => "not_pinned",
             Self::KeyAdopted { .. } => "key_adopted",
             Self::UnsafeBootId { .. } => "unsafe_boot_id",
+            Self::StateIncomplete { .. } => "state_incomplete",
         }
     }
 }

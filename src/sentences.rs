@@ -72,6 +72,7 @@ impl Notice {
             | Self::ZoneUnreachable { .. }
             | Self::ZoneReachable { .. }
             | Self::NotPinned { .. }
+            | Self::StateIncomplete { .. }
             | Self::Fence { valid: false } => Severity::Warn,
         }
     }
@@ -248,6 +249,12 @@ impl fmt::Display for Notice {
                 f.write_str("the fence is no longer valid: no majority of the voters has answered in time")
             }
             Self::Released(member) => write!(f, "{member} holds no fence any more, so others can take over its work"),
+            Self::StateIncomplete { waited } => write!(
+                f,
+                "ready after {} s, although no member has confirmed that this node holds all keys; check its limits and \
+                 the network before another member is stopped",
+                waited.as_millis() / 1_000
+            ),
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(
                 f,
                 "event loop {event_loop} runs on any core, because the system has refused to pin it (os error {code}); \

@@ -279,8 +279,17 @@ const char *bruit_error(void);
 // cannot start; bruit_error says why. End the node with bruit_free.
 bruit_node *bruit_start(const bruit_config *config);
 
-// Waits until the node is a member of the cluster. Before that, it refuses to publish and to write.
+// Waits until the node is a member of the cluster, and ready as for bruit_wait_ready. When the time is over, being a
+// member is enough. Before the node is a member, it refuses to publish and to write.
 bruit_status bruit_wait_joined(const bruit_node *node, int timeout_ms);
+
+// Waits until the node is a member that holds the keys of its cluster. A node that founds a cluster is ready after 3 s
+// with the default settings.
+bruit_status bruit_wait_ready(const bruit_node *node, int timeout_ms);
+
+// Makes the node send with this cluster label, and also accept a second one unless that is null. To change the label
+// of a running cluster, take each step at all members: (old, new), (new, old), (new, null).
+bruit_status bruit_set_cluster(const bruit_node *node, const char *label, const char *also_accepted);
 
 // Stores the next event, and its data with a zero byte at the end. Waits for it: a timeout of 0 does not wait, and a
 // negative one has no limit. The data may be null with size 0, and is then left out. Allocates no memory.

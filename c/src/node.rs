@@ -117,20 +117,52 @@ pub unsafe extern "C" fn bruit_start(config: *const bruit_config) -> *mut bruit_
     started.map_or(std::ptr::null_mut(), Box::into_raw)
 }
 
-/// Waits until the node is a member of the cluster. Before that, it refuses to publish and to write.
+/// Waits until the node is a member of the cluster, and ready as for bruit_wait_ready. When the time is over, being a
+/// member is enough. Before the node is a member, it refuses to publish and to write.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_wait_joined(node: *const bruit_node, timeout_ms: c_int) -> bruit_status {
     status(|| {
         // SAFETY: the caller passes null or a node.
         let node = unsafe { value("the node", node) }?;
-        if node.handle.wait_joined(duration(timeout_ms)) {
-            return Ok(());
-        }
-        Err(match node.handle.phase() {
-            Phase::Leaving | Phase::Left => fail(BRUIT_ENDED, "the node has left the cluster"),
-            _ if node.handle.wait_stopped(Duration::ZERO) => fail(BRUIT_ENDED, "the node has ended"),
-            Phase::Idle | Phase::Joining | Phase::Joined => fail(BRUIT_TIMEOUT, "the node has not joined in time"),
-        })
+        if node.handle.wait_joined(duration(timeout_ms)) { Ok(()) } else { Err(waited_in_vain(node)) }
+    })
+}
+
+/// Waits until the node is a member that holds the keys of its cluster. A node that founds a cluster is ready after 3 s
+/// with the default settings.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_wait_ready(node: *const bruit_node, timeout_ms: c_int) -> bruit_status {
+    status(|| {
+        // SAFETY: the caller passes null or a node.
+        let node = unsafe { value("the node", node) }?;
+        if node.handle.wait_ready(duration(timeout_ms)) { Ok(()) } else { Err(waited_in_vain(node)) }
+    })
+}
+
+/// Reports why a node has not joined, or is not ready.
+fn waited_in_vain(node: &bruit_node) -> bruit_status {
+    match node.handle.phase() {
+        Phase::Leaving | Phase::Left => fail(BRUIT_ENDED, "the node has left the cluster"),
+        _ if node.handle.wait_stopped(Duration::ZERO) => fail(BRUIT_ENDED, "the node has ended"),
+        Phase::Idle | Phase::Joining => fail(BRUIT_TIMEOUT, "the node has not joined in time"),
+        Phase::Joined => fail(BRUIT_TIMEOUT, "the node is a member, but has not become ready in time"),
+    }
+}
+
+/// Makes the node send with this cluster label, and also accept a second one unless that is null. To change the label
+/// of a running cluster, take each step at all members: (old, new), (new, old), (new, null).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_set_cluster(
+    node: *const bruit_node,
+    label: *const c_char,
+    also_accepted: *const c_char,
+) -> bruit_status {
+    status(|| {
+        // SAFETY: the caller passes null or a node, and null or a string for each label.
+        let (node, label, second) = unsafe {
+            (value("the node", node)?, text("the label", label)?, optional_text("the second label", also_accepted)?)
+        };
+        node.handle.set_cluster(label, second).map_err(not_done)
     })
 }
 

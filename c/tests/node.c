@@ -143,6 +143,8 @@ int main(void) {
     config.seeds = members[0].address;
     bruit_node *b = bruit_start(&config);
     CHECK(b != NULL && bruit_wait_joined(b, PATIENCE) == BRUIT_OK);
+    CHECK(bruit_wait_ready(b, PATIENCE) == BRUIT_OK && bruit_set_cluster(b, "default", "next") == BRUIT_OK);
+    FAILS(bruit_set_cluster(b, NULL, NULL), BRUIT_INVALID, "the label");
     event = expect(a, BRUIT_UP, NULL, 0);
     CHECK(strcmp(event.name, "b") == 0 && event.id == bruit_id("b"));
     CHECK(bruit_members(b, members, 1) == 2 && bruit_members(b, members, 2) == 2);

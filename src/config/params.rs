@@ -7,6 +7,7 @@ use super::{
     ZoneLinks,
 };
 use crate::error::{ConfigError, in_range};
+use crate::id::ClusterKey;
 use crate::limits::Limits;
 use crate::membership::{NEWEST_PROTOCOL, SENDS_MAX};
 use crate::rumor::Rule;
@@ -79,6 +80,8 @@ pub struct Params {
     pub(crate) zone_links: ZoneLinks,
     pub(crate) fence: Option<FenceParams>,
     pub(crate) sealing: Option<Sealing>,
+    /// The second cluster whose label the node accepts from its start on.
+    pub(crate) accepted_cluster: Option<ClusterKey>,
     /// The newest protocol version that the node speaks. Only the simulator lowers it, to play older members.
     pub(crate) newest_protocol: u8,
 }
@@ -192,6 +195,7 @@ impl Params {
             zone_links: ZoneLinks::default(),
             fence: None,
             sealing: None,
+            accepted_cluster: None,
             newest_protocol: NEWEST_PROTOCOL,
         })
     }
@@ -239,6 +243,13 @@ impl Params {
     #[must_use]
     pub const fn sealing(&self) -> Option<&Sealing> {
         self.sealing.as_ref()
+    }
+
+    /// Makes the node also accept datagrams with this label, while its cluster changes from one label to another. See
+    /// [`Node::set_cluster`](crate::Node::set_cluster).
+    #[must_use]
+    pub fn with_accepted_cluster(self, label: &str) -> Self {
+        Self { accepted_cluster: Some(ClusterKey::from_label(label)), ..self }
     }
 
     /// Sets how nodes of different zones exchange data.

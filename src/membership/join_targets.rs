@@ -133,6 +133,12 @@ impl JoinTargets {
         self.targets[..self.end].iter().position(|target| target.is_some_and(|target| target.addr == addr))
     }
 
+    /// Whether an address is that of a seed.
+    #[must_use]
+    pub fn is_seed(&self, addr: SocketAddr) -> bool {
+        self.iter().any(|target| target.addr == addr && target.kind == TargetKind::Seed)
+    }
+
     /// Returns the entry at an index.
     pub fn get_mut(&mut self, index: usize) -> Option<&mut JoinTarget> {
         self.targets.get_mut(index)?.as_mut()

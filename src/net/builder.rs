@@ -147,7 +147,8 @@ impl Builder {
     /// Sets whether the node leaves the cluster when its last [`Handle`] is dropped. Default: yes. Otherwise the node
     /// ends at once, and the other members take that for a crash.
     ///
-    /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 1 s. So the
+    /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 1 s. A node
+    /// with keys first [hands them over](Handle::hand_over) within that time, which takes a few round trips. So the
     /// process may exit right after it. To learn whether the others have heard of the departure, call
     /// [`Handle::shutdown`].
     pub fn leave_on_drop(mut self, leaves: bool) -> Self {

@@ -115,7 +115,7 @@ fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_k
         name: identity.name,
         id: identity.name.id(),
         boot: identity.boot,
-        cluster: identity.cluster.into(),
+        cluster: identity.cluster.to_owned().into(),
         zone: identity.zone.into(),
         local_addr: port.local_addr,
         recv_buffer: port.recv_buffer,

@@ -8,7 +8,7 @@ use core::fmt;
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, AtomicU8};
 use core::time::Duration;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 
 use arrayvec::ArrayVec;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError};
@@ -31,7 +31,7 @@ use super::waiting::take_within;
 use crate::class::Class;
 use crate::error::Refusal;
 use crate::event::Event;
-use crate::id::{BootId, Name, NodeId};
+use crate::id::{BootId, ClusterKey, Name, NodeId};
 use crate::id::{RumorId, Topic};
 use crate::node::{MemberView, Publication};
 use crate::notice::Notice;
@@ -222,7 +222,7 @@ impl Handle {
             name: fixed.name,
             id: fixed.id,
             boot: fixed.boot,
-            cluster: fixed.cluster.to_string(),
+            cluster: fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             zone: fixed.zone.to_string(),
             addr: shared.advertised.get(),
             local_addr: fixed.local_addr,
@@ -318,6 +318,28 @@ impl Handle {
         self.ask(Request::ForgetSilentSeeds)
     }
 
+    /// Stops treating these addresses as seeds; see [`Node::forget_seeds`](crate::Node::forget_seeds).
+    ///
+    /// # Errors
+    /// When the node is not a member, or the event loop does not accept or answer the request.
+    pub fn forget_seeds(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+        let mut parts = seeds.chunks(SEEDS_PER_COMMAND);
+        parts.try_for_each(|some| self.ask(Request::ForgetSeeds(some.iter().copied().collect())))
+    }
+
+    /// Makes the node send with the cluster label `label`, and also accept datagrams with the label `also_accepted`.
+    /// [`Node::set_cluster`](crate::Node::set_cluster) has the steps that change the label of a running cluster.
+    ///
+    /// # Errors
+    /// When an event loop does not accept or answer the request. Call this again then.
+    pub fn set_cluster(&self, label: &str, also_accepted: Option<&str>) -> Result<(), CommandError> {
+        // The lock also keeps two calls from reaching the event loops in different orders.
+        let mut shown = self.0.shared.fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        self.ask_all(&Request::SetCluster(ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label)))?;
+        label.clone_into(&mut shown);
+        Ok(())
+    }
+
     /// Changes the address that the node advertises, for example because the host has a new one. The node begins a new
     /// generation, as after a restart, and the other members see it come up at the new address; see
     /// [`Node::set_addr`](crate::Node::set_addr). The socket stays bound to the same address.
@@ -367,9 +389,12 @@ impl Handle {
     /// reports that it has left. The event loop keeps the node until [`Handle::stop`] or [`Handle::shutdown`], so that
     /// its counters stay readable. To leave and end the node in one call, use [`Handle::shutdown`] alone.
     ///
+    /// The node first [hands its keys over](Handle::hand_over), for at most half a second.
+    ///
     /// # Errors
     /// When the node refuses the request, or the loop does not accept or answer it.
     pub fn leave(&self) -> Result<(), CommandError> {
+        leaving::hand_over_briefly(&self.0.shared);
         self.ask(Request::Leave)
     }
 

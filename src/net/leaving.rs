@@ -2,9 +2,10 @@
 //!
 //! A handle tells the node to leave and then to end. The event loop goes on until enough members have acknowledged the
 //! farewell, or the time for that is over, and then removes the node. The caller need not wait for the end of the node.
+//! Before that, the node hands its keys over. This file also has the calls that wait until a node has joined.
 
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
-use core::sync::atomic::{AtomicBool, AtomicU32};
+use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -14,14 +15,25 @@ use super::endpoint::Endpoint;
 use super::handle::Handle;
 use super::shared::{Shared, wait};
 use crate::event::Event;
-use crate::node::{Input, Phase};
-use crate::time::Instant;
+use crate::node::{Handover, Input, Node, Phase};
+use crate::time::{Instant, Span};
 
 /// The longest time for which the drop of the last handle waits until the farewell is on its way. An event loop that is
 /// not busy takes microseconds. On a crowded machine, it may have to wait for a core.
 const FAREWELL_WITHIN: Duration = Duration::from_secs(1);
 /// The longest time for which [`Handle::shutdown`] waits for a node that it has stopped.
 const STOPPED_WITHIN: Duration = Duration::from_millis(100);
+
+/// The longest time for a handover if the caller names no limit.
+const HANDOVER_WITHIN: Duration = Duration::from_millis(500);
+/// The longest time for any handover.
+const HANDOVER_MAX: Duration = Duration::from_secs(3_600);
+
+/// The stages of a handover, as [`Departure`] stores them. Before the first one, it stores 0.
+const ASKED: u8 = 1;
+const RUNNING: u8 = 2;
+const DONE: u8 = 3;
+const FAILED: u8 = 4;
 
 /// How a node has ended, as [`Handle::shutdown`] reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -47,12 +59,27 @@ pub(super) struct Departure {
     told_to: AtomicBool,
     /// The number of members that have acknowledged the departure.
     acks: AtomicU32,
+    /// The stage of the last handover.
+    handover: AtomicU8,
+    /// The time limit of the last handover, in nanoseconds.
+    handover_within: AtomicU64,
 }
 
 impl Departure {
     /// Tells the node to leave and then to end. The caller then has to wake the event loop.
     pub(super) fn begin(&self) {
         self.told_to.store(true, SeqCst);
+    }
+
+    /// Notes the result of a handover that has ended.
+    pub(super) fn note_handover(&self, node: &Node) {
+        let result = match node.handover() {
+            None | Some(Handover::Running) => return,
+            Some(Handover::Done) => DONE,
+            Some(Handover::Failed) => FAILED,
+        };
+        // This fails if the result is stored already, or if a handle has asked for the next handover.
+        let _ = self.handover.compare_exchange(RUNNING, result, SeqCst, Relaxed);
     }
 
     /// Notes how many members have acknowledged the departure, if the event says so.
@@ -64,6 +91,16 @@ impl Departure {
 }
 
 impl Endpoint {
+    /// Makes the node hand its keys over, if a handle has asked for that.
+    pub(super) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
+        let departure = &self.shared.departure;
+        if departure.handover.load(Relaxed) == ASKED {
+            departure.handover.swap(RUNNING, SeqCst);
+            self.node.hand_over(now, Span::nanos(departure.handover_within.load(SeqCst)));
+            self.take_output(now, buffers);
+        }
+    }
+
     /// Makes the node leave, if a handle has told it to leave and then to end.
     pub(super) fn leave_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
         if !self.shared.departure.told_to.load(Relaxed) {
@@ -95,29 +132,55 @@ impl Handle {
         self.0.shared.vitals.phase()
     }
 
-    /// Waits until the node is a member, or until `timeout`. Returns whether it is one. Before that, the node refuses
-    /// to publish and to write.
+    /// Whether the node is a member that holds the keys of its cluster; see [`Node::is_ready`]. Does not wait.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        let shared = &*self.0.shared;
+        shared.vitals.is_ready() && shared.vitals.phase() == Phase::Joined && !shared.has_stopped()
+    }
+
+    /// Waits until the node is a member and [ready](Handle::is_ready), or until `timeout`. Returns whether it is a
+    /// member. Before that, the node refuses to publish and to write.
+    ///
+    /// A node that founds a cluster is a member at once, and ready after 3 s with the default settings.
     #[must_use]
     pub fn wait_joined(&self, timeout: Duration) -> bool {
+        let shared = &*self.0.shared;
+        self.wait_ready(timeout) || shared.vitals.phase_after_round() == Phase::Joined && !shared.has_stopped()
+    }
+
+    /// Waits until the node is [ready](Handle::is_ready), or until `timeout`. Returns whether it is.
+    #[must_use]
+    pub fn wait_ready(&self, timeout: Duration) -> bool {
         let shared = &*self.0.shared;
         wait(timeout, || match shared.vitals.phase_after_round() {
             // A node that has ended keeps its last phase, which may be `Joined`. So check first whether it has ended.
             _ if shared.has_stopped() => Some(false),
-            Phase::Joined => Some(true),
+            Phase::Joined => shared.vitals.is_ready().then_some(true),
             Phase::Leaving | Phase::Left => Some(false),
             Phase::Idle | Phase::Joining => None,
         })
         .unwrap_or(false)
     }
 
+    /// Waits until other members hold all keys that this node holds, or until `timeout`; see [`Node::hand_over`]. Returns
+    /// whether one does. Call this before [`Handle::stop`]. The calls that leave the cluster do it themselves.
+    #[must_use]
+    pub fn hand_over(&self, timeout: Duration) -> bool {
+        hand_over(&self.0.shared, timeout)
+    }
+
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended.
     ///
-    /// This takes about one round trip, and at most three gossip intervals. After the time `timeout`, the node ends
-    /// even if it has not left. All handles of the node stay valid: they return its last members and counters.
+    /// The node first [hands its keys over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
+    /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
+    /// left. All handles of the node stay valid: they return its last members and counters.
     pub fn shutdown(&self, timeout: Duration) -> Shutdown {
         let shared = &self.0.shared;
+        let began = std::time::Instant::now();
+        hand_over(shared, timeout / 2);
         ending::leave(shared);
-        if !shared.wait_stopped(timeout) {
+        if !shared.wait_stopped(timeout.saturating_sub(began.elapsed())) {
             ending::stop(shared);
             if !shared.wait_stopped(STOPPED_WITHIN) {
                 return Shutdown::Hangs;
@@ -130,11 +193,35 @@ impl Handle {
     }
 }
 
+/// Makes a node hand its keys over, and waits for the result, but not longer than `timeout`. Returns whether another
+/// member holds them.
+fn hand_over(shared: &Shared, timeout: Duration) -> bool {
+    let departure = &shared.departure;
+    departure.handover_within.store(Span::from(timeout.min(HANDOVER_MAX)).as_nanos(), SeqCst);
+    departure.handover.store(ASKED, SeqCst);
+    shared.wake();
+    let result = wait(timeout, || match departure.handover.load(SeqCst) {
+        DONE => Some(true),
+        FAILED => Some(false),
+        _ => shared.has_stopped().then_some(false),
+    });
+    result.unwrap_or(false)
+}
+
+/// Makes a node that is about to leave hand its keys over, unless the program has just tried that in vain.
+pub(super) fn hand_over_briefly(shared: &Shared) {
+    if shared.departure.handover.load(SeqCst) != FAILED {
+        hand_over(shared, HANDOVER_WITHIN);
+    }
+}
+
 /// Makes a node leave and then end, without waiting for the end. Returns when the farewell is on its way, so that the
 /// process may exit at once.
 pub(super) fn say_farewell(shared: &Arc<Shared>) {
+    let began = std::time::Instant::now();
+    hand_over_briefly(shared);
     ending::leave(shared);
-    wait(FAREWELL_WITHIN, || match shared.vitals.phase_after_round() {
+    wait(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
         Phase::Leaving | Phase::Left => Some(()),
         Phase::Idle | Phase::Joining | Phase::Joined => shared.has_stopped().then_some(()),
     });

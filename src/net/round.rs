@@ -23,6 +23,7 @@ use super::loop_group::GroupedLoop;
 use super::shared::{Command, Request};
 use super::state::Change;
 use super::system::Failure;
+use crate::error::Refusal;
 use crate::event::Event;
 use crate::node::{Input, Phase};
 use crate::time::{Instant, Span};
@@ -78,6 +79,7 @@ impl Endpoint {
             self.tick(now, buffers);
         }
         self.take_commands(now, buffers);
+        self.hand_over_if_told(now, buffers);
         self.leave_if_told(now, buffers);
         self.take_state_calls(now, buffers);
         let now = self.take_publications(now, buffers);
@@ -221,6 +223,13 @@ impl Endpoint {
             }
             Request::ForgetSilentSeeds => {
                 self.node.forget_silent_seeds(now);
+                return Ok(());
+            }
+            Request::ForgetSeeds(seeds) => {
+                return self.node.forget_seeds(seeds).then_some(()).ok_or(CommandError::Refused(Refusal::NotJoined));
+            }
+            Request::SetCluster(cluster, also_accepted) => {
+                self.node.set_cluster(now, *cluster, *also_accepted);
                 return Ok(());
             }
             Request::SetSealing(sealing) => {
@@ -458,6 +467,7 @@ impl Endpoint {
         let now = self.shared.now();
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
+        self.shared.departure.note_handover(&self.node);
         self.tell_others();
         self.traces.report_sums(now, &self.node, &self.io);
         if self.shared.board.refresh.is_asked() {

@@ -23,7 +23,7 @@ use super::stats_board::StatsBoard;
 use super::system::{self, Calls};
 use super::tags::NewTags;
 use super::waker::WakeHandle;
-use crate::id::{BootId, Name, NodeId};
+use crate::id::{BootId, ClusterKey, Name, NodeId};
 use crate::id::{RumorId, Topic};
 use crate::node::{Node, Phase};
 use crate::rumor::Order;
@@ -35,7 +35,6 @@ pub(super) const SEEDS_PER_COMMAND: usize = 16;
 
 /// A request of an embedder to the event loop.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "boxed seeds would be freed by the loop")]
 pub(super) enum Request {
     Join(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),
     Leave,
@@ -47,6 +46,9 @@ pub(super) enum Request {
     SetAddr(SocketAddr),
     SetTags(Arc<NewTags>),
     ForgetSilentSeeds,
+    ForgetSeeds(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),
+    /// Send with the label of the first cluster, and also accept that of the second.
+    SetCluster(ClusterKey, Option<ClusterKey>),
     /// Replace the keys with which the node encrypts datagrams. The handle has checked that the node has memory for
     /// them.
     SetSealing(Sealing),
@@ -59,13 +61,14 @@ pub(super) struct Command {
     pub reply: Sender<Result<(), CommandError>>,
 }
 
-/// The properties of a node that never change.
+/// The properties of a node that the event loop never changes.
 #[derive(Debug)]
 pub(super) struct Fixed {
     pub name: Name,
     pub id: NodeId,
     pub boot: BootId,
-    pub cluster: Box<str>,
+    /// The label of the cluster. Only handles take the lock.
+    pub cluster: Mutex<String>,
     pub zone: Box<str>,
     pub local_addr: SocketAddr,
     pub recv_buffer: usize,
@@ -237,6 +240,7 @@ pub(super) struct Vitals {
     /// Unlike the other values, the phase is also stored within a round, before an event is queued.
     phase: AtomicU8,
     phase_after_round: AtomicU8,
+    is_ready: AtomicBool,
     single: AtomicBool,
     /// The ids of two keys, or 0 for none.
     adopted_key: AtomicU8,
@@ -265,6 +269,7 @@ impl Vitals {
         self.store_keys(node);
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
+        self.is_ready.store(node.is_ready(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.round_at.store(now.as_nanos(), Release);
@@ -314,6 +319,10 @@ impl Vitals {
     /// Returns the phase at the end of the last round. The events of that round are queued, and its datagrams are sent.
     pub(super) fn phase_after_round(&self) -> Phase {
         load_phase(&self.phase_after_round)
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.is_ready.load(Acquire)
     }
 
     pub(super) fn io(&self) -> IoMode {

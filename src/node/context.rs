@@ -73,7 +73,7 @@ pub(super) struct Context {
     pub change_age: Histogram,
 }
 
-/// This node's identity, which never changes, and its packet counter.
+/// This node's identity and its packet counter.
 #[derive(Debug)]
 pub(super) struct Me {
     pub name: Name,
@@ -85,6 +85,8 @@ pub(super) struct Me {
     pub cluster: ClusterKey,
     /// The number of datagrams that this node has written.
     pub counter: u64,
+    /// The second cluster whose label this node accepts, while the label changes.
+    pub also_accepted: Option<ClusterKey>,
 }
 
 /// The requests of the component `States` to the component `Members`. The node carries them out as soon as its call

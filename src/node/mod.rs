@@ -10,6 +10,10 @@
 //! - `averaging`: averages and aggregates over the numbers of all members.
 //! - `fences`: shows whether this node belongs to the majority of the voters.
 //!
+//! Starting and stopping:
+//! - `readiness`: decides when a new member holds the state of its cluster.
+//! - `handover`: makes sure that others hold the state before this node stops.
+//!
 //! Receiving and sending:
 //! - `receive`: checks a datagram and passes each section to its component.
 //! - `short_path`: does the same with fewer instructions for the two most frequent datagrams.
@@ -19,6 +23,7 @@
 //! - `transmit`: writes a message as a datagram.
 //! - `packing`: fills the rest of each datagram with updates, rumors and state, and runs the gossip rounds.
 //! - `bridges`: sends this node's writes to the other zones.
+//! - `labels`: changes the label of the cluster.
 //! - `sealing`: encrypts and authenticates datagrams, if this node has keys.
 //!
 //! Shared by the components:
@@ -44,11 +49,14 @@ mod eager_peers;
 mod events;
 pub mod extensions;
 mod fences;
+mod handover;
 mod implausible;
+mod labels;
 mod members;
 mod messages;
 mod outbox;
 mod packing;
+mod readiness;
 mod receive;
 mod rumors;
 mod sealing;
@@ -64,6 +72,7 @@ use core::net::SocketAddr;
 use std::sync::Arc;
 
 pub use averaging::Estimate;
+pub use handover::Handover;
 #[cfg(feature = "plan")]
 pub(crate) use members::{ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
 pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
@@ -260,6 +269,9 @@ pub struct Node {
     averaging: averaging::Averaging,
     /// Finds out whether this node belongs to the majority of the voters. `None` if fences are not configured.
     fences: Option<fences::Fences>,
+    readiness: readiness::Readiness,
+    /// The last handover, if there was one.
+    handing: Option<handover::Handing>,
 }
 
 impl Node {
@@ -292,6 +304,7 @@ impl Node {
             cluster: ClusterKey::from_label(identity.cluster),
             started_at: now,
             counter: 0,
+            also_accepted: params.accepted_cluster,
         };
         let first_sequence = rng.next_u32();
         let secret = (rng.next_u64(), rng.next_u64());
@@ -303,7 +316,18 @@ impl Node {
         // Every tick uses the context. It is created last, so that its parts lie close together in memory.
         let cx = Context::new(params, me, rng, secret);
         let recent_receivers = outbox::RecentReceivers::new();
-        let mut node = Self { recent_receivers, stays_whole: false, members, cx, rumors, states, averaging, fences };
+        let mut node = Self {
+            recent_receivers,
+            stays_whole: false,
+            members,
+            cx,
+            rumors,
+            states,
+            averaging,
+            fences,
+            readiness: readiness::Readiness::default(),
+            handing: None,
+        };
         node.add_self(identity)?;
         node.cx.check_boot_id();
         Ok(node)

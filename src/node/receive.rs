@@ -118,7 +118,7 @@ impl Node {
             return Ok(());
         }
         let header = &datagram.header;
-        if header.cluster != self.cx.me.cluster.tag() {
+        if self.cx.me.accepted(header.cluster).is_none() {
             self.members.on_other_cluster(&mut self.cx, from, &datagram);
             return Err(DropReason::WrongCluster.into());
         }
@@ -150,6 +150,7 @@ impl Node {
         let header = &datagram.header;
         let receiver = match header.receiver {
             Some(short) if short != self.cx.me.boot.short() => {
+                self.note_being_sought();
                 self.members.answer_for_other_instance(&mut self.cx, from, datagram);
                 return Err(DropReason::OtherLife.into());
             }
@@ -158,7 +159,7 @@ impl Node {
         };
         let (mut sender, counter) = self.identify(from, datagram)?;
         let binding = Binding {
-            cluster: self.cx.me.cluster,
+            cluster: self.cx.me.accepted(header.cluster).ok_or(DropReason::WrongCluster)?,
             sender: sender.boot,
             receiver,
             counter_high: (counter >> 32) as u32,
@@ -187,6 +188,8 @@ impl Node {
         }
         if let Some(slot) = sender.slot {
             self.note_verified(slot, &sender, counter, datagram.len());
+        } else if self.members.may_be_of_other_cluster(&mut self.cx, &sender, receiver.is_some(), sections) {
+            return Err(DropReason::UnknownSender.into());
         }
         if let Some(slot) = sender.slot.filter(|_| !self.cx.division.only_rumors) {
             if self.dispatch_lone_section(&sender, sections) {
@@ -291,6 +294,10 @@ impl Node {
             // The member table holds another instance of the sender. The datagram is from an earlier instance, or from
             // a new one that wrongly assumes that this node knows it.
             self.members.send_whois(&mut self.cx, from, datagram);
+            if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
+                // Another instance asks who this node is, so the member may have restarted and know nobody.
+                self.members.greet_successor(&mut self.cx, slot);
+            }
             return Err(DropReason::SenderOtherLife);
         }
         let counter = member.whole_counter(header.counter);
@@ -438,7 +445,7 @@ impl Node {
                 self.serve_state_requests();
             }
             Section::Survey(raw) => self.states.on_survey_request(&mut self.cx, *sender, raw),
-            Section::Surveyed(raw) => self.states.on_surveyed(&mut self.cx, *sender, raw),
+            Section::Surveyed(raw) => self.states.on_surveyed(&mut self.cx, &self.members, *sender, raw),
             Section::Averages(flows) => self.averaging.on_averages(&mut self.cx, &self.members, *sender, &flows),
             // A section of an unknown kind may be an extension. Extensions are processed later, after all other
             // sections.

@@ -90,14 +90,18 @@ pub(super) enum Timer {
     Zones,
     /// Probe the predecessor in the ring of members, if no ping from it has arrived for a while.
     Predecessor,
+    /// Send hellos to the addresses of members that have just gone.
+    Greet,
+    /// Take the next step towards being ready, or of handing the replicated state over before this node stops.
+    StateCheck,
 }
 
 /// The number of timers whose key does not depend on the limits of the node. They have the lowest keys.
-const FIXED: u32 = 23;
+const FIXED: u32 = 25;
 
 const _: () = {
     let keys = TimerKeys { probes: FIXED, relays: FIXED, suspicions: FIXED, forget: FIXED };
-    assert!(keys.key(Timer::Predecessor) + 1 == FIXED, "all other keys follow the fixed ones");
+    assert!(keys.key(Timer::StateCheck) + 1 == FIXED, "all other keys follow the fixed ones");
 };
 
 impl TimerKeys {
@@ -139,6 +143,8 @@ impl TimerKeys {
             Timer::Release => 20,
             Timer::Zones => 21,
             Timer::Predecessor => 22,
+            Timer::Greet => 23,
+            Timer::StateCheck => 24,
             Timer::ProbeInFlight(index) => self.probes + index,
             Timer::Relay(index) => self.relays + index,
             // Suspicion records are numbered from 1 on.
@@ -173,6 +179,8 @@ impl TimerKeys {
             20 => Timer::Release,
             21 => Timer::Zones,
             22 => Timer::Predecessor,
+            23 => Timer::Greet,
+            24 => Timer::StateCheck,
             key if key < self.relays => Timer::ProbeInFlight(key - self.probes),
             key if key < self.suspicions => Timer::Relay(key - self.relays),
             key => match NonZeroU16::new((key - self.suspicions + 1) as u16) {
@@ -231,6 +239,8 @@ impl Node {
             Timer::Gossip => self.on_gossip_timer(),
             Timer::Settle => self.members.on_settle_timer(&mut self.cx),
             Timer::Reconnect => self.members.on_reconnect_timer(&mut self.cx),
+            Timer::Greet => self.members.on_greet_timer(&mut self.cx),
+            Timer::StateCheck => self.on_state_check_timer(),
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
             Timer::CatchUp => self.members.on_catch_up_timer(&mut self.cx),

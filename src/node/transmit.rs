@@ -9,7 +9,7 @@ use crate::membership::nonce::{self, Nonce};
 use crate::node::Node;
 use crate::node::Transmit;
 use crate::node::context::Context;
-use crate::node::members::Members;
+use crate::node::members::{Members, SHOWS_STATE_VERSION};
 use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
 use crate::seal::Key;
@@ -200,8 +200,17 @@ impl Node {
             counter: counter as u32,
             membership: membership as u32,
             rumors: Header::part(self.rumors.root(), counter as u32),
-            state: Header::part(state, counter as u32),
+            state: Header::part(state, counter as u32).max(u16::from(self.shows_state(message))),
         }
+    }
+
+    /// Whether the header must not have 0 as its state, which tells a joining node that there is nothing to copy. The
+    /// fingerprint alone may be 0 although there are entries, since it does not include young ones.
+    #[inline(always)]
+    fn shows_state(&self, message: Message) -> bool {
+        matches!(message, Message::Pages { .. })
+            && self.states.store.len() > 0
+            && self.cx.params.newest_protocol >= SHOWS_STATE_VERSION
     }
 
     /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is

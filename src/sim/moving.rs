@@ -9,10 +9,11 @@ use super::host::{Death, HostId};
 use super::observe::Observer;
 use super::world::World;
 use crate::error::ConfigError;
+use crate::id::ClusterKey;
 use crate::membership::TagsError;
 use crate::node::Input;
 use crate::notice::Notice;
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 
 impl<O: Observer> World<O> {
     /// Gives a host another address, as a new DHCP lease does. Its process continues and is not informed of the change.
@@ -62,6 +63,29 @@ impl<O: Observer> World<O> {
         node.set_tags(local, tags.iter().copied())?;
         self.announce_profile(host);
         Ok(())
+    }
+
+    /// Changes the labels of a node; see [`Node::set_cluster`](crate::Node::set_cluster). The host keeps `label` when it
+    /// restarts.
+    ///
+    /// # Panics
+    /// If the process is down.
+    pub fn set_cluster(&mut self, host: HostId, label: &str, also_accepted: Option<&str>) {
+        let local = self.hosts[host.index()].clock_time(self.now());
+        label.clone_into(&mut self.hosts[host.index()].spec.cluster);
+        let node = self.hosts[host.index()].node.as_mut().expect("the process is not down");
+        node.set_cluster(local, ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label));
+        self.erased().drive(host, Input::Tick).expect("a tick is never refused");
+    }
+
+    /// Makes a node begin to hand its keys over; see [`Node::hand_over`](crate::Node::hand_over).
+    ///
+    /// # Panics
+    /// If the process is down.
+    pub fn hand_over(&mut self, host: HostId, within: Span) {
+        let local = self.hosts[host.index()].clock_time(self.now());
+        self.hosts[host.index()].node.as_mut().expect("the process is not down").hand_over(local, within);
+        self.erased().drive(host, Input::Tick).expect("a tick is never refused");
     }
 
     /// Tells the observer that a node's profile has changed, and lets the node announce the change.

@@ -18,7 +18,7 @@ use crate::id::Incarnation;
 pub struct Hello {
     /// A random number that the answer (a cookie section) repeats.
     pub nonce: u64,
-    /// The sender's incarnation; zero if it has none yet.
+    /// The sender's incarnation; zero if it has none yet, or if it is a member that looks for a lost one.
     pub incarnation: Incarnation,
     /// The time in milliseconds for which the sender has been running. If two processes have the same name, and both or
     /// neither are members, the one that has been running for longer keeps the name.

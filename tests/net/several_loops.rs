@@ -282,3 +282,18 @@ fn no_loop_reports_losses_from_before_the_start() {
         assert!(matches!(&heard, Some(Delivery::Rumor(rumor)) if rumor.id == id), "{heard:?}");
     }
 }
+
+#[test]
+fn all_event_loops_take_a_new_label() {
+    let nodes = cluster(true, &[3, 2, 1]);
+    for (label, also_accepted) in [("several_loops", Some("new")), ("new", Some("several_loops")), ("new", None)] {
+        nodes.iter().for_each(|node| node.set_cluster(label, also_accepted).expect("it runs"));
+    }
+    for node in &nodes {
+        assert_eq!(node.info().cluster, "new");
+        for sequence in 1..=RUMORS {
+            node.publish(Topic::from_u64(1), Class::Urgent, &sequence.to_le_bytes()).expect("room");
+        }
+    }
+    nodes.iter().for_each(|node| read_all(node, 2));
+}

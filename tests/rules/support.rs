@@ -1,5 +1,6 @@
 //! Functions that several tests use: they start clusters, count events on all nodes, and forge datagrams.
 
+use bruit::seal::{Key, Keyring, Sealing};
 use bruit::sim::{HostId, Spec, World};
 use bruit::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer};
 use bruit::{BootId, ClusterKey, Config, Counters, Event, Incarnation, Limits, NodeId, Params, Profile, Span};
@@ -146,4 +147,10 @@ pub fn table(world: &World, host: HostId) -> Vec<String> {
 /// Returns the incarnation of `member` that the node on `host` knows.
 pub fn incarnation_at(world: &World, host: HostId, member: NodeId) -> Option<Incarnation> {
     world.node(host)?.member(member).map(|m| m.incarnation)
+}
+
+/// Returns the parameters with a key, if `is_sealed` is set. All nodes get the same key.
+pub fn sealed_if(is_sealed: bool, params: Params) -> Params {
+    let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
+    if is_sealed { params.with_sealing(Sealing::new(keys)).expect("rumors are short enough") } else { params }
 }

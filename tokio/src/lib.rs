@@ -128,7 +128,8 @@ impl Node {
         }
     }
 
-    /// Waits until the node is a member. Before that, it refuses to publish and to write. Returns `false` if it leaves
+    /// Waits until the node is a member, and [ready](Handle::is_ready). Before it is a member, it refuses to publish and to
+    /// write. Returns `false` if it leaves
     /// or ends instead. To limit the time, use `tokio::time::timeout`.
     ///
     /// # Panics
@@ -139,9 +140,9 @@ impl Node {
             match self.handle.phase() {
                 // Check first whether the node has ended, because its phase does not show that.
                 _ if self.handle.wait_stopped(Duration::ZERO) => return false,
-                Phase::Joined => return true,
+                Phase::Joined if self.handle.is_ready() => return true,
                 Phase::Leaving | Phase::Left => return false,
-                Phase::Idle | Phase::Joining => {}
+                Phase::Idle | Phase::Joining | Phase::Joined => {}
             }
             sleep(pause).await;
             pause = (2 * pause).min(Duration::from_millis(50));

@@ -194,6 +194,7 @@ impl Members {
         // Do not call `forget`, which would also make this node ignore later claims about the member's present
         // generation. The member may well come back in the same generation.
         let forgotten = self.member_ref(cx, last);
+        self.greetings.end(forgotten.id, forgotten.addr);
         self.free_slot(cx, last);
         debug_assert_ne!(self.table.missing_capacity(0), Some(Capacity::Members), "the newcomer gets the slot");
         cx.emit(Event::Forgotten(forgotten));

@@ -2,6 +2,8 @@
 
 use core::net::SocketAddr;
 
+use arrayvec::ArrayVec;
+
 use crate::membership::LOCAL_SLOT;
 use crate::node::Phase;
 use crate::node::context::Context;
@@ -10,6 +12,25 @@ use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
 use crate::node::receive::Sender;
 use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
+
+/// The number of earlier instances of its own name that a node remembers.
+const PREDECESSORS_MAX: usize = 4;
+
+/// The short boot ids of the instances that had this node's name in its cluster, the latest last.
+#[derive(Debug, Default)]
+pub(in crate::node) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
+
+impl Predecessors {
+    /// Notes an instance that a member holds under this node's name.
+    pub(in crate::node) fn note(&mut self, cx: &Context, boot: u16) {
+        if boot != cx.me.boot.short() && !self.0.contains(&boot) {
+            if self.0.is_full() {
+                self.0.remove(0);
+            }
+            self.0.push(boot);
+        }
+    }
+}
 
 impl Members {
     /// Asks the sender of a datagram to introduce itself, because this node cannot decode the datagram.
@@ -69,7 +90,9 @@ impl Members {
     ///
     /// When all nodes restart at once, each of them only knows the former instances of the others. Without this answer,
     /// no update would reach any of them. If this node knows the sender's present instance, it pings the sender.
-    /// Otherwise it sends an introduction, provided that the introduction is not longer than the datagram.
+    /// If the datagram is for a predecessor of this node, it sends an introduction, provided that this is not longer
+    /// than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
+    /// asked who it is, which makes it look for its member if that has this node's name.
     #[cold]
     pub(in crate::node) fn answer_for_other_instance(
         &mut self,
@@ -78,10 +101,17 @@ impl Members {
         datagram: &Datagram<'_>,
     ) {
         let header = &datagram.header;
-        if cx.phase != Phase::Joined || header.sender == cx.me.id || !cx.admit_stranger(from) {
+        if cx.phase != Phase::Joined || header.sender == cx.me.id {
             return;
         }
         let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
+        if known.is_none() && !header.receiver.is_some_and(|boot| self.join.predecessors.0.contains(&boot)) {
+            self.send_whois(cx, from, datagram);
+            return;
+        }
+        if !cx.admit_stranger(from) {
+            return;
+        }
         if let Some(slot) = known {
             self.introduce_to(cx, slot);
             return;

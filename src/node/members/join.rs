@@ -262,7 +262,8 @@ impl Members {
     pub(in crate::node) fn on_own_datagram(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let now = cx.now;
         let Some((_, counter_high)) = datagram.header.intro else { return };
-        let binding = Binding { cluster: cx.me.cluster, sender: cx.me.boot, receiver: None, counter_high };
+        let Some(cluster) = cx.me.accepted(datagram.header.cluster) else { return };
+        let binding = Binding { cluster, sender: cx.me.boot, receiver: None, counter_high };
         cx.read_sections(datagram, &binding, |sections| {
             for section in sections {
                 let Section::Hello(raw) = section else { continue };
@@ -290,6 +291,7 @@ impl Members {
     fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
         let Some(held) = cookie.held.filter(|_| cx.phase == Phase::Joining) else { return };
         self.note_held(cx, held.incarnation);
+        self.join.predecessors.note(cx, held.boot.short());
         let elsewhere = held.addr.filter(|addr| held.state.is_up() && *addr != self.table.addr(LOCAL_SLOT));
         if let Some(addr) = elsewhere.filter(|_| held.boot != cx.me.boot) {
             self.join.namesake = Some((addr, held.boot));
@@ -363,6 +365,18 @@ impl Node {
         }
     }
 
+    /// Stops treating these addresses as seeds, for example because the name of a seed does not resolve to them any more.
+    /// A seed leads into whichever cluster with this label answers there, so a stale one can merge two clusters.
+    ///
+    /// A joining node keeps its seeds, because it would found a cluster without any. Returns whether they are forgotten.
+    pub fn forget_seeds(&mut self, seeds: &[SocketAddr]) -> bool {
+        let is_member = self.cx.is_member();
+        if is_member {
+            self.members.join.targets.retain(|target| target.kind != TargetKind::Seed || !seeds.contains(&target.addr));
+        }
+        is_member
+    }
+
     /// Founds a cluster if this is permitted at once, and otherwise sends the first hellos.
     pub(in crate::node) fn start_joining(&mut self) {
         debug_assert_eq!(self.cx.phase, Phase::Joining);
@@ -373,7 +387,7 @@ impl Node {
         self.members.join.hello_rounds = 0;
         self.cx.arm(Timer::Join, now);
         if self.members.may_found(&self.cx) {
-            self.become_member();
+            self.found_cluster();
         } else {
             self.send_hellos();
         }
@@ -422,7 +436,7 @@ impl Node {
             self.members.join.note_other_joiner(None);
         }
         if self.members.may_found(&self.cx) {
-            self.become_member();
+            self.found_cluster();
             return;
         }
         self.members.report_silent_seeds(&mut self.cx);
@@ -447,6 +461,7 @@ impl Node {
     /// Answers a hello with a cookie, which says whether the sender can join through this node.
     pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
         let now = self.cx.now;
+        self.note_greeting(sender, &hello);
         let missing = self.members.missing_capacity_for(sender);
         let status = match self.cx.phase {
             _ if sender.id == self.cx.me.id => match self.on_hello_of_namesake(sender, &hello) {
@@ -491,7 +506,9 @@ impl Node {
             return;
         }
         if self.members.join.walk().is_some_and(|walk| walk.next_nonce == Some(cookie.nonce)) {
-            self.members.note_held_by(&mut self.cx, &cookie);
+            if sender.slot.is_some() {
+                self.members.note_held_by(&mut self.cx, &cookie);
+            }
             self.members.continue_walk_at(&mut self.cx, sender, &cookie);
             return;
         }
@@ -506,11 +523,16 @@ impl Node {
         target.answer = Some((id, now, cookie.status));
         target.unopened_at = None;
         target.leads_back = LeadsBack::No;
+        let is_up = sender.slot.is_some_and(|slot| self.members.table.get(slot).state.is_up());
+        if is_up {
+            self.members.greetings.end(id, target.addr);
+        }
         target.wanted &= match cookie.status {
-            SeedStatus::Joined => sender.slot.is_none_or(|slot| !self.members.table.get(slot).state.is_up()),
+            SeedStatus::Joined => !is_up,
             SeedStatus::Joining => true,
             SeedStatus::Full | SeedStatus::Taken => false,
         };
+        self.hurry_handover();
         if self.cx.phase == Phase::Joining {
             self.members.reachability.note_observed_addr(self.members.table.addr(LOCAL_SLOT), cookie.observed);
         }
@@ -531,6 +553,12 @@ impl Node {
             SeedStatus::Joining => self.members.note_other_joiner(&mut self.cx),
             SeedStatus::Full | SeedStatus::Taken => {}
         }
+    }
+
+    /// Makes this node the first member of a cluster.
+    fn found_cluster(&mut self) {
+        self.readiness.witness = None;
+        self.become_member();
     }
 
     /// Makes this node a member, and announces it to the others. Its new generation is one above the highest generation
@@ -580,6 +608,7 @@ impl Node {
                 self.members.join.targets.get_mut(index).and_then(|target| Some((target.answer?.0, target.addr)));
             answered.into_iter().for_each(|(id, addr)| self.members.send_introduction(&mut self.cx, id, addr));
         }
+        self.begin_getting_ready();
         self.cx.emit(Event::Joined { members: self.members.up_count() });
     }
 }

@@ -19,6 +19,8 @@ use crate::wire::{Cookie, RawPage, SeedStatus};
 const HALF_FROM_ONE_IN: u32 = 8;
 /// A node whose table had no room for any member tries to join again after this many hello intervals.
 const NO_ROOM_WAIT: u32 = 600;
+/// The protocol version from which on the header of a page has 0 as its state only if the sender holds no entries.
+pub(in crate::node) const SHOWS_STATE_VERSION: u8 = 4;
 
 impl Members {
     /// Whether so many members are down that they may be the other half of a partitioned cluster.
@@ -92,16 +94,19 @@ impl Members {
     }
 
     /// Handles the answer to the hello that `ask_other_member` has sent. If the sender is a member, this node fetches
-    /// the remaining pages of the member list from it.
+    /// the remaining pages of the member list from it. An instance that is not on the list so far may belong to another
+    /// cluster.
     pub(in crate::node) fn continue_walk_at(&mut self, cx: &mut Context, sender: Sender, cookie: &Cookie) {
         let Some(mut walk) = self.join.take_walk() else { return };
         match cookie.status {
-            SeedStatus::Joined | SeedStatus::Full => {
+            SeedStatus::Joined | SeedStatus::Full if sender.slot.is_some() => {
                 walk.continue_at((sender.id, sender.boot, sender.addr), cookie.nonce, cookie.cookie);
                 walk.note_request();
                 self.request_pages(cx, walk);
             }
-            SeedStatus::Joining | SeedStatus::Taken => self.continue_walk_here(cx, walk),
+            SeedStatus::Joined | SeedStatus::Full | SeedStatus::Joining | SeedStatus::Taken => {
+                self.continue_walk_here(cx, walk)
+            }
         }
     }
 
@@ -195,13 +200,21 @@ impl Node {
     fn end_walk(&mut self, walk: MemberListWalk) {
         let now = self.cx.now;
         self.members.join.step = JoinStep::HELLOS;
+        if self.cx.phase == Phase::Joining {
+            self.readiness.witness = Some(walk.peer.0);
+        }
         match self.cx.phase {
             Phase::Joining if self.members.join.cluster_has_state && self.members.roster.up_len() > 0 => {
                 self.cx.disarm(Timer::Join);
                 self.states.begin_state_walk(&mut self.cx, (walk.peer.1, walk.peer.2), walk.cookie);
             }
-            Phase::Joining => self.finish_joining(),
+            Phase::Joining => {
+                let supplier = self.members.table.find(walk.peer.0).map(|slot| self.members.table.get(slot));
+                self.states.is_copy_complete = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
+                self.finish_joining();
+            }
             Phase::Joined => {
+                self.note_witness(walk.peer.0);
                 // The member that sent the pages may not know this node. A ping introduces this node to it.
                 let slot = self.members.table.find(walk.peer.0);
                 slot.into_iter().for_each(|slot| self.members.probe(&mut self.cx, slot));

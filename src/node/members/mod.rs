@@ -8,6 +8,7 @@
 //! - `join_walk`: fetches the list of all members page by page.
 //! - `pages`: sends these pages.
 //! - `unopened`: notices that the cluster exists although this node cannot open its datagrams.
+//! - `other_clusters`: ignores nodes of other clusters that answer at the addresses of lost members.
 //! - `name_conflicts`: decides which of two live nodes keeps a name.
 //! - `admission`: leaves again if the other members have no slot for this node.
 //! - `leave`: leaves the cluster, and removes dead members on command.
@@ -48,6 +49,7 @@ mod join;
 mod join_walk;
 mod leave;
 mod name_conflicts;
+mod other_clusters;
 mod own_tags;
 mod pages;
 mod path_mtu;
@@ -63,6 +65,7 @@ mod write_messages;
 mod zones;
 
 pub(in crate::node) use anti_entropy::{Repair, listing_room};
+pub(in crate::node) use join_walk::SHOWS_STATE_VERSION;
 pub(in crate::node) use path_mtu::EMPTY_PART;
 #[cfg(feature = "plan")]
 pub(crate) use ring_watch::RANDOM_ONE_IN;
@@ -78,8 +81,9 @@ use crate::bounded::SlotSet;
 use crate::config::Params;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::membership::{
-    CookieIssuer, Fingerprint, ForgottenMembers, Health, JoinTargets, LOCAL_SLOT, MemberListWalk, PastInstances, Paths,
-    PingMargin, ProbePhase, Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue, Zones,
+    CookieIssuer, Fingerprint, ForgottenMembers, Greetings, Health, JoinTargets, LOCAL_SLOT, MemberListWalk,
+    PastInstances, Paths, PingMargin, ProbePhase, Probes, Relays, Roster, Spread, Suspicions, Table, UpdateQueue,
+    Zones,
 };
 use crate::node::changes::Changes;
 use crate::node::members::updates::ClusterTiming;
@@ -146,6 +150,8 @@ pub(in crate::node) struct Members {
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
+    /// The addresses of members that have just gone.
+    pub greetings: Greetings,
     pub past_instances: PastInstances,
     pub zones: Zones,
 }
@@ -176,6 +182,8 @@ pub(in crate::node) struct Joining {
     pub cluster_has_state: bool,
     /// The time from which on all members should know that this node is a member.
     pub known_from: Instant,
+    pub predecessors: introductions::Predecessors,
+    pub successors: other_clusters::Successors,
 }
 
 /// The present step of joining. A node that is a member already takes the same steps to find the other half of a
@@ -228,6 +236,7 @@ impl Members {
             gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
             fingerprint: Fingerprint::new(members),
             forgotten: ForgottenMembers::new(limits.book as usize),
+            greetings: Greetings::default(),
             past_instances: PastInstances::default(),
             join,
             unopened: Unopened::default(),
@@ -331,6 +340,8 @@ impl Joining {
             known_from: now,
             reported_conflict: None,
             cluster_has_state: false,
+            predecessors: introductions::Predecessors::default(),
+            successors: other_clusters::Successors::default(),
         }
     }
 }

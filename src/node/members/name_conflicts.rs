@@ -13,11 +13,14 @@ use crate::node::{Node, Phase};
 use crate::wire::{Hello, SeedStatus};
 
 impl Members {
-    /// Returns a hello that contains this node's own incarnation and uptime.
+    /// Returns a hello that contains this node's own incarnation and uptime. A hello for a lost member has no
+    /// incarnation, and so does not claim this node's name: a namesake at that address may belong to another cluster.
     pub(in crate::node) fn own_hello(&self, cx: &Context, nonce: u64) -> Hello {
+        let is_for_lost =
+            self.join.targets.iter().any(|target| target.nonce == nonce && target.kind == TargetKind::Lost);
         Hello {
             nonce,
-            incarnation: self.table.get(LOCAL_SLOT).incarnation,
+            incarnation: if is_for_lost { Incarnation::default() } else { self.table.get(LOCAL_SLOT).incarnation },
             uptime_ms: cx.uptime().as_millis(),
             joined: cx.phase == Phase::Joined,
         }
@@ -52,6 +55,9 @@ impl Node {
     /// Handles a hello from a live node with this node's own name, and decides which of the two keeps it. Returns the
     /// status to answer with, or `None` for no answer.
     pub(in crate::node) fn on_hello_of_namesake(&mut self, sender: Sender, hello: &Hello) -> Option<SeedStatus> {
+        if hello.joined && hello.incarnation == Incarnation::default() {
+            return None;
+        }
         let own = self.members.own_hello(&self.cx, hello.nonce);
         let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
         let status = match self.cx.phase {

@@ -1,10 +1,13 @@
 //! Tries to reach dead members, forgotten members and seeds, in turn. The attempts never end (rule R17 in
 //! `docs/rules.md`). Their rate is low and does not depend on the size of the cluster.
+//!
+//! The last few members that have gone are also greeted by a schedule of their own (`Greetings`). A restarted founder
+//! relies on this: a missing seed gets a hello in every `revive_interval`, however long it has been away.
 
 use core::net::SocketAddr;
 
 use crate::id::Incarnation;
-use crate::membership::TargetKind;
+use crate::membership::{Greeting, TargetKind};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -16,8 +19,85 @@ use crate::wire::{Profile, State};
 /// A node regularly tries to reach missing nodes. While none is missing, or while the member table has no room for
 /// another member, the interval between two attempts is this many times longer.
 const IDLE_FACTOR: u32 = 8;
+/// About this many members of a cluster greet an address in each round, so that a large one does not flood it.
+const GREETERS: u32 = 3;
 
 impl Members {
+    /// Begins to greet the address of a member that has just died or left.
+    pub(super) fn greet_gone_member(&mut self, cx: &mut Context, slot: u32) {
+        self.begin_greeting(cx, slot, true);
+    }
+
+    /// Begins to greet the address of a member that is up, because another instance with its name has sent a datagram.
+    #[cold]
+    pub(in crate::node) fn greet_successor(&mut self, cx: &mut Context, slot: u32) {
+        if self.roster.is_up(slot) && self.greetings.at(self.table.addr(slot)).is_none() {
+            self.begin_greeting(cx, slot, false);
+        }
+    }
+
+    fn begin_greeting(&mut self, cx: &mut Context, slot: u32, is_shared: bool) {
+        let now = cx.now;
+        if cx.phase != Phase::Joined {
+            return;
+        }
+        let (id, addr) = (self.table.get(slot).id, self.table.addr(slot));
+        let due = if is_shared { now + cx.params.hello_interval } else { now };
+        let greeting = Greeting { id, addr, since: Some(now), due, sent_at: None, is_shared };
+        self.greetings.begin(greeting, |addr| self.join.targets.is_seed(addr));
+        cx.arm_earlier(Timer::Greet, due);
+    }
+
+    /// Sends the greetings that are due. Once they are as rare as the other attempts to reconnect, only those for seeds
+    /// and for the last member that has gone continue.
+    pub(in crate::node) fn on_greet_timer(&mut self, cx: &mut Context) {
+        let (now, longest) = (cx.now, cx.params.revive_interval);
+        let all = self.greetings.all();
+        for (nth, mut greeting) in all.iter().copied().enumerate() {
+            let is_seed = self.join.targets.is_seed(greeting.addr);
+            let interval = greeting.interval(now, (cx.params.hello_interval, longest));
+            if cx.phase != Phase::Joined || interval == longest && !is_seed && nth + 1 < all.len() {
+                self.greetings.end(greeting.id, greeting.addr);
+                continue;
+            }
+            if greeting.due <= now {
+                greeting.due = now + interval;
+                let is_overdue = greeting.sent_at.or(greeting.since).is_none_or(|at| greeting.due > at + longest);
+                if !greeting.is_shared || is_seed && is_overdue || cx.rng.below(self.up_count()) < GREETERS {
+                    greeting.sent_at = Some(now);
+                    self.allow_more_hellos();
+                    self.send_hello_to_lost(cx, greeting.addr);
+                }
+                if let Some(stored) = self.greetings.at(greeting.addr) {
+                    *stored = greeting;
+                }
+            }
+            cx.arm_earlier(Timer::Greet, greeting.due);
+        }
+    }
+
+    /// Sends hellos at the shortest interval to all seeds and to the members that have just gone, until a member that
+    /// is up has answered at each address, or for a few rounds.
+    pub(in crate::node) fn greet_all(&mut self, cx: &mut Context) {
+        let greetings = self.greetings.all();
+        let is_greeted = |addr| greetings.iter().any(|greeting| greeting.addr == addr && greeting.since.is_some());
+        for greeting in greetings.iter().filter(|greeting| is_greeted(greeting.addr)) {
+            self.join.targets.add(greeting.addr, TargetKind::Lost);
+        }
+        for target in self.join.targets.iter_mut() {
+            target.wanted =
+                !target.leads_back_directly() && (target.kind == TargetKind::Seed || is_greeted(target.addr));
+        }
+        self.join.hello_rounds = 0;
+        self.send_hellos_to_wanted(cx);
+    }
+
+    /// Whether an address was greeted within the last `revive_interval`, so that it needs no other hello.
+    fn was_greeted(&mut self, cx: &Context, addr: SocketAddr) -> bool {
+        let sent_at = self.greetings.at(addr).and_then(|greeting| greeting.sent_at);
+        sent_at.is_some_and(|at| cx.now.since(at) <= cx.params.revive_interval)
+    }
+
     /// Tries to reach one missing node: a dead member, a forgotten member or a seed.
     pub(in crate::node) fn on_reconnect_timer(&mut self, cx: &mut Context) {
         let now = cx.now;
@@ -58,10 +138,17 @@ impl Members {
         true
     }
 
-    /// Sends a single hello to the address of a lost member. If the address is not a join target yet, it becomes one
-    /// until the next call. Returns `false` if there is no room for another join target.
+    /// Sends a single hello to the address of a lost member, unless it was just greeted. The lost members of earlier
+    /// calls are no join targets any more. Returns `false` if there is no room for another join target.
     fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
-        self.join.targets.retain(|target| target.kind != TargetKind::Lost);
+        let greetings = self.greetings.all();
+        let is_greeted = |addr| greetings.iter().any(|greeting| greeting.addr == addr);
+        self.join.targets.retain(|target| target.kind != TargetKind::Lost || is_greeted(target.addr));
+        self.was_greeted(cx, addr) || self.send_hello_to_lost(cx, addr)
+    }
+
+    /// Makes the address of a lost member a join target, and sends it a hello. Returns `false` if there is no room.
+    fn send_hello_to_lost(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
         let found = self.join.targets.add(addr, TargetKind::Lost).is_some();
         if found {
             self.send_hello(cx, addr);
@@ -101,7 +188,7 @@ impl Members {
         // or has moved.
         target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
         let is_known = target.member.is_some();
-        if !is_known {
+        if !is_known && !self.was_greeted(cx, addr) {
             self.send_hello(cx, addr);
         }
         !is_known

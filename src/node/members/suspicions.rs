@@ -353,6 +353,7 @@ impl Members {
         claim: &Claim,
         instance: Option<(BootId, SocketAddr)>,
     ) {
+        self.join.predecessors.note(cx, claim.boot);
         match cx.phase {
             Phase::Joined => {}
             Phase::Joining => {

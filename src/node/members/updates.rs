@@ -394,6 +394,9 @@ impl Members {
             self.end_probe_of(cx, slot);
             self.list_down(cx, slot);
             cx.arm_earlier(Timer::Reconnect, now + cx.params.revive_interval);
+            if was.is_up() {
+                self.greet_gone_member(cx, slot);
+            }
         } else if !was.is_up() {
             self.list_up(cx, slot);
         }
@@ -428,6 +431,8 @@ impl Members {
         cx.eager.note_change(self.table.get(slot).id, was_up, true);
         self.update_zone(cx, slot, true);
         self.changes.note(MembershipChange::Up { slot, was_up });
+        self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
+        self.join.successors.forget(self.table.get(slot).id);
         self.arm_forget(cx);
     }
 

@@ -53,6 +53,12 @@ pub(in crate::node) struct Walk {
     requested_at: Instant,
     /// The time to wait for an answer. While requests bring nothing new, the wait doubles each time.
     timeout: Span,
+    /// The end of the span in the datagram that is being read.
+    span_end: Option<StatePoint>,
+    /// Whether a span has lacked entries that it covers. The member skips those that are too long for one datagram.
+    has_skipped: bool,
+    /// The number of entries that this node had refused when the walk began.
+    refused_before: u64,
 }
 
 impl States {
@@ -84,6 +90,9 @@ impl States {
             began_at: now,
             requested_at: now,
             timeout,
+            span_end: None,
+            has_skipped: false,
+            refused_before: cx.counters.state_refused,
         });
         self.missing_ranges.clear();
         cx.counters.state_walks += 1;
@@ -135,6 +144,15 @@ impl States {
 
     /// Stops copying the replicated state of another member if all of it has arrived and was applied.
     pub(in crate::node) fn finish_state_walk(&mut self, cx: &mut Context) {
+        if let Some(walk) = &mut self.walk {
+            let store = &self.store;
+            let has_arrived = |end: StatePoint| {
+                let reaches =
+                    |log| store.log(log).complete >= end.after || store.find_version(log, end.after).is_some();
+                end.owner == StatePoint::END.owner || store.find_log(end.owner, end.life).is_some_and(reaches)
+            };
+            walk.has_skipped |= !walk.span_end.take().is_none_or(has_arrived);
+        }
         if self.has_copied_all() {
             self.end_state_walk(cx);
         }
@@ -156,8 +174,13 @@ impl States {
     }
 
     /// Stops copying the replicated state of another member, and lets this node join. Comparisons with other members
-    /// then repair what is still missing.
+    /// then repair what is still missing, and this node is not ready before that.
     fn end_state_walk(&mut self, cx: &mut Context) {
+        let has_stored_all = |walk: Walk| !walk.has_skipped && walk.refused_before == cx.counters.state_refused;
+        self.is_copy_complete = self.has_copied_all()
+            && self.walk.is_some_and(has_stored_all)
+            && !self.missing_ranges.has_overflowed
+            && !self.fetching.is_under_way();
         self.walk = None;
         cx.disarm(Timer::StateWalk);
         if cx.phase == Phase::Joining {
@@ -195,6 +218,7 @@ impl States {
         };
         debug_assert!(cx.is_armed(Timer::StateWalk), "no walk waits for ever");
         let (from, to, (part, _)) = (span.from(), span.to(), span.part());
+        walk.span_end = Some(to);
         let mut is_new = self.missing_ranges.fill(from, to);
         if to > walk.copied_to {
             self.missing_ranges.add((walk.copied_to, from), part.saturating_sub(walk.last_part + 1).max(1));

@@ -20,23 +20,27 @@ pub(super) struct MissingRange {
 
 /// The lost parts, sorted by owner, generation and version. This is the order in which the state is copied.
 #[derive(Debug, Default)]
-pub(super) struct MissingRanges(ArrayVec<MissingRange, MISSING_RANGES_MAX>);
+pub(super) struct MissingRanges {
+    ranges: ArrayVec<MissingRange, MISSING_RANGES_MAX>,
+    /// Whether a lost part was not recorded, because there was no room.
+    pub has_overflowed: bool,
+}
 
 impl MissingRanges {
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        *self = Self::default();
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.ranges.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.ranges.len()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &MissingRange> {
-        self.0.iter()
+        self.ranges.iter()
     }
 
     /// Whether anything between two points is missing.
@@ -49,22 +53,22 @@ impl MissingRanges {
         if from >= to {
             return;
         }
-        let index = self.0.partition_point(|range| range.from < from);
-        let _forgotten = self.0.try_insert(index, MissingRange { from, to, datagrams });
-        debug_assert!(self.0.is_sorted_by_key(|range| range.from));
+        let index = self.ranges.partition_point(|range| range.from < from);
+        self.has_overflowed |= self.ranges.try_insert(index, MissingRange { from, to, datagrams }).is_err();
+        debug_assert!(self.ranges.is_sorted_by_key(|range| range.from));
     }
 
     /// Records that everything between two points has arrived. Returns whether any of it was missing.
     pub(super) fn fill(&mut self, from: StatePoint, to: StatePoint) -> bool {
         let mut filled = false;
         let mut index = 0;
-        while let Some(range) = self.0.get(index).copied().filter(|range| range.from < to) {
+        while let Some(range) = self.ranges.get(index).copied().filter(|range| range.from < to) {
             if range.to <= from {
                 index += 1;
                 continue;
             }
             filled = true;
-            self.0.remove(index);
+            self.ranges.remove(index);
             let left = range.datagrams.saturating_sub(1).max(1);
             for rest in [(range.from, from), (to, range.to)] {
                 if rest.0 < rest.1 {

@@ -38,6 +38,7 @@
 //!
 //! - `bootstrap`: copies the state of a member before this node joins
 //! - `missing_ranges`: records which parts of that copy were lost on the way
+//! - `peer_check`: checks that a member holds the same state, after joining and before stopping
 //!
 //! Cleaning up:
 //!
@@ -67,6 +68,7 @@ mod obsolete;
 mod own_accounts;
 mod own_pages;
 mod owners;
+mod peer_check;
 mod printed;
 mod pull;
 mod read;
@@ -86,6 +88,7 @@ mod takeover;
 mod write;
 
 pub(super) use bootstrap::Walk;
+pub(super) use peer_check::Scope;
 pub use read::StateView;
 pub use replication::Coverage;
 pub use shared_keys::{SharedOp, SharedWrite};
@@ -145,6 +148,10 @@ pub(super) struct States {
     pub store: Store,
     /// The progress of copying the state of a member before joining.
     walk: Option<Walk>,
+    /// Whether this node had all state of another member when it last joined.
+    pub is_copy_complete: bool,
+    /// The check whether a member holds the same state, if one is in progress.
+    peer_check: Option<peer_check::PeerCheck>,
     /// The time at which this node's fingerprint last changed.
     root_changed_at: Instant,
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
@@ -227,6 +234,8 @@ impl States {
             serving: serve::Serving::new(),
             listed_logs: boxed_slice(listed_logs_len(limits), 0),
             walk: None,
+            is_copy_complete: false,
+            peer_check: None,
             assembly: long_entries::Assembly::new(limits, now),
             missing_ranges: MissingRanges::default(),
             catch_up_left: 0,

@@ -158,8 +158,11 @@ impl States {
 
     #[inline(never)]
     pub(in crate::node) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
-        let Some(request) = self.survey.request.filter(|request| request.nonce == nonce) else { return };
-        cx.put(writer, Kind::Survey, &RawSurvey::new(nonce, request.owner, request.life));
+        let request = self.survey.request.filter(|request| request.nonce == nonce);
+        let question = request.map(|request| RawSurvey::new(nonce, request.owner, request.life));
+        if let Some(question) = question.or_else(|| self.question_of_check(cx, nonce)) {
+            cx.put(writer, Kind::Survey, &question);
+        }
     }
 
     /// Answers the survey of another member.
@@ -194,7 +197,16 @@ impl States {
 
     /// Takes the answer of a member to this node's survey.
     #[inline(never)]
-    pub(in crate::node) fn on_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurveyed) {
+    pub(in crate::node) fn on_surveyed(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        raw: &RawSurveyed,
+    ) {
+        if self.on_answer_to_check(cx, members, sender, (raw.nonce(), raw.get())) {
+            return;
+        }
         let is_current = self.survey.request.is_some_and(|request| request.nonce == raw.nonce());
         let slot = sender.slot.filter(|_| is_current);
         if slot.is_some_and(|slot| self.survey.answers.set(slot, &raw.get())) {

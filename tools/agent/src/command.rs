@@ -43,6 +43,9 @@ pub struct Args {
     /// The cluster's label. Datagrams from nodes with another label are dropped [default: default]
     #[arg(long, value_name = "LABEL")]
     cluster: Option<String>,
+    /// Also accept datagrams with this label, while the cluster changes its label
+    #[arg(long, value_name = "LABEL")]
+    accept_cluster: Option<String>,
     /// The node's zone
     #[arg(long)]
     zone: Option<String>,
@@ -160,6 +163,7 @@ impl Args {
         flag!(advertise, self.advertise.map(Some));
         flag!(join, Some(self.join.clone()).filter(|list| !list.is_empty()));
         flag!(cluster, self.cluster.clone());
+        flag!(accept_cluster, self.accept_cluster.clone().map(Some));
         flag!(zone, self.zone.clone());
         flag!(
             tags,
@@ -209,7 +213,10 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
 /// # Errors
 /// [`Code::Invalid`] if a setting or the key file is not valid.
 pub fn params(settings: &Settings) -> Result<Params, Failure> {
-    let params = settings.params()?;
+    let mut params = settings.params()?;
+    if let Some(label) = &settings.accept_cluster {
+        params = params.with_accepted_cluster(label);
+    }
     match key_file::sealing(settings)? {
         Some(sealing) => params.with_sealing(sealing).map_err(|error| bruit_config::invalid(&error)),
         None => Ok(params),

@@ -51,6 +51,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         Notice::ZoneReachable { zone, after } => {
             vec![("zone", zone.as_str().into()), ("after_ms", after.as_millis().into())]
         }
+        Notice::StateIncomplete { waited } => vec![("waited_ms", waited.as_millis().into())],
         Notice::Fence { valid } => vec![("valid", (*valid).into())],
         Notice::Released(released) => member(released),
         Notice::NotPinned { event_loop, os_error } => {

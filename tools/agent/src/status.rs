@@ -90,6 +90,9 @@ pub struct About {
     pub name: String,
     /// The label of the cluster.
     pub cluster: String,
+    /// The second label that the agent accepts, while the cluster changes its label.
+    #[serde(default)]
+    pub accept_cluster: Option<String>,
     /// The zone of the agent; may be empty.
     pub zone: String,
     /// The address at which other members reach the agent.

@@ -163,6 +163,9 @@ pub struct Info {
     pub boot_id: String,
     /// The cluster's label.
     pub cluster: String,
+    /// The second label that the agent accepts, while the cluster changes its label.
+    #[serde(default)]
+    pub accept_cluster: Option<String>,
     /// The address at which other members reach the agent.
     pub addr: String,
     /// The address to which the agent's socket is bound.
@@ -173,6 +176,9 @@ pub struct Info {
     pub profile: String,
     /// The phase that the agent is in: `idle`, `joining`, `joined`, `leaving` or `left`.
     pub phase: String,
+    /// Whether the agent is a member that holds the keys of its cluster. Missing in answers from earlier builds.
+    #[serde(default)]
+    pub ready: Option<bool>,
     /// Seconds since the agent started.
     pub uptime_s: f64,
     /// The local health score, as in Lifeguard; 0 is healthy.

@@ -27,6 +27,8 @@ pub struct Settings {
     pub join: Vec<String>,
     /// The cluster's label.
     pub cluster: String,
+    /// A second label that the agent accepts, while the cluster changes its label.
+    pub accept_cluster: Option<String>,
     /// The node's zone.
     pub zone: String,
     /// Tags that the other members see.
@@ -91,6 +93,7 @@ impl Settings {
             advertise: None,
             join: Vec::new(),
             cluster: DEFAULT_CLUSTER.to_owned(),
+            accept_cluster: None,
             zone: String::new(),
             tags: BTreeMap::new(),
             profile,

@@ -154,6 +154,8 @@ pub fn info(shared: &Shared) -> Info {
         id: info.id.to_string(),
         boot_id: info.boot.to_string(),
         cluster: info.cluster,
+        accept_cluster: shared.accept_cluster(),
+        ready: Some(shared.handle.is_ready()),
         addr: info.addr.to_string(),
         bind: info.local_addr.to_string(),
         zone: info.zone,

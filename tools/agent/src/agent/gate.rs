@@ -74,6 +74,7 @@ impl Gate {
         let about = About {
             name: settings.name.clone(),
             cluster: settings.cluster.clone(),
+            accept_cluster: settings.accept_cluster.clone(),
             zone: settings.zone.clone(),
             addr: settings.advertise.unwrap_or(settings.bind).to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

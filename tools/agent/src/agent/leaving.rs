@@ -22,8 +22,18 @@ impl Agent {
             self.leave(self.settings.leave_delay, self.settings.leave_timeout);
         } else {
             self.log.say(Level::Info, "stopping without leaving the cluster, because leave_on_term is false");
+            self.hand_over(self.settings.leave_timeout);
         }
         Ok(())
+    }
+
+    /// Waits until other members hold the keys of this agent, but not longer than `timeout`.
+    fn hand_over(&self, timeout: Duration) {
+        let handle = &self.shared.handle;
+        if !handle.hand_over(timeout) && !timeout.is_zero() && handle.members().len() > 1 {
+            self.log
+                .say(Level::Warn, "no other member has confirmed that it holds all keys; some may end with this agent");
+        }
     }
 
     /// Leaves the cluster because a client has asked for it.
@@ -85,6 +95,7 @@ impl Agent {
         let start = Instant::now();
         let done = |left, told| Left { schema: 1, left, told, took_ms: answers::millis(start.elapsed()) };
         self.log.say(Level::Info, "leaving");
+        self.hand_over(timeout / 2);
         match self.shared.handle.leave() {
             // `NoAnswer` means that the node's loop is late, but the node will still leave. `Refused` means that the
             // node is already leaving. In both cases, `LeaveDone` follows.

@@ -149,6 +149,8 @@ struct Shared {
     has_fence: bool,
     /// The keys with which the node encrypts its datagrams, and how it uses them. `None` if it was started without any.
     sealing: Mutex<Option<Sealing>>,
+    /// The second label that the node accepts, while the cluster changes its label.
+    accept_cluster: Mutex<Option<String>>,
     following: Following,
     connections: Arc<Connections>,
     unread: Unread,
@@ -161,6 +163,11 @@ struct Shared {
 }
 
 impl Shared {
+    /// Returns the second label that the node accepts.
+    fn accept_cluster(&self) -> Option<String> {
+        self.accept_cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Returns the keys with which the node encrypts its datagrams, and how it uses them.
     fn sealing(&self) -> Option<Sealing> {
         self.sealing.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -301,6 +308,7 @@ impl Agent {
             has_fence: settings.fence_ttl.is_some(),
             following: Following::new(settings.key_file.as_deref(), sealing.as_ref()),
             sealing: Mutex::new(sealing),
+            accept_cluster: Mutex::new(settings.accept_cluster.clone()),
             connections: Arc::clone(&listening.gate.connections),
             unread: Unread::default(),
             names: Names::default(),

@@ -2,6 +2,7 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
+use std::sync::PoisonError;
 use std::sync::mpsc::{Receiver, Sender};
 
 use bruit_config::{KEYS, Resolved, Settings};
@@ -18,6 +19,8 @@ use crate::key_file;
 
 /// The configuration keys that a running agent can change without a restart.
 const RELOADABLE: [&str; 6] = ["join", "tags", "log_format", "leave_timeout", "leave_delay", "leave_on_term"];
+/// The configuration keys of the cluster's labels, which change together.
+const LABELS: [&str; 2] = ["cluster", "accept_cluster"];
 /// The configuration keys that only an agent with a key file can change without a restart.
 const WITH_KEYS: [&str; 3] = ["key_file", "accept_unsealed", "send_unsealed"];
 
@@ -34,8 +37,14 @@ pub fn reload(agent: &mut Agent) {
         Err(why) => return agent.log.say(Level::Error, &format!("the configuration is not reloaded: {why}")),
     };
     let changed = KEYS.iter().filter(|key| (key.show)(&agent.settings) != (key.show)(&settings));
-    let (mut taken, refused): (Vec<&str>, Vec<&str>) =
-        changed.map(|key| key.path).partition(|path| RELOADABLE.contains(path) || had_keys && WITH_KEYS.contains(path));
+    let (mut taken, refused): (Vec<&str>, Vec<&str>) = changed
+        .map(|key| key.path)
+        .partition(|path| RELOADABLE.contains(path) || LABELS.contains(path) || had_keys && WITH_KEYS.contains(path));
+    let labels_taken = reload_labels(agent, &settings);
+    if let Err(why) = &labels_taken {
+        taken.retain(|path| !LABELS.contains(path));
+        agent.log.say(Level::Error, &format!("the label is not changed: {why}"));
+    }
     let tags_taken = tags::follow(&agent.shared, &agent.settings.tags, &settings.tags);
     match &tags_taken {
         Ok(()) => agent.settings.tags.clone_from(&settings.tags),
@@ -60,7 +69,7 @@ pub fn reload(agent: &mut Agent) {
     agent.log.set_format(settings.log_format);
 
     match (&taken[..], &refused[..]) {
-        ([], []) if tags_taken.is_err() || keys_changed => {}
+        ([], []) if tags_taken.is_err() || labels_taken.is_err() || keys_changed => {}
         ([], []) => agent.log.say(Level::Info, "reloaded; nothing has changed"),
         (taken, []) => agent.log.say(Level::Info, &format!("reloaded: {}", taken.join(", "))),
         ([], refused) => agent.log.say(Level::Warn, &needs_restart(refused)),
@@ -100,6 +109,30 @@ pub fn until_resolved(
             },
         }
     }
+}
+
+/// Passes changed labels to the node. Refuses a step that would cut the agent off from the other members at once.
+fn reload_labels(agent: &mut Agent, new: &Settings) -> Result<(), String> {
+    let (old, handle) = (&mut agent.settings, &agent.shared.handle);
+    if (&old.cluster, &old.accept_cluster) == (&new.cluster, &new.accept_cluster) {
+        return Ok(());
+    }
+    let has_company = handle.members().iter().any(|member| member.state.is_up() && !member.is_self);
+    let is_accepted = |label: &String, by: &Settings| by.cluster == *label || by.accept_cluster.as_ref() == Some(label);
+    if has_company && !(is_accepted(&new.cluster, old) && is_accepted(&old.cluster, new)) {
+        let (from, to) = (&old.cluster, &new.cluster);
+        return Err(format!(
+            "this would split the cluster; reload all agents with accept_cluster = {to:?} first, and then with \
+             cluster = {to:?} and accept_cluster = {from:?}; to move only this agent to another cluster, restart it"
+        ));
+    }
+    handle
+        .set_cluster(&new.cluster, new.accept_cluster.as_deref())
+        .map_err(|error| format!("{error}; reload again"))?;
+    old.cluster.clone_from(&new.cluster);
+    old.accept_cluster.clone_from(&new.accept_cluster);
+    agent.shared.accept_cluster.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&new.accept_cluster);
+    Ok(())
 }
 
 /// Reads the key file again, and passes the keys to the node. Returns whether the keys have changed.

@@ -1,5 +1,6 @@
 //! Finds the nodes to join through. The seeds' names are resolved again and again while the node runs, because the
 //! addresses of other members change. If a name leads to another cluster with the same label, the two clusters merge.
+//! An address to which no name leads any more stops being a seed, since another cluster may get it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -33,6 +34,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// After a member has gone, how long to wait before checking whether most members have gone. Members often go at about
 /// the same time, for example when the network fails.
 const LOSS_LASTS: Duration = Duration::from_secs(1);
+/// The maximum number of addresses of seeds that are remembered, to forget them when they are stale.
+const NAMED_MAX: usize = 4_096;
 
 /// Returns the configured seeds, without those that cannot be parsed.
 pub fn of(settings: &Settings) -> Vec<Seed> {
@@ -219,6 +222,7 @@ pub fn keep_resolving(
         seeds: of(settings),
         max: settings.limits.seeds as usize,
         given: given.iter().copied().collect(),
+        named: given.iter().copied().collect(),
         said: Said::default(),
         pause: PAUSE_MIN,
     };
@@ -234,6 +238,8 @@ struct Keeper {
     /// The addresses that the node has already received as seeds. An address is removed when no name of a seed resolves
     /// to it any more.
     given: BTreeSet<SocketAddr>,
+    /// The addresses to which the seeds have resolved, and which the node was not told to forget.
+    named: BTreeSet<SocketAddr>,
     said: Said,
     pause: Duration,
 }
@@ -263,6 +269,7 @@ impl Keeper {
             let now = Instant::now();
             if loss.is_some_and(|at| at <= now) {
                 loss = None;
+                at_once |= self.has_lost_a_seed();
                 if self.have_most_gone() {
                     // Try all addresses again, even those that the node has already received as seeds. Other nodes may
                     // use these addresses by now.
@@ -276,16 +283,16 @@ impl Keeper {
             if at_once || next <= now {
                 let alone = self.others_up().is_empty();
                 self.resolve();
-                next = Instant::now() + self.next_pause(alone);
+                next = Instant::now() + self.next_pause(alone || self.has_lost_a_seed());
             }
         }
     }
 
-    /// Returns the time until the next attempt. While the node is alone, the first attempts follow quickly and later
-    /// ones more slowly. With other members up, attempts are rare.
-    fn next_pause(&mut self, alone: bool) -> Duration {
-        let pause = if alone { self.pause } else { PAUSE_IN_COMPANY };
-        self.pause = if alone { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN };
+    /// Returns the time until the next attempt. While the node misses members, the first attempts follow quickly and
+    /// later ones more slowly. Otherwise attempts are rare.
+    fn next_pause(&mut self, misses: bool) -> Duration {
+        let pause = if misses { self.pause } else { PAUSE_IN_COMPANY };
+        self.pause = if misses { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN };
         // Add jitter, so that nodes that were started together do not send their requests together.
         let jitter = u32::try_from(self.shared.handle.boot().as_u64() % 256).unwrap_or_default();
         pause + pause * jitter / 1_024
@@ -294,6 +301,21 @@ impl Keeper {
     fn others_up(&self) -> BTreeSet<SocketAddr> {
         let members = self.shared.handle.members();
         members.into_iter().filter(|m| !m.is_self && m.state.is_up()).map(|m| m.addr).collect()
+    }
+
+    /// Whether a member that is down had the address of a seed. The name of that seed may soon lead elsewhere.
+    fn has_lost_a_seed(&self) -> bool {
+        self.shared.handle.members().iter().any(|m| !m.state.is_up() && self.named.contains(&m.addr))
+    }
+
+    /// Makes the node forget the addresses to which no seed resolves any more. A lookup that has failed proves nothing.
+    fn forget_stale(&mut self, found: &Found) {
+        let stale: Vec<SocketAddr> = self.named.iter().filter(|addr| !found.addrs.contains(addr)).copied().collect();
+        let is_certain = found.failed.is_empty() && found.waiting.is_empty();
+        if is_certain && self.shared.handle.forget_seeds(&stale).is_ok() {
+            self.named.clear();
+        }
+        self.named.extend(found.addrs.iter().take(NAMED_MAX.saturating_sub(self.named.len())));
     }
 
     fn have_most_gone(&self) -> bool {
@@ -308,6 +330,7 @@ impl Keeper {
         let found = self.shared.seeds.resolver.resolve(&self.seeds, ANSWER_WITHIN);
         self.said.say(&found, &self.log);
         self.shared.advertising.note_seeds(&found.addrs, &self.shared, &self.log);
+        self.forget_stale(&found);
         let known = self.others_up();
         let is_new = |addr: &&SocketAddr| !self.given.contains(*addr) && !known.contains(*addr);
         // A name may have more addresses than the node accepts at once. The rest follow at the next attempt.

@@ -29,6 +29,16 @@ fn standing(doc: &Info) -> String {
     }
 }
 
+fn cluster(doc: &Info) -> String {
+    let with_second = |label| format!("{}; also accepts {label}", doc.cluster);
+    doc.accept_cluster.as_ref().map_or_else(|| doc.cluster.clone(), with_second)
+}
+
+fn phase(doc: &Info) -> String {
+    let waits = doc.phase == "joined" && doc.ready == Some(false);
+    if waits { "joined, but not ready yet".to_owned() } else { doc.phase.clone() }
+}
+
 fn fence(doc: &Info) -> String {
     match doc.fence {
         Some(fence) if fence.valid => format!("valid (for {} ms, unless renewed)", fence.remaining_ms),
@@ -57,11 +67,11 @@ fn table(doc: &Info, paint: Paint) -> String {
         ("name", doc.name.clone()),
         ("id", doc.id.clone()),
         ("boot id", doc.boot_id.clone()),
-        ("cluster", doc.cluster.clone()),
+        ("cluster", cluster(doc)),
         ("address", format!("{} (socket at {})", doc.addr, doc.bind)),
         ("zone", if doc.zone.is_empty() { "-".to_owned() } else { doc.zone.clone() }),
         ("profile", doc.profile.clone()),
-        ("phase", doc.phase.clone()),
+        ("phase", phase(doc)),
         ("members", doc.members.map_or_else(|| "-".to_owned(), |counts| counts.to_string())),
         ("standing", standing(doc)),
         ("fence", fence(doc)),

@@ -22,6 +22,7 @@ mod long_run;
 mod permission;
 mod plan;
 mod readme;
+mod restarts;
 mod rumors;
 mod scrape;
 mod sealed;

@@ -24,8 +24,8 @@ fn runs(since_last_round: Duration) -> Result<(), String> {
     Err(format!("the event loop has not run for {seconds:.1} s; it is stuck, or gets no processor time"))
 }
 
-/// Checks that the agent is a member of a cluster and has not announced its departure. If its configuration declares
-/// voters, the agent must also see a majority of them.
+/// Checks that the agent is a member of a cluster, holds its keys, and has not announced its departure. If its
+/// configuration declares voters, the agent must also see a majority of them.
 ///
 /// # Errors
 /// The reason, as text for people.
@@ -38,7 +38,8 @@ pub fn ready(shared: &Shared) -> Result<(), String> {
         Phase::Joined if shared.departures.announced().contains(&shared.handle.id()) => {
             Some("the agent will leave the cluster soon")
         }
-        Phase::Joined => None,
+        Phase::Joined if shared.handle.is_ready() => None,
+        Phase::Joined => Some("the agent is a member, but does not know yet whether it holds all keys of its cluster"),
         Phase::Idle | Phase::Joining => Some("the agent is still joining; no member has admitted it yet"),
         Phase::Leaving => Some("the agent is leaving the cluster"),
         Phase::Left => Some("the agent has left the cluster"),

@@ -33,7 +33,7 @@ const OBSTACLES: [(&str, &str); 5] = [
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 11] = [
+const NOTICES: [&str; 12] = [
     "no_seed_answers",
     "other_cluster",
     "unknown_key",
@@ -45,6 +45,7 @@ const NOTICES: [&str; 11] = [
     "join_refused",
     "table_full",
     "diverged",
+    "state_incomplete",
 ];
 
 /// The members that have failed and have not come back, with the time of their failure. The node forgets dead members

@@ -123,6 +123,7 @@ fn about(shared: &Shared, snapshot: &Snapshot) -> About {
     About {
         name: info.name.to_string(),
         cluster: info.cluster.clone(),
+        accept_cluster: shared.accept_cluster(),
         zone: info.zone.clone(),
         addr: info.addr.to_string(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -16,13 +16,16 @@ pub fn checks(status: &Status) -> Vec<Check> {
         "the agent runs; its event loop starts when a seed has an address"
     };
     let with_node = |text: String| has_node(status).then_some(text);
+    let also =
+        agent.accept_cluster.as_ref().map(|label| format!(", and accepts the label {label} until the change is over"));
+    let also = also.unwrap_or_default();
     let alive = count(status.counts.reachable.alive, "member");
     let groups: [(&str, &[&str], Option<String>); 10] = [
         ("process", &["loop_stands_still", "unhealthy"], Some(process.into())),
         (
             "joined",
             &["not_joined", "leaving", "no_seed_answers", "other_cluster", "join_refused", "unknown_key", "unsealed"],
-            Some(format!("the agent is a member of the cluster {}", agent.cluster)),
+            Some(format!("the agent is a member of the cluster {}{also}", agent.cluster)),
         ),
         ("resolver", &["unresolved", "slow_resolver"], resolved(status)),
         (
@@ -38,7 +41,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ),
         ("voters", &["minority", "no_fence"], voters),
         ("limits", &["limit", "table_full", "setting_too_small"], with_node("no limit is nearly reached".into())),
-        ("state", &["conflict", "diverged"], with_node("no shared key is in conflict".into())),
+        ("state", &["conflict", "diverged", "state_incomplete"], with_node("no shared key is in conflict".into())),
         ("network", &["narrow_path", "kernel_drops"], with_node("the agent's socket has not overflowed lately".into())),
     ];
     let mut checks = Vec::new();

@@ -1,0 +1,165 @@
+//! Decides when a new member is *ready*: it holds the replicated state of its cluster, so another member may be stopped.
+//!
+//! A joiner that has copied all state is ready at once. If its copy may be incomplete, it is ready when a member has the
+//! same fingerprint. A founder cannot know whether its cluster exists already, so it first waits until its former
+//! members would have greeted it (`members/reconnect.rs`). Every wait has a limit.
+
+use crate::id::NodeId;
+use crate::node::receive::Sender;
+use crate::node::state::Scope;
+use crate::node::timers::Timer;
+use crate::node::{Node, Phase};
+use crate::notice::Notice;
+use crate::time::{Instant, Span};
+use crate::wire::{Hello, State};
+
+/// A founder waits for this share of `revive_interval`, in permille. Members greet a missing seed in each interval.
+const FOUNDER_WAIT_PERMILLE: u64 = 1_500;
+/// A founder that hears from strangers waits longer, but at most this many times as long. The strangers may belong to
+/// another cluster, whose member had this address.
+const FOUNDER_WAITS_MAX: u32 = 3;
+/// A node stops waiting for the state if no new entry has arrived for this many times `revive_interval`. One interval is
+/// enough if it has had no room for an entry.
+const STALLED_AFTER: u32 = 5;
+/// A node stops waiting for the state after this many times `revive_interval`, even if entries still arrive.
+const CATCH_UP_MAX: u32 = 60;
+
+/// The progress of a node towards being ready.
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    stage: Stage,
+    /// A member that should hold the state: the one from which this node has copied it, or one that has run for longer
+    /// than this founder. Any other member may have joined through this node, and lack the same entries.
+    pub witness: Option<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// The node has never been a member.
+    #[default]
+    Outside,
+    /// The node has founded a cluster at the time `at`, and waits for former members up to the time `until`.
+    Founded { at: Instant, until: Instant },
+    /// The node has compared its state with that of members from the time `since` on. `entries` is the number of entries
+    /// that it has received, and `progress_at` the time at which that number last grew.
+    CatchingUp { since: Instant, entries: u64, progress_at: Instant },
+    /// The node is ready.
+    Ready,
+}
+
+impl Node {
+    /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the next
+    /// member only then.
+    ///
+    /// A node that has joined through a seed is usually ready as soon as it is a member. A node that has founded a
+    /// cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s, in which the members
+    /// of an earlier instance would have found it. It can publish and write before that. If the state does not fit or no
+    /// member supplies it, the node becomes ready without it, and reports [`Notice::StateIncomplete`].
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.cx.phase == Phase::Joined && self.readiness.stage == Stage::Ready
+    }
+
+    /// Begins the wait of a node that has just become a member. It has founded its cluster if there is no witness.
+    pub(super) fn begin_getting_ready(&mut self) {
+        let now = self.cx.now;
+        self.states.end_peer_check();
+        if self.readiness.witness.is_none() {
+            let until = now + self.founder_wait();
+            self.readiness.stage = Stage::Founded { at: now, until };
+            self.cx.arm(Timer::StateCheck, until);
+        } else if self.states.is_copy_complete {
+            self.readiness.stage = Stage::Ready;
+        } else {
+            // Equal fingerprints prove nothing before they include everything that was written until now.
+            self.catch_up_from(now + self.members.settle_time());
+        }
+    }
+
+    fn founder_wait(&self) -> Span {
+        self.cx.params.revive_interval.permille(FOUNDER_WAIT_PERMILLE)
+    }
+
+    fn catch_up_from(&mut self, since: Instant) {
+        self.readiness.stage = Stage::CatchingUp { since, entries: self.cx.counters.state_new, progress_at: since };
+        self.cx.arm_earlier(Timer::StateCheck, since);
+    }
+
+    /// Makes a founder wait longer, because a member of some cluster is looking for a node at this address.
+    #[cold]
+    pub(super) fn note_being_sought(&mut self) {
+        let (now, wait) = (self.cx.now, self.founder_wait());
+        if let Stage::Founded { at, until } = &mut self.readiness.stage {
+            *until = (now + wait).min(*at + wait * FOUNDER_WAITS_MAX);
+        }
+    }
+
+    /// Notes a hello. If it comes from a member of a cluster that is older than this founder, that may be its own.
+    pub(super) fn note_greeting(&mut self, sender: Sender, hello: &Hello) {
+        if hello.joined && sender.slot.is_none() && hello.uptime_ms > self.cx.uptime().as_millis() {
+            self.note_being_sought();
+            self.note_witness(sender.id);
+        }
+    }
+
+    /// Notes a member of another part of the cluster, unless this founder has a witness that is a member already.
+    pub(super) fn note_witness(&mut self, id: NodeId) {
+        if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
+            self.readiness.witness = Some(id);
+        }
+    }
+
+    fn witness_slot(&self) -> Option<u32> {
+        let table = &self.members.table;
+        let slot = table.find(self.readiness.witness.filter(|id| *id != self.cx.me.id)?)?;
+        (table.get(slot).state == State::Alive).then_some(slot)
+    }
+
+    /// Takes the next step of a handover, or else towards being ready. Both check the state with one member at a time.
+    pub(super) fn on_state_check_timer(&mut self) {
+        let now = self.cx.now;
+        if self.continue_handover() || self.cx.phase != Phase::Joined {
+            return;
+        }
+        match self.readiness.stage {
+            Stage::Founded { until: due, .. } | Stage::CatchingUp { since: due, .. } if now < due => {
+                self.cx.arm(Timer::StateCheck, due);
+            }
+            Stage::Founded { .. } if self.members.table.len() == 1 => self.readiness.stage = Stage::Ready,
+            Stage::Founded { .. } => self.catch_up_from(now),
+            Stage::CatchingUp { since, entries, progress_at } => {
+                let received = self.cx.counters.state_new;
+                let progress_at = if received > entries { now } else { progress_at };
+                self.readiness.stage = Stage::CatchingUp { since, entries: received, progress_at };
+                self.catch_up(now.since(since), now.since(progress_at));
+            }
+            Stage::Outside | Stage::Ready => {}
+        }
+    }
+
+    /// Asks a member for its fingerprint, unless one has had the same or the wait is over. The node has waited for the
+    /// time `waited`, and no entry has arrived for the time `stalled`.
+    fn catch_up(&mut self, waited: Span, stalled: Span) {
+        let (now, interval) = (self.cx.now, self.cx.params.revive_interval);
+        let patience = if self.cx.counters.state_refused > 0 { interval } else { interval * STALLED_AFTER };
+        // A founder whose only company were visitors has nobody to ask, and lacks nothing.
+        let is_left_alone = self.readiness.witness.is_none() && self.members.up_count() == 1;
+        let is_complete = self.states.take_agreed_peer().is_some() || is_left_alone;
+        if is_complete || stalled >= patience || waited >= interval * CATCH_UP_MAX {
+            if !is_complete {
+                self.cx.notify(Notice::StateIncomplete { waited });
+            }
+            self.states.end_peer_check();
+            self.readiness.stage = Stage::Ready;
+            return;
+        }
+        let silence = self.cx.params.ack_ceiling * 2;
+        // Once the witness has been silent, other members are asked for as long as they answer.
+        let is_asked = |slot: &u32| self.states.checked_peer().is_none_or(|checked| checked == *slot);
+        let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
+        if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {
+            self.states.check_peer(&mut self.cx, &self.members, slot, Scope::Settled);
+        }
+        self.cx.arm(Timer::StateCheck, now + self.cx.params.hello_interval);
+    }
+}

@@ -1,0 +1,219 @@
+//! Tests that rolling restarts keep the shared keys: when a node is ready, and what it hands over before it stops.
+
+use std::net::SocketAddr;
+
+use bruit::sim::{Death, HostId, Link, Spec, World};
+use bruit::{Class, Config, Handover, Limits, Node, Notice, Params, Phase, SharedOp, SharedWrite, Span};
+
+use super::support::{name, run_until_all_see, sealed_if};
+
+fn limits() -> Limits {
+    Limits { state_keys: 1_024, state_bytes: 1 << 20, state_value: 4_000, ..Limits::for_members(16) }
+}
+
+fn params(limits: &Limits) -> Params {
+    Params::new(&Config::default(), limits).expect("consistent")
+}
+
+/// Starts `n` nodes. The first has no seeds, and is the only seed of the others.
+fn cluster(world: &mut World, n: usize, (is_sealed, has_zones): (bool, bool)) -> (Vec<HostId>, SocketAddr) {
+    let mut hosts: Vec<HostId> = Vec::new();
+    for nth in 0..n {
+        let zone = if has_zones { format!("z{}", nth / 3) } else { String::new() };
+        let spec = Spec { zone, ..Spec::new(&name(nth), sealed_if(is_sealed, params(&limits()))) };
+        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
+        hosts.push(world.start(&spec, &seeds).expect("a good spec"));
+    }
+    run_until_all_see(world, n, Span::secs(10));
+    let seed = world.addr(hosts[0]);
+    (hosts, seed)
+}
+
+fn node(world: &World, host: HostId) -> &Node {
+    world.node(host).expect("it runs")
+}
+
+/// Writes the keys with these numbers, and values of `len` bytes.
+fn write(world: &mut World, host: HostId, keys: impl IntoIterator<Item = usize>, len: usize) {
+    for key in keys {
+        let (key, value) = (format!("k{key}"), vec![b'v'; len]);
+        let write = SharedWrite {
+            key: key.as_bytes(),
+            op: SharedOp::Set(&value),
+            rule: None,
+            class: Class::Normal,
+            wall_ms: 0,
+        };
+        world.write_shared(host, write).expect("room");
+    }
+}
+
+/// Returns how many of the first `keys` keys a node holds.
+fn held(world: &World, host: HostId, keys: usize) -> usize {
+    (0..keys).filter(|key| node(world, host).shared(format!("k{key}").as_bytes()).is_some()).count()
+}
+
+fn spread(world: &mut World, keys: usize) {
+    world
+        .run_until(Span::secs(20), |w| w.running().all(|(host, _)| held(w, host, keys) == keys))
+        .expect("all get them");
+}
+
+fn until_ready(world: &mut World, host: HostId, within: Span) -> Span {
+    let took = world.run_until(within, |w| node(w, host).is_ready());
+    took.unwrap_or_else(|| panic!("seed {}: {} is not ready", world.seed(), world.name(host)))
+}
+
+fn stop(world: &mut World, host: HostId, leaves: bool) {
+    if leaves {
+        world.leave(host).expect("a member");
+        world
+            .run_until(Span::secs(1), |w| w.node(host).is_none_or(|node| node.phase() == Phase::Left))
+            .expect("it leaves");
+    }
+    world.crash(host, if world.seed() % 2 == 0 { Death::Refusing } else { Death::Silent });
+}
+
+fn hand_over(world: &mut World, host: HostId) -> (Option<Handover>, Span) {
+    world.hand_over(host, Span::secs(5));
+    let took = world.run_until(Span::secs(6), |w| node(w, host).handover() != Some(Handover::Running));
+    (node(world, host).handover(), took.expect("it ends in time"))
+}
+
+fn has_given_up(world: &World, host: HostId) -> bool {
+    world.notices(host).any(|(_, notice)| matches!(notice, Notice::StateIncomplete { .. }))
+}
+
+#[test]
+fn restarted_nodes_are_ready_only_with_all_keys() {
+    let sizes = [(2, (false, false)), (3, (true, false)), (6, (true, true))];
+    let mut seed = 0;
+    for (n, features) in sizes {
+        for pause in [0, 1, 5, 45, 900].map(Span::secs) {
+            for leaves in [false, true] {
+                seed += 1;
+                let mut world = World::new(seed / 2 + seed % 2 * 101);
+                let (hosts, first) = cluster(&mut world, n, features);
+                hosts.iter().enumerate().for_each(|(nth, host)| write(&mut world, *host, [nth], 10));
+                spread(&mut world, n);
+                for host in &hosts {
+                    stop(&mut world, *host, leaves);
+                    world.run_for(pause);
+                    world.restart(*host, None, &[first]).expect("it starts");
+                    until_ready(&mut world, *host, Span::secs(10));
+                    assert_eq!(
+                        held(&world, *host, n),
+                        n,
+                        "{n} nodes, {pause:?}, leaves {leaves}, {}",
+                        world.name(*host)
+                    );
+                    assert!(!has_given_up(&world, *host));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_first_node_is_found_although_it_is_no_seed() {
+    for (pause, leaves) in [(0, false), (100, true), (900, false)] {
+        let mut world = World::new(1);
+        let (hosts, _) = cluster(&mut world, 3, (false, false));
+        write(&mut world, hosts[0], [0], 10);
+        spread(&mut world, 1);
+        stop(&mut world, hosts[2], leaves);
+        world.run_for(Span::secs(pause));
+        world.restart(hosts[2], None, &[]).expect("it starts");
+        until_ready(&mut world, hosts[2], Span::secs(10));
+        assert_eq!(held(&world, hosts[2], 1), 1, "after {pause} s");
+    }
+}
+
+#[test]
+fn a_lone_founder_writes_at_once_and_is_ready_after_3_s() {
+    let mut world = World::new(1);
+    let (hosts, _) = cluster(&mut world, 1, (false, false));
+    write(&mut world, hosts[0], [0], 10);
+    let took = until_ready(&mut world, hosts[0], Span::millis(3_001));
+    assert!(took >= Span::millis(2_900), "{took:?}");
+}
+
+#[test]
+fn joiners_copy_keys_that_no_fingerprint_shows_yet() {
+    let mut world = World::new(1);
+    let (hosts, first) = cluster(&mut world, 1, (false, false));
+    write(&mut world, hosts[0], 0..50, 100);
+    assert_eq!(node(&world, hosts[0]).state_root(), 0);
+    let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+    world.run_until(Span::millis(100), |w| node(w, joiner).phase() == Phase::Joined).expect("it joins");
+    assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, true));
+}
+
+#[test]
+fn joiners_are_ready_only_with_all_keys() {
+    // Long values are not part of the copy that a node makes before it joins.
+    for (loss_permille, keys, len) in [(400, 600, 400), (0, 5, 3_000), (400, 5, 3_000)] {
+        for seed in 0..4 {
+            let mut world = World::new(seed);
+            let (hosts, first) = cluster(&mut world, 2, (false, false));
+            write(&mut world, hosts[0], 0..keys, len);
+            spread(&mut world, keys);
+            world.network.set_all(Link { loss_permille, ..world.network.everywhere() });
+            let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+            until_ready(&mut world, joiner, Span::secs(30));
+            assert_eq!(held(&world, joiner, keys), keys, "seed {seed}, loss {loss_permille}, {len} bytes");
+            assert!(!has_given_up(&world, joiner));
+        }
+    }
+}
+
+#[test]
+fn joiners_that_cannot_get_all_keys_say_so_and_become_ready() {
+    for has_room in [false, true] {
+        let mut world = World::new(1);
+        let (hosts, first) = cluster(&mut world, 2, (false, false));
+        write(&mut world, hosts[0], 0..600, 400);
+        spread(&mut world, 600);
+        let limits = Limits { state_keys: if has_room { 1_024 } else { 64 }, ..limits() };
+        let joiner = world.start(&Spec::new("joiner", params(&limits)), &[first]).expect("a good spec");
+        if has_room {
+            world.run_until(Span::secs(1), |w| held(w, joiner, 1) == 1).expect("the copy begins");
+            hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
+        }
+        until_ready(&mut world, joiner, Span::secs(15));
+        assert!(held(&world, joiner, 600) < 600 && has_given_up(&world, joiner));
+    }
+}
+
+#[test]
+fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
+    for (leaves, age) in [(false, 0), (true, 0), (false, 60), (true, 60)] {
+        let mut world = World::new(1);
+        let (hosts, _) = cluster(&mut world, 2, (true, false));
+        write(&mut world, hosts[0], 0..100, 400);
+        spread(&mut world, 100);
+        stop(&mut world, hosts[0], leaves);
+        world.run_for(Span::secs(age));
+        write(&mut world, hosts[1], 100..200, 400);
+        world.restart(hosts[0], None, &[]).expect("it starts");
+        assert_eq!(hand_over(&mut world, hosts[1]).0, Some(Handover::Done));
+        assert_eq!(held(&world, hosts[0], 200), 200, "leaves {leaves}, after {age} s");
+    }
+}
+
+#[test]
+fn handovers_are_short() {
+    let mut world = World::new(1);
+    let (hosts, _) = cluster(&mut world, 3, (false, false));
+    assert_eq!(hand_over(&mut world, hosts[1]), (Some(Handover::Done), Span::ZERO), "without keys");
+    write(&mut world, hosts[1], [0], 10);
+    world.run_for(Span::secs(5));
+    let (status, took) = hand_over(&mut world, hosts[1]);
+    assert!(status == Some(Handover::Done) && took < Span::millis(10), "{status:?} after {took:?}");
+    world.crash(hosts[0], Death::Silent);
+    let (status, took) = hand_over(&mut world, hosts[1]);
+    assert!(status == Some(Handover::Done) && took <= Span::millis(300), "{status:?} after {took:?}");
+    world.crash(hosts[2], Death::Silent);
+    let (status, took) = hand_over(&mut world, hosts[1]);
+    assert!(status == Some(Handover::Failed) && took <= Span::millis(1_100), "{status:?} after {took:?}");
+}

@@ -1,0 +1,89 @@
+//! Tests that two clusters with one label stay apart when a node of one gets the address of a member of the other.
+
+use bruit::sim::{Death, HostId, Spec, World};
+use bruit::{Class, Event, Profile, Publication, Span, Topic};
+
+use super::support::{boot, conflicts, events, params, run_until_all_see, sealed_if};
+
+/// Starts a cluster of three nodes, whose names begin with `prefix`. The first is the seed.
+fn cluster(world: &mut World, prefix: &str, is_sealed: bool) -> Vec<HostId> {
+    let mut hosts: Vec<HostId> = Vec::new();
+    for nth in 0..3 {
+        let spec = Spec::new(&format!("{prefix}{nth}"), sealed_if(is_sealed, params(Profile::Lan, 16)));
+        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
+        hosts.push(world.start(&spec, &seeds).expect("a good spec"));
+    }
+    world.run_for(Span::secs(5));
+    hosts
+}
+
+/// Checks that each of these nodes sees exactly the running instances of them up.
+fn assert_only_each_other(world: &World, hosts: &[HostId], case: &str) {
+    let mut expected: Vec<_> = hosts.iter().map(|host| boot(world, *host)).collect();
+    expected.sort();
+    for host in hosts {
+        let members = world.node(*host).expect("it runs").members();
+        let mut up: Vec<_> = members.filter(|member| member.state.is_up()).map(|member| member.boot).collect();
+        up.sort();
+        assert_eq!(up, expected, "at {}: {case}", world.name(*host));
+    }
+}
+
+#[test]
+fn reused_addresses_merge_no_clusters() {
+    // With the same names, the address goes to the namesake of its former owner, or to that of another member.
+    for (prefix, taker, is_sealed) in [("b", 2, false), ("b", 2, true), ("a", 2, false), ("a", 1, true)] {
+        for (leaves, pause) in [(false, 0), (false, 5), (true, 1), (true, 900)] {
+            let case = format!("{prefix}{taker}, sealed {is_sealed}, leaves {leaves}, after {pause} s");
+            let mut world = World::new(pause);
+            let (mut a, b) = (cluster(&mut world, "a", is_sealed), cluster(&mut world, prefix, is_sealed));
+            let gone = a.remove(2);
+            if leaves {
+                world.leave(gone).expect("a member");
+                world.run_for(Span::secs(1));
+            }
+            world.crash(gone, Death::Silent);
+            world.run_for(Span::secs(pause));
+            world.restart(b[taker], Some(world.addr(gone)), &[world.addr(b[0])]).expect("it starts");
+            for _ in 0..20 {
+                // A node answers a long datagram in other ways than a ping.
+                let rumor = Publication { topic: Topic::from_u64(1), class: Class::Urgent, payload: &[0; 300] };
+                world.publish(a[0], rumor).expect("room");
+                world.run_for(Span::millis(100));
+            }
+            world.run_for(Span::secs(700));
+            assert_only_each_other(&world, &a, &case);
+            assert_only_each_other(&world, &b, &case);
+            assert_eq!(conflicts(&world), 0, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_founder_with_another_name_stays_alone_until_it_is_joined() {
+    let mut world = World::new(1);
+    let a = cluster(&mut world, "a", false);
+    world.crash(a[2], Death::Silent);
+    let spec = Spec { addr: Some(world.addr(a[2])), ..Spec::new("other", params(Profile::Lan, 16)) };
+    let other = world.start(&spec, &[]).expect("a good spec");
+    world.run_for(Span::secs(10));
+    assert!(world.node(other).expect("it runs").is_ready(), "strangers delay it only for a while");
+    world.run_for(Span::secs(60));
+    assert_eq!(events(&world, |event| matches!(event, Event::Up(member) if member.name.as_str() == "other")), 0);
+    world.join(a[1], &[world.addr(other)]);
+    run_until_all_see(&mut world, 3, Span::secs(5));
+}
+
+#[test]
+fn a_host_that_moves_to_another_cluster_stays_there() {
+    let mut world = World::new(1);
+    let (mut a, mut b) = (cluster(&mut world, "a", false), cluster(&mut world, "b", false));
+    b.push(a.remove(2));
+    // The later restarts give it a higher generation than it had in its first cluster.
+    for _ in 0..3 {
+        world.restart(b[3], None, &[world.addr(b[0])]).expect("it starts");
+        world.run_for(Span::secs(400));
+        assert_only_each_other(&world, &a, "the first cluster");
+        assert_only_each_other(&world, &b, "the second cluster");
+    }
+}
