@@ -66,6 +66,7 @@ impl RumorLoops {
         first.set_rumor_root_of_others(now, root.wrapping_sub(first.rumor_root_of_part()));
         for node in &mut self.nodes {
             node.follow(now, first.phase(), (first.membership_fingerprint(), first.state_root()));
+            node.follow_key(first.adopted_key());
             node.set_rumor_root_of_others(now, root.wrapping_sub(node.rumor_root_of_part()));
             if let Some(member) = node.take_unmeasured() {
                 first.measure(member);

@@ -100,6 +100,16 @@ fn a_member_returns_to_a_key_that_the_others_have_chosen_again() {
     check_return(&mut world, &hosts[8..], 1, "it has sealed with this key before");
 }
 
+#[test]
+fn a_founder_that_restarts_with_the_old_key_comes_back() {
+    let (mut world, hosts) = cluster(10, sealing(&[0, 1]), false);
+    world.crash(hosts[0], Death::Silent);
+    hosts[1..].iter().for_each(|host| world.set_sealing(*host, sealing(&[1])));
+    world.run_for(Span::secs(40));
+    world.restart(hosts[0], None, &[]).expect("a good spec");
+    check_return(&mut world, &hosts[..1], 1, "it knows no member");
+}
+
 fn missing_keys(world: &World) -> Vec<Option<bruit::seal::KeyId>> {
     world.running().map(|(_, node)| node.missing_key()).collect()
 }

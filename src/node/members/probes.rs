@@ -414,6 +414,7 @@ impl Node {
         self.states.scrub_state(&mut self.cx, &self.members);
         self.members.review_reachability(&mut self.cx);
         self.members.probe_next(&mut self.cx);
+        self.try_other_key();
     }
 
     /// Handles the kernel's report that no process listens at an address.

@@ -10,9 +10,10 @@ use core::net::SocketAddr;
 
 use crate::membership::JoinTarget;
 use crate::node::context::Context;
-use crate::node::members::Members;
+use crate::node::members::{JoinStep, Members};
 use crate::node::messages::Message;
 use crate::node::outbox::{Outgoing, Receiver};
+use crate::node::timers::Timer;
 use crate::node::{Node, Phase};
 use crate::notice::Notice;
 use crate::seal::{KeyId, SealDrop, Sealing};
@@ -124,6 +125,18 @@ impl Members {
     /// Whether a hello to a join target at this address is unanswered.
     pub(in crate::node) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
         self.join.targets.iter().any(|target| target.addr == addr && target.nonce != 0)
+    }
+
+    /// Sends the unanswered hello to a join target again soon, because a challenge has taken the place of its answer.
+    pub(in crate::node) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
+        if !self.awaits_cookie_from(to) || !matches!(self.join.step, JoinStep::Hellos { .. }) {
+            return;
+        }
+        if cx.phase == Phase::Joined {
+            self.allow_more_hellos();
+            self.want_again(to);
+        }
+        cx.arm_earlier(Timer::Join, cx.now + cx.params.hello_interval);
     }
 
     /// Whether the member at a slot is not up, although it has not left.

@@ -178,7 +178,7 @@ impl Node {
 
     /// Returns the address to which a challenge for the sender of a datagram may go. Anybody can repeat the datagram from
     /// any address, so this address gets one only if the challenge is not longer.
-    pub(super) fn address_to_challenge(&self, datagram: &Datagram<'_>, sender: &Sender) -> Option<SocketAddr> {
+    fn address_to_challenge(&self, datagram: &Datagram<'_>, sender: &Sender) -> Option<SocketAddr> {
         if datagram.len() >= CHALLENGE_LEN {
             return Some(sender.addr);
         }
@@ -214,8 +214,8 @@ impl Node {
         }
         let status = if self.cx.phase == Phase::Joining { SeedStatus::Joining } else { SeedStatus::Joined };
         self.cx.answer(*sender, Message::Cookie { nonce: challenge.nonce(), asker: sender.id, status })?;
-        if challenge.purpose == Purpose::Freshness {
-            self.repeat_hello(sender.addr);
+        if challenge.purpose != Purpose::OtherKey {
+            self.members.repeat_hello(&mut self.cx, sender.addr);
         }
         Ok(())
     }
@@ -232,18 +232,11 @@ impl Node {
             return Err(SealDrop::Replayed.into());
         }
         match challenge.purpose {
-            Purpose::Freshness => self.repeat_hello(sender.addr),
-            Purpose::PresentKey => {}
+            Purpose::Freshness => self.members.repeat_hello(&mut self.cx, sender.addr),
+            Purpose::PresentKey => self.on_present_key_accepted(sender),
             Purpose::OtherKey => self.on_other_key_accepted(datagram, sender, cookie),
         }
         Ok(())
-    }
-
-    /// Sends the unanswered hello to a join target again, because the hello or its answer has just been refused.
-    pub(super) fn repeat_hello(&mut self, to: SocketAddr) {
-        if self.members.awaits_cookie_from(to) {
-            self.members.send_hello(&mut self.cx, to);
-        }
     }
 
     /// Reports it if a member remembers this node's boot id, although this node has never been a member.

@@ -6,17 +6,22 @@
 
 use core::net::SocketAddr;
 
+use crate::error::DropReason;
 use crate::id::NodeId;
+use crate::membership::LOCAL_SLOT;
 use crate::node::receive::Sender;
 use crate::node::sealing::challenges::Purpose;
 use crate::node::{Node, Phase};
 use crate::notice::Notice;
 use crate::seal::{KeyId, Sealing};
 use crate::time::{Instant, Span};
-use crate::wire::{Cookie, Datagram, SeedStatus};
+use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus};
 
 /// While peers seal with another key than this node, it asks one of them so often whether it accepts this node's key.
 const ASK_EVERY: Span = Span::secs(1);
+/// A stranger gets the question in place of the answer to its hello. Once one has accepted this node's key, no stranger
+/// is asked for this time.
+const STRANGERS_SPARED_FOR: Span = Span::secs(60);
 
 /// The state of the search for a key that the other members accept.
 #[derive(Debug, Default)]
@@ -27,8 +32,12 @@ pub(super) struct KeyChoice {
     retired: [u64; 4],
     /// The last peer that was asked whether it accepts this node's key, and when.
     asked: Option<(NodeId, SocketAddr, Instant)>,
-    /// The last key that was tried, and when.
-    tried: Option<(KeyId, Instant)>,
+    /// When a stranger has last accepted this node's key.
+    stranger_accepted_at: Option<Instant>,
+    /// The key to try in the next probe interval, and where.
+    untried: Option<(KeyId, SocketAddr)>,
+    /// The last key that was tried.
+    tried: Option<KeyId>,
 }
 
 impl KeyChoice {
@@ -55,7 +64,7 @@ impl KeyChoice {
         if let Some(key) = new.sender_key() {
             self.set_retired(key.id(), false);
         }
-        (self.adopted, self.tried) = (None, None);
+        *self = Self { retired: self.retired, ..Self::default() };
     }
 }
 
@@ -66,38 +75,58 @@ impl Node {
     }
 
     /// Asks the sender of an authentic datagram with another key whether it accepts this node's key. It does during an
-    /// orderly change of keys.
+    /// orderly change of keys. Returns an error if the datagram must get no other answer.
     #[cold]
-    pub(super) fn on_other_key(&mut self, datagram: &Datagram<'_>, sender: &Sender) {
-        let now = self.cx.now;
-        let is_due = |choice: &KeyChoice| choice.asked.is_none_or(|(_, _, at)| now.since(at) >= ASK_EVERY);
-        if !self.chooses_key() || !self.cx.sealer.as_ref().is_some_and(|sealer| is_due(&sealer.choice)) {
-            return;
+    pub(super) fn on_other_key(&mut self, sender: &Sender, sections: Sections<'_>) -> Result<(), DropReason> {
+        let (now, chooses) = (self.cx.now, self.chooses_key());
+        let Some(sealer) = self.cx.sealer.as_mut().filter(|_| chooses) else { return Ok(()) };
+        let choice = &mut sealer.choice;
+        if choice.asked.is_some_and(|(_, _, at)| now.since(at) < ASK_EVERY) {
+            return Ok(());
         }
-        let (Some(to), Some(sealer)) = (self.address_to_challenge(datagram, sender), &mut self.cx.sealer) else {
-            return;
+        // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
+        let is_greeting = matches!(sections.into_iter().next(), Some(Section::Hello(raw)) if raw.get().joined);
+        let is_spared = choice.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
+        let (to, outcome) = match self.members.table.find(sender.id).filter(|slot| *slot != LOCAL_SLOT) {
+            Some(slot) => (self.members.table.addr(slot), Ok(())),
+            None if is_greeting && !is_spared => (sender.addr, Err(DropReason::UnknownSender)),
+            None => return Ok(()),
         };
-        sealer.choice.asked = Some((sender.id, to, now));
+        choice.asked = Some((sender.id, to, now));
         self.cx.challenge(to, Purpose::PresentKey, None);
+        outcome
     }
 
-    /// Tries the key of a whois, if the whois may answer a hello of this node. Only its header is known, so it may be
+    /// Notes that a peer accepts the datagrams of this node as they are sealed now.
+    pub(super) fn on_present_key_accepted(&mut self, sender: &Sender) {
+        if let Some(sealer) = self.cx.sealer.as_mut().filter(|_| sender.slot.is_none()) {
+            sealer.choice.stranger_accepted_at = Some(self.cx.now);
+        }
+    }
+
+    /// Notes the key of a whois, if the whois may answer a hello of this node. Only its header is known, so it may be
     /// forged.
     #[cold]
     pub(super) fn on_hello_refused(&mut self, from: SocketAddr, datagram: &Datagram<'_>) {
-        let (now, pause, chooses) = (self.cx.now, self.cx.params.hello_interval, self.chooses_key());
-        let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
-        let choice = &mut sealer.choice;
-        if !chooses || choice.tried.is_some_and(|(_, at)| now.since(at) < pause) {
-            return;
-        }
-        let to = match choice.asked {
+        let (now, chooses) = (self.cx.now, self.chooses_key());
+        let (Some(key), Some(sealer), true) = (datagram.sealed_by(), &mut self.cx.sealer, chooses) else { return };
+        let to = match sealer.choice.asked {
             Some((id, to, at)) if id == datagram.header.sender && now.since(at) <= ASK_EVERY * 2 => to,
             Some(_) | None if self.members.awaits_cookie_from(from) => from,
             Some(_) | None => return,
         };
-        choice.tried = Some((key, now));
-        self.cx.challenge(to, Purpose::OtherKey, Some(key));
+        sealer.choice.untried = Some((key, to));
+    }
+
+    /// Tries the key of the last refusal. This is called in each probe interval, so forged refusals cause no more traffic
+    /// than a probe.
+    #[inline]
+    pub(in crate::node) fn try_other_key(&mut self) {
+        let Some(sealer) = &mut self.cx.sealer else { return };
+        if let Some((key, to)) = sealer.choice.untried.take() {
+            sealer.choice.tried = Some(key);
+            self.cx.challenge(to, Purpose::OtherKey, Some(key));
+        }
     }
 
     /// Adopts the key that was tried, because a member has answered with it.
@@ -107,7 +136,7 @@ impl Node {
     pub(super) fn on_other_key_accepted(&mut self, datagram: &Datagram<'_>, sender: &Sender, cookie: &Cookie) {
         let (present, chooses) = (self.cx.sender_key_id(), self.chooses_key());
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
-        let was_tried = sealer.choice.tried.is_some_and(|(tried, _)| tried == key);
+        let was_tried = sealer.choice.tried == Some(key);
         if !chooses || !was_tried || present == Some(key) || cookie.status == SeedStatus::Joining {
             return;
         }
@@ -122,7 +151,7 @@ impl Node {
         let is_configured = sealer.settings.sender_key().is_some_and(|configured| configured.id() == key);
         sealer.choice.adopted = (!is_configured).then_some(key);
         self.cx.notify(Notice::KeyAdopted { at: sender.addr, key });
-        self.repeat_hello(sender.addr);
+        self.members.repeat_hello(&mut self.cx, sender.addr);
         if let Some(slot) = sender.slot {
             self.members.probe(&mut self.cx, slot);
         }
@@ -144,7 +173,7 @@ impl Node {
     }
 
     /// Makes a rumor loop seal with the key that the first event loop has adopted.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
         if let Some(sealer) = &mut self.cx.sealer {
             sealer.choice.adopted = adopted;

@@ -203,7 +203,7 @@ impl Node {
             return Ok(None);
         }
         if datagram.sealed_by() != self.cx.sender_key_id() {
-            self.on_other_key(datagram, sender);
+            self.on_other_key(sender, sections)?;
         }
         Ok(Some(sections))
     }
