@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bruit::net::Handle;
 use bruit::{Name, NodeId, Topic};
 
-/// The most topics whose names are remembered. Further topics are shown as their hash.
+/// The most topics whose names are remembered. A further one replaces the one that was not used for longest.
 const TOPICS_MAX: usize = 1_024;
 /// The shortest time between two readings of the member list.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -16,8 +16,15 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// The known names of topics and members, by the hash of each name.
 #[derive(Debug, Default)]
 pub struct Names {
-    topics: Mutex<BTreeMap<Topic, String>>,
+    topics: Mutex<Topics>,
     members: Mutex<Members>,
+}
+
+#[derive(Debug, Default)]
+struct Topics {
+    /// The name of each topic, with the value of `uses` at its last use.
+    names: BTreeMap<Topic, (String, u64)>,
+    uses: u64,
 }
 
 #[derive(Debug, Default)]
@@ -35,16 +42,23 @@ impl Names {
     /// Returns the topic called `name`, and remembers the name.
     pub fn topic(&self, name: &str) -> Topic {
         let topic = Topic::new(name);
-        let mut topics = locked(&self.topics);
-        if topics.len() < TOPICS_MAX {
-            topics.entry(topic).or_insert_with(|| name.to_owned());
+        let Topics { names, uses } = &mut *locked(&self.topics);
+        *uses += 1;
+        names.entry(topic).or_insert_with(|| (name.to_owned(), 0)).1 = *uses;
+        if names.len() > TOPICS_MAX {
+            let oldest = names.values().map(|(_, used)| *used).min();
+            names.retain(|_, (_, used)| Some(*used) != oldest);
         }
         topic
     }
 
     /// Returns the name of a topic, or its hash if the name is not known.
     pub fn of_topic(&self, topic: Topic) -> String {
-        locked(&self.topics).get(&topic).cloned().unwrap_or_else(|| topic.to_string())
+        let Topics { names, uses } = &mut *locked(&self.topics);
+        let Some((name, used)) = names.get_mut(&topic) else { return topic.to_string() };
+        *uses += 1;
+        *used = *uses;
+        name.clone()
     }
 
     /// Reads the names of all members again if `id` is not known, but at most once a second.
@@ -60,5 +74,22 @@ impl Names {
     /// Returns the name of a member, or its id if the name is not known.
     pub fn of_member(&self, id: NodeId) -> String {
         locked(&self.members).names.get(&id).map_or_else(|| id.to_string(), Name::to_string)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unused_topics_make_room_for_new_ones() {
+        let names = Names::default();
+        let (unused, received) = (names.topic("unused"), names.topic("received"));
+        for nth in 0..TOPICS_MAX {
+            let name = nth.to_string();
+            assert_eq!(names.of_topic(names.topic(&name)), name);
+            assert_eq!(names.of_topic(received), "received");
+        }
+        assert_eq!(names.of_topic(unused), unused.to_string());
     }
 }

@@ -379,8 +379,10 @@ impl<'a> Watcher<'a> {
     /// Reports that an owner is no longer up, and with it the loss of its ephemeral attributes, which do not outlive
     /// it.
     fn gone(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
-        self.gone.insert(owner);
         let who = Who::now(&self.shared.handle);
+        // The attributes of a forgotten member are dropped. If it comes back, each of them arrives as a change.
+        self.gone.retain(|gone| who.member(*gone).is_some());
+        self.gone.insert(owner);
         let fields = [("owner", who.name(owner).into()), ("owner_id", owner.to_string().into())];
         let mut lines = vec![line("owner_gone", fields)];
         if who.member(owner).is_some_and(|member| member.state.is_up()) {
