@@ -78,7 +78,7 @@ pub enum Refusal {
     NotRunning,
     /// The member table has no member with this id.
     UnknownMember,
-    /// Only a dead member can be removed, and this one is up.
+    /// Only a member that is dead or in an unreachable zone can be removed, and this one is up.
     StillAlive,
     /// The list of addresses to join through is full, and none of them can be replaced yet. If several addresses were
     /// passed, those before the first one without room were added.

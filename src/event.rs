@@ -54,9 +54,12 @@ pub enum Event {
     Up(MemberRef),
     /// A member is suspected to have failed, because it has not answered a probe of this node or of another member.
     Suspected(MemberRef),
-    /// A member that was suspected or declared dead has refuted this with a higher incarnation.
+    /// A member that was suspected or declared dead has refuted this with a higher incarnation. Or its zone was
+    /// unreachable and answers again, and then the incarnation may be the same.
     Refuted(MemberRef),
-    /// A member has been declared dead, by this node or by another member.
+    /// A member has been declared dead, by this node or by another member. Or its zone has become unreachable for this
+    /// node (see [`Node::is_unreachable`](crate::Node::is_unreachable)), and then the event is repeated if the member
+    /// is declared dead later.
     Failed(MemberRef),
     /// A member has left the cluster, or an operator has removed it.
     Left(MemberRef),

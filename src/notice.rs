@@ -104,8 +104,9 @@ pub enum Notice {
         /// `arrives` and cannot be split. Its content does not reach the member. `None` if there was no such datagram.
         needed: Option<u32>,
     },
-    /// No member of another zone answers any more. The zone may have failed, or the network between the two zones. Its
-    /// members are not declared dead until [`ZoneLinks::down_after`](crate::ZoneLinks::down_after) has passed.
+    /// No member of another zone answers this node or the members that it has asked. The zone may have failed, or the
+    /// network to it. Until it answers again, its members are not up at this node: there is an
+    /// [`Event::Failed`](crate::Event::Failed) for each of them. No other member is told so.
     ZoneUnreachable {
         /// The name of the zone.
         zone: Name,
@@ -164,6 +165,21 @@ pub enum Notice {
         /// The time for which this node has waited.
         waited: Span,
     },
+    /// Another zone does not answer this node, but it answers other members. So its members stay up, and this node
+    /// exchanges data with them through others, which takes longer.
+    ZoneDetour {
+        /// The name of the zone.
+        zone: Name,
+        /// A member that reaches the zone.
+        through: Name,
+        /// Whether that member is in this node's zone. If so, the fault is probably at this node's host.
+        same_zone: bool,
+    },
+    /// A zone that answered only other members answers this node again.
+    ZoneDirect {
+        /// The name of the zone.
+        zone: Name,
+    },
 }
 
 impl Notice {
@@ -193,6 +209,8 @@ impl Notice {
             Self::NarrowPath { .. } => "narrow_path",
             Self::ZoneUnreachable { .. } => "zone_unreachable",
             Self::ZoneReachable { .. } => "zone_reachable",
+            Self::ZoneDetour { .. } => "zone_detour",
+            Self::ZoneDirect { .. } => "zone_direct",
             Self::Fence { .. } => "fence",
             Self::Released(_) => "released",
             Self::NotPinned { .. } => "not_pinned",

@@ -71,6 +71,8 @@ impl Notice {
             | Self::NarrowPath { .. }
             | Self::ZoneUnreachable { .. }
             | Self::ZoneReachable { .. }
+            | Self::ZoneDetour { .. }
+            | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
             | Self::StateIncomplete { .. }
             | Self::Fence { valid: false } => Severity::Warn,
@@ -244,6 +246,16 @@ impl fmt::Display for Notice {
             Self::ZoneReachable { zone, after } => {
                 write!(f, "the zone {zone} answers again after {} s", after.as_millis() / 1_000)
             }
+            Self::ZoneDetour { zone, through, same_zone } => {
+                let place =
+                    if *same_zone { "the routes and the firewall of this host" } else { "the link to that zone" };
+                write!(
+                    f,
+                    "the zone {zone} does not answer this node, but it answers {through}; its members stay up, and data \
+                     travels through other members, more slowly; check {place}"
+                )
+            }
+            Self::ZoneDirect { zone } => write!(f, "the zone {zone} answers this node itself again"),
             Self::Fence { valid: true } => f.write_str("the fence is valid: a majority of the voters answers"),
             Self::Fence { valid: false } => {
                 f.write_str("the fence is no longer valid: no majority of the voters has answered in time")

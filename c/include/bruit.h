@@ -70,9 +70,9 @@ typedef enum {
   BRUIT_UP = 3,
   // A member has not answered, and may have failed.
   BRUIT_SUSPECTED = 4,
-  // A member that was suspected or dead has shown that it is alive.
+  // A member that was suspected or dead has shown that it is alive, or its zone answers again.
   BRUIT_REFUTED = 5,
-  // A member is dead.
+  // A member is dead, or its zone cannot be reached.
   BRUIT_FAILED = 6,
   // A member has left the cluster.
   BRUIT_LEFT = 7,
@@ -108,7 +108,7 @@ typedef enum {
   BRUIT_STATE_ALIVE = 0,
   // The member has not answered, and may have failed.
   BRUIT_STATE_SUSPECT = 1,
-  // The member has failed.
+  // The member has failed, or its zone cannot be reached.
   BRUIT_STATE_DEAD = 2,
   // The member has left the cluster.
   BRUIT_STATE_LEFT = 3,

@@ -82,7 +82,10 @@ impl ZoneLinks {
         Ok(self)
     }
 
-    /// Sets the time after which the members of a zone that cannot be reached are declared dead. Default: 1 h.
+    /// Sets the time after which a node gives up a zone that cannot be reached. Default: 1 h.
+    ///
+    /// The members of such a zone are not up from the beginning. But until this time has passed, they are all back as
+    /// soon as the zone answers. After it, they are dead at this node: each has to refute that, or is forgotten.
     #[must_use]
     pub const fn with_down_after(mut self, after: Duration) -> Self {
         self.down_after = after;
@@ -96,7 +99,7 @@ impl ZoneLinks {
         self.pairs.iter().find(|(x, y, _)| joins(x, y)).map_or(self.every, |(.., link)| *link)
     }
 
-    /// Returns the time after which the members of a zone that cannot be reached are declared dead.
+    /// Returns the time after which a node gives up a zone that cannot be reached.
     #[must_use]
     pub const fn down_after(&self) -> Duration {
         self.down_after

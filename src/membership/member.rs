@@ -19,6 +19,12 @@ const LONG_DATAGRAMS_VERSION: u8 = 2;
 /// of its own zone (see [`zones`](super::zones)).
 const ZONES_VERSION: u8 = 3;
 
+/// The protocol version from which on a member watches its neighbours in the [ring](super::ring).
+pub const RING_VERSION: u8 = 2;
+/// The protocol version from which on a large zone has a ring of its own, and its members ask others before they give
+/// up another zone.
+pub const ZONE_RINGS_VERSION: u8 = 4;
+
 /// The newest protocol version of this build. `docs/wire.md` lists what each version adds.
 pub const NEWEST_PROTOCOL: u8 = 4;
 

@@ -46,6 +46,10 @@ pub struct Probe {
     /// Whether this node accuses the target even if the target is in another zone. Usually only the members of that
     /// zone accuse it.
     pub accuses_far: bool,
+    /// Whether only an ack ends the probe, because it tests the way to another zone in both directions.
+    pub needs_ack: bool,
+    /// Whether the helpers were asked to find out if the target's zone can be reached. Such a probe accuses nobody.
+    pub asks_about_zone: bool,
     /// Whether this node's host has received an ICMP message that the target's port is unreachable.
     pub port_closed: bool,
     /// The number of helpers that were asked, in both groups.
@@ -78,6 +82,8 @@ impl Probe {
         later_pings_at: [Instant::ZERO; 2],
         asked_second_group: false,
         accuses_far: false,
+        needs_ack: false,
+        asks_about_zone: false,
         timeout: Span::ZERO,
         port_closed: false,
         asked: [0; 2 * HELPERS_MAX],
@@ -93,6 +99,7 @@ impl Probe {
         (self.began_at, self.timeout, self.later_pings_at) = (now, timeout, [Instant::ZERO; 2]);
         (self.stage, self.asked_second_group, self.accuses_far, self.port_closed) =
             (ProbeStage::Direct, false, false, false);
+        (self.needs_ack, self.asks_about_zone) = (false, false);
         (self.asked_count, self.last_group, self.nacked, self.port_closed_at) = (0, 0, 0, 0);
     }
 

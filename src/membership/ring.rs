@@ -12,9 +12,21 @@ pub fn first_from(table: &Table, from: NodeId, wanted: impl Fn(u32) -> bool) -> 
     search(table, from, wanted, true)
 }
 
-/// Returns the first member for which `wanted` holds, in descending order of the ids, beginning with the id `upto`.
-pub fn last_upto(table: &Table, upto: NodeId, wanted: impl Fn(u32) -> bool) -> Option<u32> {
-    search(table, upto, wanted, false)
+/// A direction in the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// Towards higher ids.
+    Forward,
+    /// Towards lower ids.
+    Backward,
+}
+
+/// Returns the nearest member in a direction from the id `of` for which `wanted` holds.
+#[inline]
+pub fn neighbour(table: &Table, of: NodeId, direction: Direction, wanted: impl Fn(u32) -> bool) -> Option<u32> {
+    let ascending = direction == Direction::Forward;
+    let begin = if ascending { of.as_u64().wrapping_add(1) } else { of.as_u64().wrapping_sub(1) };
+    search(table, NodeId::from_u64(begin), wanted, ascending)
 }
 
 /// Searches the whole ring from the id `begin` on, in ascending or descending order.

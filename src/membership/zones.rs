@@ -8,10 +8,13 @@
 //! Zones are only used where they help. A zone counts as *large* if at least [`LARGE_MIN`] members of it are up.
 //! Members are near to everybody if their zone is small, if they have none, or if they do not support zones. To a node
 //! that is in no large zone itself, all members are near.
+//!
+//! A zone is forgotten with its last member, or earlier if none of its members is up and a new zone needs the room.
 
 use arrayvec::ArrayVec;
 
 use super::member::Rtt;
+use super::reach::{Reach, Route};
 use super::table::LOCAL_SLOT;
 use crate::bounded::boxed_slice;
 use crate::id::Name;
@@ -48,8 +51,11 @@ const ZONE_MASK: u8 = ZONES_MAX as u8 - 1;
 const UP: u8 = 1 << 7;
 /// The flag in `Zones::by_slot` for a member that supports zones.
 const SUPPORTS_ZONES: u8 = 1 << 6;
+/// The flag in `Zones::by_slot` for a member that is down at this node only, because its zone does not answer. With
+/// `UP`, the member is unreachable. Without it, this node has given the member up.
+const SILENT_ZONE: u8 = 1 << 5;
 
-const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES) == 0);
+const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
 
 /// The datagrams and bytes that this node has exchanged with a zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -63,6 +69,15 @@ pub struct ZoneTraffic {
     pub received_datagrams: u64,
     /// Bytes of UDP payload received from members of the zone.
     pub received_bytes: u64,
+}
+
+impl ZoneTraffic {
+    fn add(&mut self, other: &Self) {
+        self.sent_datagrams += other.sent_datagrams;
+        self.sent_bytes += other.sent_bytes;
+        self.received_datagrams += other.received_datagrams;
+        self.received_bytes += other.received_bytes;
+    }
 }
 
 /// The settings of the link between this node's zone and another one.
@@ -88,16 +103,24 @@ pub struct Zone {
     pub traffic: ZoneTraffic,
     /// The number of members that are up and support zones. In this node's own zone, this node counts too.
     up_count: u32,
+    /// The number of members that are up, whether they support zones or not.
+    entered: u32,
+    /// The number of members in the member table, in any state.
+    listed: u32,
     /// The time at which the last datagram from any member of the zone arrived.
     pub heard_at: Instant,
     /// The round-trip time to the members of the zone, if they are far.
     pub rtt: Rtt,
-    /// The number of pings to members of the zone since the last datagram from there. None of them was answered.
-    pub failures: u8,
+    /// Whether the zone answers this node, or only others.
+    pub reach: Reach,
+    /// The slot of the helper that has last reached a member of the zone for this node.
+    pub helper: Option<u32>,
+    /// The time at which that helper reported it.
+    pub heard_by_helper_at: Instant,
+    /// The time from which on a datagram from the zone may cause another ping, while the zone does not answer pings.
+    pub sender_ping_from: Instant,
     /// The time from which this node may ping the zone again at once if a ping gets no answer, although the link is slow.
     pub retry_from: Instant,
-    /// If the zone is unreachable: the time at which the last datagram from there arrived.
-    pub unreachable_since: Option<Instant>,
     /// The time at which this node contacts the zone next.
     pub contact_at: Instant,
     /// The time until which this node's share of the link is used up by the datagrams that it has sent. It may lie in
@@ -108,6 +131,26 @@ pub struct Zone {
     bridges: (u32, ArrayVec<u32, BRIDGES>),
     /// Whether a bridge (a member that forwards this node's data in the zone) has not answered and must be replaced.
     pub has_lost_bridge: bool,
+}
+
+impl Zone {
+    /// Returns the number of members that are up and support zones.
+    #[must_use]
+    pub const fn up_count(&self) -> u32 {
+        self.up_count
+    }
+
+    /// Returns the time at which this node or one of its helpers has last heard the zone.
+    #[must_use]
+    pub fn last_sign_of_life(&self) -> Instant {
+        self.heard_at.max(self.heard_by_helper_at)
+    }
+
+    /// Whether enough members are up. An unreachable zone stays large while its members are removed, since otherwise
+    /// the last ones would be accused for the silence of their zone.
+    const fn is_large(&self) -> bool {
+        self.up_count >= LARGE_MIN || self.reach.unreachable_since().is_some()
+    }
 }
 
 /// Says which members may have become near or far because of a change. A node exchanges most of its data with near
@@ -123,9 +166,9 @@ pub enum Regrouped {
 /// The zones of all members.
 #[derive(Debug)]
 pub struct Zones {
-    /// The zone of each slot, with the flags `UP` and `SUPPORTS_ZONES`.
+    /// The zone of each slot, with the flags `UP`, `SUPPORTS_ZONES` and `SILENT_ZONE`.
     by_slot: Box<[u8]>,
-    /// The zones that any member has named. An entry in `by_slot` is the index here plus 1.
+    /// The zones that the members in the table have named. An entry in `by_slot` is the index here plus 1.
     known: Vec<Zone>,
     /// The index of this node's own zone in `known`, plus 1; 0 if this node is in no zone.
     own: u8,
@@ -136,6 +179,12 @@ pub struct Zones {
     /// This number grows whenever the node may have to choose other bridges, the members that forward its data in other
     /// zones.
     version: u32,
+    /// The number of members for which [`Zones::is_unreachable`] holds.
+    unreachable_len: u32,
+    /// The traffic with the zones that were forgotten.
+    forgotten_traffic: ZoneTraffic,
+    /// Whether there was no room for the zone of a member.
+    has_refused: bool,
 }
 
 impl Zones {
@@ -149,6 +198,9 @@ impl Zones {
             uses_bridges: false,
             silent: ArrayVec::new_const(),
             version: 1,
+            unreachable_len: 0,
+            forgotten_traffic: ZoneTraffic::default(),
+            has_refused: false,
         }
     }
 
@@ -182,7 +234,7 @@ impl Zones {
     }
 
     /// Returns the index of a member's zone in [`Zones::all`], or `None` if the member is in no zone.
-    pub(super) fn position(&self, slot: u32) -> Option<usize> {
+    pub fn position(&self, slot: u32) -> Option<usize> {
         self.index(slot).checked_sub(1).map(usize::from)
     }
 
@@ -208,7 +260,7 @@ impl Zones {
     /// large.
     #[must_use]
     pub fn is_far_zone(&self, at: usize) -> bool {
-        self.uses_bridges && at + 1 != usize::from(self.own) && self.known[at].up_count >= LARGE_MIN
+        self.uses_bridges && at + 1 != usize::from(self.own) && self.known[at].is_large()
     }
 
     /// Whether a member is far: it is in another large zone, and this node's own zone is large too.
@@ -256,9 +308,15 @@ impl Zones {
         link: impl FnOnce(&str, &str) -> ZoneLink,
     ) -> Regrouped {
         debug_assert!(!self.is_entered(slot), "a member is in one zone");
+        if self.get(slot).is_some_and(|before| before.name.as_str() != zone) {
+            self.forget_member(slot);
+        }
         let index = self.find_or_add(now, zone, link);
         if slot == LOCAL_SLOT && supports_zones {
             self.own = index;
+        }
+        if self.index(slot) != index {
+            self.known[usize::from(index) - 1].listed += 1;
         }
         self.by_slot[slot as usize] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
         self.change_count(slot, true)
@@ -270,8 +328,105 @@ impl Zones {
         if !self.is_entered(slot) {
             return Regrouped::OnlyMember;
         }
+        self.set_unreachable(slot, false);
         self.by_slot[slot as usize] &= !UP;
         self.change_count(slot, false)
+    }
+
+    /// Removes a member that is not up from its zone, and forgets the zone if this was its last member.
+    pub fn forget_member(&mut self, slot: u32) {
+        debug_assert!(!self.is_entered(slot), "the member has left its zone");
+        let at = self.position(slot);
+        self.by_slot[slot as usize] = 0;
+        if let Some(at) = at {
+            self.known[at].listed -= 1;
+            if self.known[at].listed == 0 {
+                self.forget_zone(at);
+            }
+        }
+    }
+
+    /// Forgets a zone in which no member is up. The last zone takes its index.
+    fn forget_zone(&mut self, at: usize) {
+        let (index, last) = (at as u8 + 1, self.known.len() as u8);
+        self.forgotten_traffic.add(&self.known.swap_remove(at).traffic);
+        let renumbered = |old: u8| match old {
+            _ if old == index => 0,
+            _ if old == last => index,
+            _ => old,
+        };
+        self.by_slot.iter_mut().for_each(|entry| *entry = *entry & !ZONE_MASK | renumbered(*entry & ZONE_MASK));
+        self.own = renumbered(self.own);
+    }
+
+    /// Whether there is room again after the zone of a member was refused. Returns `true` once for each such case.
+    pub fn take_new_room(&mut self) -> bool {
+        let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.entered == 0);
+        self.has_refused && has_room() && core::mem::take(&mut self.has_refused)
+    }
+
+    /// Returns the traffic with all zones together, including those that were forgotten.
+    #[must_use]
+    pub fn traffic(&self) -> ZoneTraffic {
+        let mut sum = self.forgotten_traffic;
+        self.known.iter().for_each(|zone| sum.add(&zone.traffic));
+        sum
+    }
+
+    /// Whether a member is up, has a zone, and supports zones.
+    #[must_use]
+    pub fn takes_part(&self, slot: u32) -> bool {
+        self.index(slot) != 0 && self.by_slot[slot as usize] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
+    }
+
+    /// Returns the way on which this node reaches the zone of a member.
+    #[must_use]
+    pub fn route(&self, slot: u32) -> Route {
+        self.get(slot).map_or(Route::Direct, |zone| zone.reach.route())
+    }
+
+    /// Whether any zone is unreachable.
+    #[must_use]
+    pub fn is_any_unreachable(&self) -> bool {
+        self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
+    }
+
+    /// Whether a member takes part in a zone that is unreachable. [`Zones::is_unreachable`] follows a moment later.
+    #[must_use]
+    pub fn is_in_unreachable_zone(&self, slot: u32) -> bool {
+        self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
+    }
+
+    /// Whether a member is up, and marked as unreachable.
+    #[must_use]
+    pub fn is_unreachable(&self, slot: u32) -> bool {
+        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == UP | SILENT_ZONE
+    }
+
+    /// Returns the number of members that are marked as unreachable.
+    #[must_use]
+    pub const fn unreachable_len(&self) -> u32 {
+        self.unreachable_len
+    }
+
+    /// Marks a member that is up as unreachable, or removes the mark.
+    pub fn set_unreachable(&mut self, slot: u32, is_unreachable: bool) {
+        debug_assert!(self.is_entered(slot), "only members that are up can be unreachable");
+        self.unreachable_len = self.unreachable_len + u32::from(is_unreachable) - u32::from(self.is_unreachable(slot));
+        let entry = &mut self.by_slot[slot as usize];
+        *entry = if is_unreachable { *entry | SILENT_ZONE } else { *entry & !SILENT_ZONE };
+    }
+
+    /// Notes that a member is dead only because its zone was silent.
+    pub fn note_given_up(&mut self, slot: u32) {
+        debug_assert!(!self.is_entered(slot), "the member is down");
+        self.by_slot[slot as usize] |= SILENT_ZONE;
+    }
+
+    /// Whether a member is dead only because its zone was silent.
+    #[must_use]
+    pub fn is_given_up(&self, slot: u32) -> bool {
+        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == SILENT_ZONE
     }
 
     /// Updates the number of members that are up in the zone of a member that has come up or gone down. Returns which
@@ -279,13 +434,21 @@ impl Zones {
     fn change_count(&mut self, slot: u32, is_up: bool) -> Regrouped {
         self.version = self.version.wrapping_add(1);
         let index = self.index(slot);
-        if index == 0 || self.by_slot[slot as usize] & SUPPORTS_ZONES == 0 {
+        if index == 0 {
             return Regrouped::OnlyMember;
         }
         let zone = &mut self.known[usize::from(index) - 1];
-        let before = zone.up_count;
-        zone.up_count = if is_up { before + 1 } else { before - 1 };
-        let has_crossed_limit = (before >= LARGE_MIN) != (zone.up_count >= LARGE_MIN);
+        let was_large = zone.is_large();
+        let changed = |count: u32| if is_up { count + 1 } else { count - 1 };
+        zone.entered = changed(zone.entered);
+        if self.by_slot[slot as usize] & SUPPORTS_ZONES != 0 {
+            zone.up_count = changed(zone.up_count);
+        }
+        if zone.up_count == 0 || !zone.is_large() {
+            // This node does not contact such a zone, so it knows nothing about the route.
+            zone.reach = Reach::default();
+        }
+        let has_crossed_limit = was_large != zone.is_large();
         if index == self.own {
             self.uses_bridges = zone.up_count >= LARGE_MIN;
         }
@@ -301,7 +464,14 @@ impl Zones {
         if let Some(at) = self.known.iter().position(|known| known.name.as_str() == zone) {
             return at as u8 + 1;
         }
-        let Some(name) = Name::new(zone).filter(|_| self.known.len() < ZONES_MAX - 1) else { return 0 };
+        let Some(name) = Name::new(zone) else { return 0 };
+        if self.known.len() == ZONES_MAX - 1 {
+            let Some(unused) = self.known.iter().position(|zone| zone.entered == 0) else {
+                self.has_refused = true;
+                return 0;
+            };
+            self.forget_zone(unused);
+        }
         let own = self.own.checked_sub(1).map_or("", |at| self.known[usize::from(at)].name.as_str());
         let link = link(own, zone);
         self.known.push(Zone {
@@ -309,11 +479,15 @@ impl Zones {
             link,
             traffic: ZoneTraffic::default(),
             up_count: 0,
+            entered: 0,
+            listed: 0,
             heard_at: now,
             rtt: Rtt::UNKNOWN,
-            failures: 0,
+            reach: Reach::default(),
+            helper: None,
+            heard_by_helper_at: Instant::ZERO,
+            sender_ping_from: Instant::ZERO,
             retry_from: Instant::ZERO,
-            unreachable_since: None,
             contact_at: now,
             busy_until: now,
             bridges: (0, ArrayVec::new_const()),
@@ -429,12 +603,12 @@ impl Zones {
         }
     }
 
-    /// Counts a datagram from a member. If the member's zone was unreachable until now, returns the time at which the
-    /// previous datagram from that zone arrived.
-    pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> Option<Instant> {
-        let zone = self.count_received(slot, len)?;
-        (zone.heard_at, zone.failures) = (now, 0);
-        zone.unreachable_since.take()
+    /// Counts a datagram from a member. Returns whether the member's zone has left several pings unanswered.
+    pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> bool {
+        let Some(zone) = self.count_received(slot, len) else { return false };
+        zone.heard_at = now;
+        zone.reach.note_datagram();
+        zone.reach.is_doubtful()
     }
 
     /// Adds a datagram from a member to the traffic of its zone, and returns this zone.
@@ -507,6 +681,22 @@ mod tests {
         assert_eq!(zones.all().len(), ZONES_MAX - 1);
         assert_eq!(far(&zones).len(), (ZONES_MAX - 2) * 3);
         assert!(zones.get(names.len() as u32 - 1).is_none());
+    }
+
+    #[test]
+    fn zones_are_forgotten_with_their_last_member() {
+        let mut zones = zones(&["a", "b", "b", "c"]);
+        let names = |zones: &Zones| zones.all().iter().map(|zone| zone.name.to_string()).collect::<Vec<_>>();
+        zones.note_sent(NOW, 1, 100, false);
+        for (slot, left) in [(1, &["a", "b", "c"][..]), (2, &["a", "c"])] {
+            zones.leave(slot);
+            zones.forget_member(slot);
+            assert_eq!(names(&zones), left);
+        }
+        assert_eq!((zones.position(3), zones.traffic().sent_bytes), (Some(1), 100));
+        zones.leave(3);
+        zones.enter(NOW, 3, ("d", true), |_, _| LINK);
+        assert_eq!(names(&zones), ["a", "d"], "the last member has moved");
     }
 
     #[test]

@@ -298,8 +298,8 @@ impl Endpoint {
 
 /// Copies the members that have changed into the snapshot.
 fn copy_members(node: &mut Node, members: &mut snapshot::Writer, snapshot: &Snapshot) {
-    while let Some((at, record)) = node.poll_changed_record() {
-        members.put(snapshot, at, record.as_ref().map(|(member, counter)| (member, *counter)));
+    while let Some((at, entry)) = node.poll_changed_entry() {
+        members.put(snapshot, at, entry.as_ref());
     }
     members.finish(snapshot);
 }

@@ -377,12 +377,34 @@ impl Handle {
         self.0.shared.vitals.missing_key()
     }
 
-    /// Removes a dead member from the cluster: this node spreads the claim that the dead member has left.
+    /// Removes a member that is dead or in an unreachable zone: this node spreads the claim that the member has left.
     ///
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn remove(&self, id: NodeId) -> Result<(), CommandError> {
         self.ask(Request::Remove(id))
+    }
+
+    /// Removes all members of a zone that is lost for good, as [`Handle::remove`] removes one.
+    ///
+    /// # Errors
+    /// As for [`Node::remove_zone`](crate::Node::remove_zone), and when the event loop does not accept or answer the
+    /// request.
+    pub fn remove_zone(&self, zone: &str) -> Result<(), CommandError> {
+        let zone = zone.try_into().map_err(|_| CommandError::Refused(crate::Refusal::UnknownMember))?;
+        self.ask(Request::RemoveZone(zone))
+    }
+
+    /// Returns the members that [`Handle::members`] lists as dead only because their zone cannot be reached. They may be
+    /// alive. Reads the same snapshot.
+    #[must_use]
+    pub fn unreachable_members(&self) -> Vec<NodeId> {
+        let mut ids = Vec::new();
+        self.0
+            .shared
+            .snapshot
+            .visit_with_reach(|member, is_unreachable| ids.extend(is_unreachable.then_some(member.id)));
+        ids
     }
 
     /// Tells the others that this node leaves. Returns as soon as the node has begun to leave; [`Event::LeaveDone`]

@@ -208,6 +208,11 @@ impl Endpoint {
             Request::Join(seeds) => Input::Join(seeds),
             Request::Leave => Input::Leave,
             Request::Remove(id) => Input::Remove(*id),
+            Request::RemoveZone(zone) => {
+                let removed = self.node.remove_zone(now, zone);
+                self.publish_members();
+                return removed.map(drop).map_err(CommandError::Refused);
+            }
             Request::Subscribe(topic, order) => Input::Subscribe { topic: *topic, order: *order },
             Request::Unsubscribe(topic) => Input::Unsubscribe { topic: *topic },
             Request::SetAddr(addr) => {
@@ -392,7 +397,10 @@ impl Endpoint {
 
     /// Puts an event into the queue for its kind. Rumors and changes of keys have queues of their own.
     fn queue_event(&mut self, now: Instant, event: Event) {
-        self.traces.report_event(now, &event);
+        // The log has one notice for an unreachable zone, and no warning about each of its members.
+        if !matches!(event, Event::Failed(member) if self.node.is_unreachable(member.id)) {
+            self.traces.report_event(now, &event);
+        }
         let lost = match event {
             Event::Rumor(rumor) => self.deliveries.rumor(&rumor, self.node.rumor(&rumor)),
             Event::RumorsLost { origin, boot, from, to } => {

@@ -7,7 +7,7 @@ use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 
-use arrayvec::ArrayVec;
+use arrayvec::{ArrayString, ArrayVec};
 use crossbeam_channel::Sender;
 
 use super::advertised::Advertised;
@@ -39,6 +39,7 @@ pub(super) enum Request {
     Join(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),
     Leave,
     Remove(NodeId),
+    RemoveZone(ArrayString<{ u8::MAX as usize }>),
     Subscribe(Option<Topic>, Order),
     Unsubscribe(Option<Topic>),
     Reread(RumorId),

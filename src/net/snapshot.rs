@@ -19,7 +19,7 @@ use super::seqlock;
 use super::stats::Member;
 use crate::id::{BootId, Incarnation, NAME_MAX, Name, NodeId};
 use crate::limits::{Limits, PROFILE_BYTES_MAX};
-use crate::node::MemberView;
+use crate::node::{MemberEntry, MemberView};
 use crate::time::Span;
 use crate::wire::State;
 
@@ -44,6 +44,9 @@ const PRESENT: u64 = 1;
 const VERIFIED: u64 = 1 << 1;
 const IS_SELF: u64 = 1 << 2;
 const HAS_RTT: u64 = 1 << 3;
+/// The flag for a member of an unreachable zone. It follows the four bits of the state. Handles see such a member as
+/// dead, while other event loops copy the state that it has in the protocol.
+const UNREACHABLE: u64 = 1 << 8;
 
 const _: () = {
     assert!(HAS_RTT < 1 << 4 && State::ALL.len() <= 1 << 4, "the flags and the state take four bits each");
@@ -136,6 +139,11 @@ impl Snapshot {
 
     /// Calls `visit` with every member. Allocates nothing.
     pub(super) fn visit(&self, mut visit: impl FnMut(&MemberView<'_>)) {
+        self.visit_with_reach(|view, _| visit(view));
+    }
+
+    /// Calls `visit` with every member, and with whether it is dead only because its zone is unreachable.
+    pub(super) fn visit_with_reach(&self, mut visit: impl FnMut(&MemberView<'_>, bool)) {
         let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
         let record = &mut record[..self.stride - 1];
         for place in self.places.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize) {
@@ -146,7 +154,11 @@ impl Snapshot {
                 continue;
             }
             if let Some(view) = decode(record, &mut texts) {
-                visit(&view);
+                let is_unreachable = record[PACKED] & UNREACHABLE != 0;
+                visit(
+                    &MemberView { state: if is_unreachable { State::Dead } else { view.state }, ..view },
+                    is_unreachable,
+                );
             }
         }
     }
@@ -179,7 +191,7 @@ impl Writer {
 
     /// Stores the record of the member in slot `at`, with the member's packet counter, or clears the slot. After the
     /// last of several calls, call [`Writer::finish`].
-    pub(super) fn put(&mut self, snapshot: &Snapshot, at: u32, member: Option<(&MemberView<'_>, u64)>) {
+    pub(super) fn put(&mut self, snapshot: &Snapshot, at: u32, member: Option<&MemberEntry<'_>>) {
         if !self.writing {
             self.writing = true;
             seqlock::begin(&snapshot.version);
@@ -226,9 +238,9 @@ fn fitting<'a>(m: &MemberView<'a>, room: usize) -> (&'a str, &'a [u8]) {
 }
 
 /// Writes the record of a member. Returns the number of words that it takes.
-fn encode(member: Option<(&MemberView<'_>, u64)>, record: &mut [u64]) -> usize {
+fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let (fixed, text) = record.split_at_mut(FIXED);
-    let Some((m, counter)) = member else {
+    let Some(&MemberEntry { member: ref m, counter, is_unreachable }) = member else {
         fixed[PACKED] = 0;
         return FIXED;
     };
@@ -243,6 +255,7 @@ fn encode(member: Option<(&MemberView<'_>, u64)>, record: &mut [u64]) -> usize {
     let ip = u128::from(ip);
     let flags = PRESENT
         | if m.verified { VERIFIED } else { 0 }
+        | if is_unreachable { UNREACHABLE } else { 0 }
         | if m.is_self { IS_SELF } else { 0 }
         | if m.rtt.is_some() { HAS_RTT } else { 0 };
     fixed.copy_from_slice(&[
@@ -369,6 +382,10 @@ mod tests {
             }
         }
 
+        fn entry(&self) -> MemberEntry<'_> {
+            MemberEntry { member: self.view(), counter: 0, is_unreachable: false }
+        }
+
         fn member(&self) -> Member {
             let view = self.view();
             Member {
@@ -394,7 +411,7 @@ mod tests {
         let mut read = Vec::new();
         for stamp in 0..200 {
             let parts = Parts::new(3, stamp);
-            writer.put(&snapshot, 3, Some((&parts.view(), 0)));
+            writer.put(&snapshot, 3, Some(&parts.entry()));
             writer.finish(&snapshot);
             assert!(snapshot.read(&mut read));
             assert_eq!(read, [parts.member()], "{stamp}");
@@ -405,6 +422,18 @@ mod tests {
     }
 
     #[test]
+    fn only_handles_see_unreachable_members_as_dead() {
+        let (snapshot, mut writer) = (Snapshot::new(&limits()), Writer::new(&limits()));
+        let parts = Parts::new(0, 0);
+        writer.put(&snapshot, 0, Some(&MemberEntry { is_unreachable: true, ..parts.entry() }));
+        writer.finish(&snapshot);
+        let mut states = Vec::new();
+        snapshot.visit(|member| states.push(member.state));
+        snapshot.visit_changed(&mut Copied::new(&limits()), |_, member| states.extend(member.map(|it| it.0.state)));
+        assert_eq!(states, [State::Dead, State::Alive]);
+    }
+
+    #[test]
     fn a_profile_may_fill_its_slot() {
         let snapshot = Snapshot::new(&limits());
         let mut writer = Writer::new(&limits());
@@ -412,7 +441,7 @@ mod tests {
         let full = limits().profile_bytes as usize - parts.name.len() - parts.zone.len();
         parts.tags = vec![1, b'k', full as u8 - 3];
         parts.tags.resize(full, b'v');
-        writer.put(&snapshot, 0, Some((&parts.view(), 0)));
+        writer.put(&snapshot, 0, Some(&parts.entry()));
         writer.finish(&snapshot);
         let mut read = Vec::new();
         assert!(snapshot.read(&mut read));
@@ -424,7 +453,7 @@ mod tests {
         let snapshot = Snapshot::new(&limits());
         let mut writer = Writer::new(&limits());
         for place in 0..3 {
-            writer.put(&snapshot, place, Some((&Parts::new(place, 7).view(), 0)));
+            writer.put(&snapshot, place, Some(&Parts::new(place, 7).entry()));
         }
         writer.finish(&snapshot);
         seqlock::begin(&snapshot.version);
@@ -474,7 +503,7 @@ mod tests {
             let mut writer = Writer::new(&limits());
             for stamp in 0..rounds {
                 for place in 0..PLACES {
-                    writer.put(&snapshot, place, Some((&Parts::new(place, stamp).view(), 0)));
+                    writer.put(&snapshot, place, Some(&Parts::new(place, stamp).entry()));
                 }
                 writer.finish(&snapshot);
             }

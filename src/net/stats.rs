@@ -23,7 +23,8 @@ pub struct Member {
     pub boot: BootId,
     /// The address at which the other members reach this one.
     pub addr: SocketAddr,
-    /// The member's state in the view of this node.
+    /// The member's state in the view of this node. Members of an unreachable zone are [`State::Dead`] until the zone
+    /// answers again. [`Handle::unreachable_members`](super::Handle::unreachable_members) lists them.
     pub state: State,
     /// The member's incarnation.
     pub incarnation: Incarnation,
@@ -53,10 +54,13 @@ pub struct Zone {
     pub suspect: u32,
     /// The number of members of the zone that are dead.
     pub dead: u32,
-    /// If the zone cannot be reached: the number of its members that are not dead. They do not count as alive then.
+    /// If the zone cannot be reached: the number of members that are down only for this reason. `dead` leaves them out.
     pub unreachable: u32,
     /// The time for which the zone has been unreachable; `None` if it can be reached.
     pub unreachable_for: Option<Duration>,
+    /// If the zone answers other members but not the node: the member that has last reached it for the node.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub through: Option<Name>,
     /// The members to which the node sends what it publishes and writes, so that they pass it on in the zone. Empty for
     /// the node's own zone, and for zones with which the node exchanges data as with its own.
     pub bridges: Vec<Name>,

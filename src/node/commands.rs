@@ -52,7 +52,7 @@ impl Node {
         self.handle_input(now, Input::Leave)
     }
 
-    /// Removes a dead member. All members are told that it has left.
+    /// Removes a member that is dead or in an unreachable zone. All members are told that it has left.
     ///
     /// # Errors
     /// If there is no such member, if it is up, or if this node is no member.

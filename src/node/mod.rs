@@ -73,9 +73,13 @@ use std::sync::Arc;
 
 pub use averaging::Estimate;
 pub use handover::Handover;
+#[cfg(feature = "sim")]
+pub(crate) use members::OLDER_PASSED_MAX;
 #[cfg(feature = "plan")]
 pub(crate) use members::{ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
 pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
+#[cfg(feature = "net")]
+pub(crate) use view::MemberEntry;
 pub use view::MemberView;
 pub use zone_view::ZoneView;
 
@@ -124,7 +128,7 @@ pub enum Input<'a> {
     Join(&'a [SocketAddr]),
     /// Leave the cluster: inform the other members, then stop.
     Leave,
-    /// Remove a dead member. To all members, it then counts as having left.
+    /// Remove a member that is dead or in an unreachable zone. To all members, it then counts as having left.
     Remove(NodeId),
     /// Publish a rumor to all members. [`Node::published`] returns its id.
     ///

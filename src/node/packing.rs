@@ -219,10 +219,10 @@ impl Members {
     /// claims were sent to members that were dead too, so some members have missed them.
     fn repeat_latest_deaths(&mut self, cx: &Context) {
         let since = cx.now - self.settle_time() * LATEST_DEATHS;
-        let Self { roster, table, gossip, .. } = self;
+        let Self { roster, table, gossip, zones, .. } = self;
         for slot in roster.down() {
             let member = table.get(*slot);
-            let is_missing = member.state == State::Dead && gossip.get(*slot).is_none();
+            let is_missing = member.state == State::Dead && gossip.get(*slot).is_none() && !zones.is_given_up(*slot);
             if is_missing && member.settles_or_down_at > since {
                 gossip.announce(*slot, Form::Claim, UpdatePriority::Urgent);
             }

@@ -86,7 +86,7 @@ pub(super) enum Timer {
     Suspicion(NonZeroU16),
     /// Remove the members that have been down for long enough from the member table.
     Forget,
-    /// Contact the other zones whose turn it is.
+    /// Contact the other zones whose turn it is, and report the members of those that were lost or are back.
     Zones,
     /// Probe the predecessor in the ring of members, if no ping from it has arrived for a while.
     Predecessor,
@@ -277,7 +277,7 @@ impl Node {
             Timer::Relay(index) => self.members.on_relay_timer(&mut self.cx, index),
             Timer::Suspicion(record) => self.members.on_suspicion_timer(&mut self.cx, record),
             Timer::Forget => self.members.on_forget_timer(&mut self.cx, due),
-            Timer::Zones => self.members.on_zones_timer(&mut self.cx),
+            Timer::Zones => self.on_zones_timer(),
             Timer::Predecessor => self.members.on_predecessor_timer(&mut self.cx),
         }
         self.report_changes();

@@ -27,7 +27,8 @@ pub struct MemberView<'a> {
     pub boot: BootId,
     /// The last known incarnation of the member.
     pub incarnation: Incarnation,
-    /// The state of the member, as far as this node knows.
+    /// The state of the member, as far as this node knows. Members of an unreachable zone are [`State::Dead`] until the
+    /// zone answers again. [`Node::is_unreachable`] tells them from other dead members.
     pub state: State,
     /// The address at which the member listens.
     pub addr: SocketAddr,
@@ -52,9 +53,27 @@ impl<'a> MemberView<'a> {
     }
 }
 
+/// An entry of the member table, for the copies that the event loop and the simulator keep.
+#[cfg(any(feature = "net", feature = "sim"))]
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberEntry<'a> {
+    /// The member, with the state that it has in the protocol even if it is unreachable.
+    pub member: MemberView<'a>,
+    /// The highest packet counter of the member.
+    pub counter: u64,
+    /// Whether the member is in a zone that cannot be reached.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
+    pub is_unreachable: bool,
+}
+
 impl Members {
     /// Returns the member at a slot, in the form for the embedder.
     pub(super) fn view(&self, slot: u32) -> MemberView<'_> {
+        MemberView { state: self.shown_state(slot), ..self.entry(slot) }
+    }
+
+    /// Does the same as [`Self::view`], with the state that the member has in the protocol.
+    fn entry(&self, slot: u32) -> MemberView<'_> {
         let m = self.table.get(slot);
         let (name, zone, raw_tags) = self.table.texts(slot);
         MemberView {
@@ -140,7 +159,7 @@ impl Node {
     /// Returns the members that accuse a suspected member, as far as the table holds them. Returns none if the member
     /// is not suspected.
     pub fn accusers(&self, id: NodeId) -> impl Iterator<Item = MemberView<'_>> {
-        let slot = self.members.table.find(id).filter(|slot| self.members.table.get(*slot).state == State::Suspect);
+        let slot = self.members.table.find(id).filter(|slot| self.members.shown_state(*slot) == State::Suspect);
         let tags = slot.map_or(&[][..], |slot| self.members.suspicion(slot).accusers());
         tags.iter().filter_map(|tag| self.members.table.by_tag(*tag)).map(|slot| self.members.view(slot))
     }
@@ -160,6 +179,19 @@ impl Node {
         let slot = self.members.changed.pop()?;
         let member = self.members.table.at(slot);
         Some((slot, member.map(|member| (self.members.view(slot), member.counter))))
+    }
+
+    /// Does the same as [`Node::poll_changed`], and returns the whole entry.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)> {
+        let slot = self.members.changed.pop()?;
+        let members = &self.members;
+        let entry = members.table.at(slot).map(|member| MemberEntry {
+            member: members.entry(slot),
+            counter: member.counter,
+            is_unreachable: members.is_unreachable(slot),
+        });
+        Some((slot, entry))
     }
 
     /// Returns the counters of this node, such as the numbers of datagrams that it has sent and dropped.
@@ -205,10 +237,11 @@ impl Node {
         self.members.health.score()
     }
 
-    /// Returns the number of members that this node knows to be up, itself included.
+    /// Returns the number of members that this node knows to be up, itself included. Members of an unreachable zone
+    /// are not up.
     #[must_use]
     pub fn members_up(&self) -> u32 {
-        self.members.up_count()
+        self.members.reachable_count()
     }
 
     /// Returns the use of each capacity: its name in [`Limits`](crate::Limits), the amount in use, and the limit.

@@ -1,7 +1,7 @@
 //! Read access to the zones of the cluster, for the program that embeds the node.
 
 use crate::id::NodeId;
-use crate::membership::{BRIDGES, LOCAL_SLOT, ZoneTraffic};
+use crate::membership::{BRIDGES, Route, ZoneTraffic};
 use crate::node::Node;
 use crate::time::Instant;
 use crate::wire::State;
@@ -16,12 +16,14 @@ pub struct ZoneView<'a> {
     pub alive: u32,
     /// The number of members that are suspected.
     pub suspect: u32,
-    /// The number of members that are dead.
+    /// The number of members that are dead, without the unreachable ones.
     pub dead: u32,
-    /// The number of members that are not dead, but in a zone that cannot be reached. They do not count as alive.
+    /// The number of members that are down only because the zone cannot be reached.
     pub unreachable: u32,
     /// The time since which the zone cannot be reached; `None` if it can be reached.
     pub unreachable_since: Option<Instant>,
+    /// If the zone answers other members but not this node: the member that has last reached it for this node.
+    pub through: Option<NodeId>,
     /// The members to which this node sends its own rumors and writes, and which forward these within the zone.
     pub bridges: [Option<NodeId>; BRIDGES],
     /// The traffic of this node with the zone.
@@ -32,11 +34,13 @@ impl Node {
     /// Returns all zones, and at the end the members that are in no zone, if there are any.
     pub fn zones(&self) -> impl Iterator<Item = ZoneView<'_>> {
         let zones = self.members.zones.all();
-        let all = zones.iter().enumerate().map(|(at, zone)| {
+        let id = |slot: u32| self.members.table.at(slot).map(|member| member.id);
+        let all = zones.iter().enumerate().map(move |(at, zone)| {
             let bridges = self.members.bridges_to(&self.cx, at);
             ZoneView {
-                unreachable_since: zone.unreachable_since,
-                bridges: core::array::from_fn(|nth| bridges.get(nth).map(|slot| self.members.table.get(*slot).id)),
+                unreachable_since: zone.reach.unreachable_since(),
+                through: zone.helper.filter(|_| zone.reach.route() == Route::Detour).and_then(id),
+                bridges: core::array::from_fn(|nth| bridges.get(nth).copied().and_then(id)),
                 traffic: zone.traffic,
                 ..self.count_zone(Some(zone.name.as_str()))
             }
@@ -46,7 +50,7 @@ impl Node {
         all.chain(has_members.then_some(outside))
     }
 
-    /// Whether a member is in a zone that cannot be reached at present. Such a member may be alive.
+    /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be alive.
     #[must_use]
     pub fn is_unreachable(&self, id: NodeId) -> bool {
         let slot = self.members.table.find(id);
@@ -56,20 +60,13 @@ impl Node {
     /// Returns the traffic with nodes that are in no zone, or are no members: the total less the traffic with all
     /// zones.
     fn traffic_outside(&self) -> ZoneTraffic {
-        let counters = &self.cx.counters;
-        let mut traffic = ZoneTraffic {
-            sent_datagrams: counters.datagrams_sent,
-            sent_bytes: counters.bytes_sent,
-            received_datagrams: counters.datagrams_received,
-            received_bytes: counters.bytes_received,
-        };
-        for zone in self.members.zones.all() {
-            traffic.sent_datagrams -= zone.traffic.sent_datagrams;
-            traffic.sent_bytes -= zone.traffic.sent_bytes;
-            traffic.received_datagrams -= zone.traffic.received_datagrams;
-            traffic.received_bytes -= zone.traffic.received_bytes;
+        let (counters, zones) = (&self.cx.counters, self.members.zones.traffic());
+        ZoneTraffic {
+            sent_datagrams: counters.datagrams_sent - zones.sent_datagrams,
+            sent_bytes: counters.bytes_sent - zones.sent_bytes,
+            received_datagrams: counters.datagrams_received - zones.received_datagrams,
+            received_bytes: counters.bytes_received - zones.received_bytes,
         }
-        traffic
     }
 
     /// Counts the members of a zone by state, or with `None` those that are in no zone. The other fields stay empty.
@@ -81,6 +78,7 @@ impl Node {
             dead: 0,
             unreachable: 0,
             unreachable_since: None,
+            through: None,
             bridges: [None; BRIDGES],
             traffic: ZoneTraffic::default(),
         };
@@ -88,9 +86,7 @@ impl Node {
         for slot in members.table.slots().filter(|slot| members.zones.get(*slot).map(|zone| zone.name.as_str()) == name)
         {
             let count = match members.table.get(slot).state {
-                State::Alive | State::Suspect if slot != LOCAL_SLOT && members.is_unreachable(slot) => {
-                    &mut view.unreachable
-                }
+                State::Alive | State::Suspect if members.is_unreachable(slot) => &mut view.unreachable,
                 State::Alive => &mut view.alive,
                 State::Suspect => &mut view.suspect,
                 State::Dead => &mut view.dead,

@@ -134,7 +134,8 @@ impl World<dyn AnyObserver + '_> {
         let node = nth(index, first, others);
         self.take_output(id, node, local);
         self.observer.loop_stepped(self.now, id, index as u8, node);
-        while let Some((slot, record)) = first.poll_changed_record() {
+        while let Some((slot, entry)) = first.poll_changed_entry() {
+            let record = entry.map(|entry| (entry.member, entry.counter));
             if self.observer.wants_changes() {
                 self.observer.changed(self.now, id, slot, record.as_ref().map(|(member, _)| member));
             }

@@ -112,8 +112,8 @@ impl World<dyn AnyObserver + '_> {
         };
         let (now, host) = (self.now, &mut self.hosts[at]);
         if self.observer.wants_changes() {
-            while let Some((slot, member)) = node.poll_changed() {
-                self.observer.changed(now, id, slot, member.as_ref());
+            while let Some((slot, entry)) = node.poll_changed_entry() {
+                self.observer.changed(now, id, slot, entry.as_ref().map(|entry| &entry.member));
             }
         }
         self.observer.stepped(now, id, &node);

@@ -345,12 +345,23 @@ impl<O: Observer> World<O> {
         self.erased().command(host, Input::Leave)
     }
 
-    /// Lets a node remove a dead member from the member list.
+    /// Lets a node remove a member that is dead or in an unreachable zone.
     ///
     /// # Errors
     /// If the node refuses.
     pub fn remove(&mut self, host: HostId, member: NodeId) -> Result<(), Refusal> {
         self.erased().command(host, Input::Remove(member))
+    }
+
+    /// Lets a node remove all members of a lost zone, and returns their number; see [`Node::remove_zone`].
+    ///
+    /// # Errors
+    /// If the node refuses.
+    pub fn remove_zone(&mut self, host: HostId, zone: &str) -> Result<u32, Refusal> {
+        let host_now = self.hosts[host.index()].clock_time(self.now);
+        let node = self.hosts[host.index()].node.as_mut().ok_or(Refusal::NotRunning)?;
+        let removed = node.remove_zone(host_now, zone)?;
+        self.erased().command(host, Input::Tick).map(|()| removed)
     }
 
     /// Lets a node publish a rumor.

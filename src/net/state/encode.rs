@@ -158,8 +158,11 @@ pub(super) fn put_zones(buf: &mut Vec<u8>, now: Instant, node: &Node) -> bool {
         [zone.alive, zone.suspect, zone.dead, zone.unreachable].into_iter().for_each(|n| out.word(u64::from(n)));
         out.byte(u8::from(zone.unreachable_since.is_some()));
         out.word(zone.unreachable_since.map_or(0, |since| now.since(since).as_nanos()));
-        let names =
-            zone.bridges.into_iter().map(|id| id.and_then(|id| node.member(id)).map_or("", |member| member.name));
+        let names = zone
+            .bridges
+            .into_iter()
+            .chain([zone.through])
+            .map(|id| id.and_then(|id| node.member(id)).map_or("", |member| member.name));
         names.for_each(|name| out.text(name.as_bytes()));
         let ZoneTraffic { sent_datagrams, sent_bytes, received_datagrams, received_bytes } = zone.traffic;
         [sent_datagrams, sent_bytes, received_datagrams, received_bytes].into_iter().for_each(|n| out.word(n));
@@ -241,6 +244,7 @@ impl<'b> In<'b> {
         let (is_unreachable, nanos) = (self.byte()? != 0, self.word()?);
         let bridges = [self.text()?, self.text()?];
         let bridges = bridges.iter().filter_map(|name| Name::new(core::str::from_utf8(name).ok()?)).collect();
+        let through = core::str::from_utf8(self.text()?).ok().and_then(Name::new);
         let traffic = ZoneTraffic {
             sent_datagrams: self.word()?,
             sent_bytes: self.word()?,
@@ -248,7 +252,7 @@ impl<'b> In<'b> {
             received_bytes: self.word()?,
         };
         let unreachable_for = is_unreachable.then(|| Duration::from_nanos(nanos));
-        Some(Zone { name, alive, suspect, dead, unreachable, unreachable_for, bridges, traffic })
+        Some(Zone { name, alive, suspect, dead, unreachable, unreachable_for, through, bridges, traffic })
     }
 
     fn name(&mut self) -> Option<Name> {

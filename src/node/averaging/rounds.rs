@@ -203,7 +203,7 @@ impl Averaging {
             return;
         }
         let mut drawn = [0];
-        if members.roster.sample_all(&mut cx.rng, &mut drawn, |_| true) > 0 {
+        if members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot)) > 0 {
             cx.push(members.outgoing(drawn[0], Message::AveragesNotice));
         }
     }
@@ -225,7 +225,7 @@ impl Averaging {
         for at in 0..LINKS {
             let Some(link) = self.averages.link(at) else { continue };
             let is_same = members.table.at(link.slot).is_some_and(|member| member.boot == link.boot);
-            if !is_same || !members.roster.is_up(link.slot) || link.missed >= TRIES_MAX {
+            if !is_same || !members.is_reachable(link.slot) || link.missed >= TRIES_MAX {
                 self.averages.drop_link(at);
             }
         }
@@ -238,7 +238,9 @@ impl Averaging {
         let mut found = [0; PICKS];
         let averages = &self.averages;
         let is_new = |slot: u32| !averages.links().any(|(_, link)| link.slot == slot && link.picked);
-        let found_len = members.roster.sample_all(&mut cx.rng, &mut found[..missing], is_new);
+        let found_len = members
+            .roster
+            .sample_all(&mut cx.rng, &mut found[..missing], |slot| is_new(slot) && members.is_reachable(slot));
         for slot in &found[..found_len] {
             self.pick(members, *slot);
         }
@@ -424,7 +426,7 @@ impl Averaging {
     /// Begins to average the numbers to which other members contribute. Returns whether this node now averages any
     /// number.
     fn join_averages(&mut self, cx: &mut Context, members: &Members, flows: &Flows<'_>) -> bool {
-        let members = members.up_count();
+        let members = members.reachable_count();
         for record in flows.records {
             let averages = &mut self.averages;
             let wanted = Averages::has_contributors(record.report().share, members);
@@ -448,8 +450,8 @@ impl Node {
         let averages = &self.averaging.averages;
         let at = averages.find(id_of(name))?;
         let (share, rounds) = (averages.share(at), averages.rounds(at));
-        let members = f64::from(self.members.up_count());
-        let has_contributors = Averages::has_contributors(share, self.members.up_count());
+        let members = f64::from(self.members.reachable_count());
+        let has_contributors = Averages::has_contributors(share, self.members.reachable_count());
         has_contributors.then(|| Estimate {
             mean: share.sum / share.count,
             sum: share.sum * members,

@@ -42,7 +42,7 @@ impl Electorate {
         self.up.clear();
         let mut known = 0;
         for slot in members.table.slots() {
-            let state = members.table.get(slot).state;
+            let state = members.shown_state(slot);
             if state == State::Left || !fence.voters.include(Tags::new(members.table.texts(slot).2)) {
                 continue;
             }

@@ -136,7 +136,7 @@ impl Fences {
             }
             let Some(slot) = self.unreleased.pop() else { return };
             self.release_subject =
-                members.table.at(slot).filter(|member| !member.state.is_up()).map(|member| member.id);
+                members.table.at(slot).filter(|_| !members.shown_state(slot).is_up()).map(|member| member.id);
         };
         let wait = self.request_votes(cx, members, Vote::Release, subject);
         cx.arm_earlier(Timer::Release, now + wait);
@@ -193,7 +193,7 @@ impl Fences {
         // If a request is about its sender, it asks for a vote that the sender may hold a fence. If it is about another
         // member, it asks for a vote that this member holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
-        let is_up = members.table.find(subject).is_some_and(|slot| members.table.get(slot).state.is_up());
+        let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
         let may_vote = sender.slot.is_some() && cx.phase == Phase::Joined && is_up == (vote == Vote::Fence);
         if may_vote && self.given_votes.give(now, subject, vote, self.ttl) {
             cx.counters.votes_given += 1;
@@ -229,7 +229,7 @@ impl Fences {
                 self.release_subject = None;
                 self.release_poll.clear();
                 cx.arm(Timer::Release, now);
-                if let Some(slot) = members.table.find(subject).filter(|slot| !members.table.get(*slot).state.is_up()) {
+                if let Some(slot) = members.table.find(subject).filter(|slot| !members.shown_state(*slot).is_up()) {
                     cx.notify(Notice::Released(members.member_ref(cx, slot)));
                 }
             }

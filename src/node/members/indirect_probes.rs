@@ -107,6 +107,7 @@ impl Members {
                     self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Silent });
                 }
                 self.set_relay_stage(cx, index, RelayStage::Nacked, (request.began_at + request.budget).max(now));
+                self.check_zone_after_relay(cx, request.target.0);
             }
             RelayStage::Nacked => self.end_relay(cx, index),
         }

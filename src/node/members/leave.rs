@@ -1,4 +1,4 @@
-//! Leaves the cluster, and removes dead members on command.
+//! Leaves the cluster.
 //!
 //! A leaving node sends its farewell directly to a few peers, until enough of them have acked it or three gossip
 //! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `docs/rules.md`).
@@ -6,7 +6,6 @@
 use crate::config::FANOUT_MAX;
 use crate::error::{DropReason, Refusal};
 use crate::event::Event;
-use crate::id::NodeId;
 use crate::membership::{Form, LOCAL_SLOT};
 use crate::node::Phase;
 use crate::node::context::Context;
@@ -147,27 +146,5 @@ impl Members {
             self.announce(cx, slot, Form::Claim, None);
         }
         cx.answer(sender, Message::Ack { nonce: raw.nonce.get() })
-    }
-
-    /// Removes a dead member on the operator's command. All members receive the claim that it has left, and no later
-    /// claim about the same generation can change this.
-    pub(in crate::node) fn on_remove_command(&mut self, cx: &mut Context, id: NodeId) -> Result<(), Refusal> {
-        let now = cx.now;
-        match cx.phase {
-            Phase::Joined => {}
-            Phase::Idle | Phase::Joining => return Err(Refusal::NotJoined),
-            Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
-        }
-        let slot = self.table.find(id).ok_or(Refusal::UnknownMember)?;
-        let member = self.table.get(slot);
-        match member.state {
-            State::Alive | State::Suspect => return Err(Refusal::StillAlive),
-            State::Left => return Ok(()),
-            State::Dead => {}
-        }
-        let claim = Claim { state: State::Left, accuser: cx.me.id.tag(), ..member.claim() };
-        self.apply_member_state(cx, slot, &claim, now);
-        self.announce(cx, slot, Form::Claim, None);
-        Ok(())
     }
 }

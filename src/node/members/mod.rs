@@ -11,15 +11,20 @@
 //! - `other_clusters`: ignores nodes of other clusters that answer at the addresses of lost members.
 //! - `name_conflicts`: decides which of two live nodes keeps a name.
 //! - `admission`: leaves again if the other members have no slot for this node.
-//! - `leave`: leaves the cluster, and removes dead members on command.
+//! - `leave`: leaves the cluster.
+//! - `removal`: removes dead members and lost zones on command.
 //! - `own_tags`: changes the tags of this node.
 //! - `copies`: copies the members from the first event loop of this node to another one.
 //!
 //! Failure detection:
 //! - `ring_watch`: chooses the members to probe, so that each is watched by its neighbours.
+//! - `further_watch`: watches the members that zones or older members would leave without two watchers.
 //! - `probes`: sends direct pings, then asks helpers for indirect ones.
 //! - `indirect_probes`: sends pings for other members.
 //! - `families`: spares members to whose address family this node cannot send.
+//! - `zone_helpers`: chooses helpers in other zones.
+//! - `zone_contacts`: pings the other zones, and finds out whether they can be reached.
+//! - `unreachable`: treats the members of an unreachable zone as down, at this node only.
 //! - `suspicions`: declares suspects dead, and refutes claims about this node.
 //! - `reachability`: checks the address that this node advertises.
 //!
@@ -34,7 +39,7 @@
 //! - `reconnect`: tries dead members, forgotten members and seeds again.
 //! - `path_mtu`: finds the longest datagram that reaches a member.
 //! - `write_messages`: writes the content of the membership messages that have no file of their own.
-//! - `zones`: selects the members through which this node reaches other zones, and notices if a zone is unreachable.
+//! - `zones`: selects the members through which this node reaches other zones.
 
 mod admission;
 mod announcements;
@@ -43,6 +48,7 @@ mod copies;
 mod families;
 mod far_round_trips;
 mod fingerprint;
+mod further_watch;
 mod indirect_probes;
 mod introductions;
 mod join;
@@ -56,15 +62,21 @@ mod path_mtu;
 mod probes;
 mod reachability;
 mod reconnect;
+mod removal;
 mod ring_watch;
 mod suspicions;
 mod table_room;
 mod unopened;
+mod unreachable;
 mod updates;
 mod write_messages;
+mod zone_contacts;
+mod zone_helpers;
 mod zones;
 
 pub(in crate::node) use anti_entropy::{Repair, listing_room};
+#[cfg(feature = "sim")]
+pub(crate) use further_watch::OLDER_PASSED_MAX;
 pub(in crate::node) use join_walk::SHOWS_STATE_VERSION;
 pub(in crate::node) use path_mtu::EMPTY_PART;
 #[cfg(feature = "plan")]
@@ -290,6 +302,7 @@ impl Members {
         for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
             assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot}");
+            assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot}");
             let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
             assert!(probed.is_none_or(|target| target == Some(slot)), "{slot} has the probe of {probed:?}");
             let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());

@@ -7,9 +7,10 @@ use core::net::SocketAddr;
 use crate::config::HELPERS_MAX;
 use crate::error::DropReason;
 use crate::membership::nonce::{self, Nonce};
-use crate::membership::{Introduction, Probe, ProbeStage, ProbeStep};
+use crate::membership::{Introduction, Probe, ProbeStage, ProbeStep, Route, Silence};
 use crate::node::context::Context;
 use crate::node::members::Members;
+use crate::node::members::zone_helpers::Helpers;
 use crate::node::messages::Message;
 use crate::node::receive::Sender;
 use crate::node::timers::Timer;
@@ -65,6 +66,9 @@ impl Members {
             self.restart_probe(cx, index);
             return;
         }
+        if self.probes.get(index).is_some_and(|probe| probe.asks_about_zone) {
+            return self.end_contact(cx, index, Silence::HeardByNone);
+        }
         match self.probes.get(index).map(|p| p.stage) {
             Some(ProbeStage::Direct) => self.send_indirect_probes(cx, index),
             Some(ProbeStage::Indirect) => self.send_last_ping(cx, index),
@@ -77,11 +81,12 @@ impl Members {
     fn send_indirect_probes(&mut self, cx: &mut Context, index: u32) {
         let now = cx.now;
         let Some(probe) = self.probes.get(index) else { return };
-        let (target, timeout, began_at) = (probe.target, probe.timeout, probe.began_at);
-        if self.is_far(target) && !probe.accuses_far && self.table.get(target).state == State::Alive {
+        let target = probe.target;
+        let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
+        let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
+        if self.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
             // The target is in another zone, and the members of that zone accuse it if it is dead.
-            self.end_probe(cx, index);
-            self.note_far_silence(cx, target, began_at);
+            self.on_far_silence(cx, index);
             return;
         }
         if !self.table.get(target).state.is_up() {
@@ -95,32 +100,43 @@ impl Members {
             self.end_probe(cx, index);
             return;
         }
-        let mut helpers = [0; HELPERS_MAX];
+        let mut helpers = Helpers::from([0; HELPERS_MAX]);
         let found = self.choose_helpers(cx, probe, &mut helpers[..cx.params.helpers]);
-        let helpers = &helpers[..found];
-        // Send the third ping after the longest ack timeout of the helpers. By then, the helpers should have pinged the
-        // target. So the third ping and the pings of the helpers get the same time for an ack.
-        let helper_timeout = helpers.iter().map(|slot| self.ack_timeout(cx, *slot)).max().unwrap_or(timeout);
-        cx.arm(Timer::ProbeInFlight(index), now + helper_timeout);
-        if let Some(probe) = self.probes.get_mut(index) {
-            probe.begin_indirect(helpers, now);
-        }
+        helpers.truncate(found);
+        self.add_helpers_in_other_zones(cx, probe, &mut helpers);
         cx.counters.second_pings += 1;
         if cx.params.direct_pings > 1 {
             self.send_ping(cx, index, ProbeStep::Direct(1));
         }
-        let Some(nonce) = self.probes.nonce(index, ProbeStep::Helpers) else { return };
-        for helper in helpers {
+        // Send the third ping after the longest ack timeout of the helpers. By then, the helpers should have pinged the
+        // target. So the third ping and the pings of the helpers get the same time for an ack.
+        let wait = self.request_pings(cx, index, &helpers);
+        cx.arm(Timer::ProbeInFlight(index), now + wait);
+    }
+
+    /// Asks helpers to ping the target of a probe. Returns by how much their answers may take longer than a direct ack.
+    pub(super) fn request_pings(&mut self, cx: &mut Context, index: u32, helpers: &[u32]) -> Span {
+        let Some(probe) = self.probes.get_mut(index) else { return Span::ZERO };
+        probe.begin_indirect(helpers, cx.now);
+        let (target, timeout) = (probe.target, probe.timeout);
+        let Some(nonce) = self.probes.nonce(index, ProbeStep::Helpers) else { return timeout };
+        let mut longest = None;
+        for helper in helpers.iter().copied() {
+            // The way from a far helper to the target is at most as long as the way through this node.
+            let to_helper = self.ack_timeout(cx, helper);
+            let detour = if self.is_far(helper) { to_helper } else { Span::ZERO };
+            longest = longest.max(Some(to_helper + detour));
             cx.counters.ping_requests += 1;
-            cx.push(self.outgoing(*helper, Message::PingRequest { target, nonce, budget: timeout }));
+            cx.push(self.outgoing(helper, Message::PingRequest { target, nonce, budget: timeout + detour }));
         }
+        longest.unwrap_or(timeout)
     }
 
     /// Chooses random members that ping the target of a probe for this node, and returns their number. If a second
     /// group of helpers is needed, it has other members than the first. Only if there are not enough others, the
     /// helpers that have sent no nack are asked again.
     fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [u32]) -> usize {
-        let can_help = |slot: u32| slot != probe.target && self.table.get(slot).state == State::Alive;
+        let can_help = |slot: u32| self.can_help(slot, probe.target);
         let is_new = |slot: u32| can_help(slot) && !probe.helpers().contains(&slot);
         let mut found = self.roster.sample(&mut cx.rng, chosen, is_new);
         let silent = probe.silent_helpers().filter(|slot| can_help(*slot));
@@ -134,10 +150,13 @@ impl Members {
     /// Begins a probe again with its first ping, because this node's own timers have fired late.
     fn restart_probe(&mut self, cx: &mut Context, index: u32) {
         let now = cx.now;
-        let Some(target) = self.probes.get(index).map(|p| p.target) else { return };
+        let Some((target, needs_ack)) = self.probes.get(index).map(|p| (p.target, p.needs_ack)) else { return };
         self.end_probe(cx, index);
         self.probe(cx, target);
         if let Some(index) = self.table.get(target).probe {
+            if let Some(probe) = self.probes.get_mut(index.into()) {
+                probe.needs_ack = needs_ack;
+            }
             let due = self.grace_until.max(now + self.ack_timeout(cx, target));
             cx.arm(Timer::ProbeInFlight(u32::from(index)), due);
         }
@@ -178,6 +197,9 @@ impl Members {
     /// the network between them and this node. So this node first asks other helpers, once.
     fn fail_probe(&mut self, cx: &mut Context, index: u32) {
         let Some(probe) = self.probes.get(index).copied() else { return };
+        if probe.asks_about_zone {
+            return self.end_contact(cx, index, Silence::HeardByNone);
+        }
         if self.is_beyond_family(cx, probe.target) {
             return self.end_probe(cx, index);
         }
@@ -220,6 +242,7 @@ impl Members {
     /// Handles an ack. Its nonce shows which ping, request or farewell of this node it answers.
     pub(in crate::node) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
         let Some(slot) = sender.slot else { return };
+        self.note_answer_from(cx, slot);
         if self.on_leave_ack(cx, slot, nonce) {
             return;
         }
@@ -244,7 +267,7 @@ impl Members {
         };
         // If a second group of helpers was asked, the second and the third ping were sent again with the same nonces.
         // Then an ack does not show which ping it answers, and gives no round-trip time.
-        let (target, timeout) = (probe.target, probe.timeout);
+        let (target, timeout, asks_about_zone) = (probe.target, probe.timeout, probe.asks_about_zone);
         let sent_at = match step {
             ProbeStep::Direct(0) => Some(probe.began_at),
             ProbeStep::Direct(nth) if !probe.asked_second_group => Some(probe.later_pings_at[usize::from(nth > 1)]),
@@ -262,6 +285,10 @@ impl Members {
         if step == ProbeStep::Helpers {
             // The target has answered the helper, so it is alive.
             self.table.get_mut(target).heard_at = now;
+            self.note_answer_through(cx, target, slot);
+            if asks_about_zone {
+                return self.end_contact(cx, index, Silence::HeardByHelper);
+            }
         } else {
             let rtt = sent_at.map(|sent_at| now.since(sent_at));
             if let Some(rtt) = rtt {
@@ -336,6 +363,10 @@ impl Members {
             member.boot.tag() == raw.target_boot.get() && *slot != crate::membership::LOCAL_SLOT
         });
         match target {
+            // This node knows the result, and more pings would only load the link.
+            Some(target) if self.is_far(target) && self.zones.route(target) != Route::Direct => {
+                cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Silent })
+            }
             Some(target) => self.begin_relay(cx, sender, requester, target, raw),
             None => cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Unknown }),
         }
@@ -346,7 +377,8 @@ impl Members {
     #[inline(always)]
     pub(in crate::node) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
-        if cx.params.any_proof && self.table.get(slot).has_acked {
+        let needs_ack = self.probes.get(index).is_some_and(|probe| probe.needs_ack);
+        if cx.params.any_proof && self.table.get(slot).has_acked && !needs_ack {
             cx.counters.probes_proved += 1;
             self.end_probe(cx, index);
         }
@@ -356,7 +388,7 @@ impl Members {
     /// ack. Returns whether the probe has ended.
     fn end_if_proven_alive(&mut self, cx: &mut Context, index: u32) -> bool {
         let proved = cx.params.any_proof
-            && self.probes.get(index).is_some_and(|p| self.table.get(p.target).heard_at > p.began_at);
+            && self.probes.get(index).is_some_and(|p| !p.needs_ack && self.table.get(p.target).heard_at > p.began_at);
         if proved {
             cx.counters.probes_proved += 1;
             self.end_probe(cx, index);

@@ -7,6 +7,8 @@
 //! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
 //! [move their probes](crate::membership::ProbePhase), so that the two watchers of a member take turns.
 //!
+//! Zones and older members add a few [further members](super::further_watch) to watch.
+//!
 //! Besides, a node probes random members, for the following reasons. If several of them apply, their numbers are not
 //! added: the highest one counts.
 //! - One member in about every eighth interval. This measures round-trip times, tests other paths, and finds members
@@ -23,9 +25,8 @@
 //!
 //! With [`accusers`](crate::Config::accusers) at 0, all members are probed in random order, as in SWIM.
 
-use crate::id::NodeId;
-use crate::membership::ring::{first_from, last_upto};
-use crate::membership::{Introduction, LOCAL_SLOT};
+use crate::membership::ring::{Direction, neighbour};
+use crate::membership::{Introduction, LOCAL_SLOT, RING_VERSION};
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::timers::Timer;
@@ -54,14 +55,24 @@ const LARGE: usize = 128;
 /// neighbours, nor a suspect a last time.
 const RANDOM_PROBES_PART: u32 = 2;
 
+/// Whether this node watches its neighbours. Otherwise it only probes random members.
+fn watches_ring(cx: &Context) -> bool {
+    cx.params.ring_watch && cx.params.newest_protocol >= RING_VERSION
+}
+
 impl Members {
     /// Probes the members whose turn it is in this probe interval.
     pub(in crate::node) fn probe_next(&mut self, cx: &mut Context) {
-        let random = if cx.params.ring_watch {
-            let successor = self.successor(cx.me.id);
+        let random = if watches_ring(cx) {
+            let successor = self.ring_neighbour(cx, Direction::Forward);
             successor.into_iter().for_each(|slot| self.probe(cx, slot));
-            let unmeasured =
-                cx.unmeasured.take().filter(|slot| self.table.at(*slot).is_some() && self.is_watched(*slot));
+            for slot in self.further_watched(cx, successor, Direction::Forward) {
+                self.probe(cx, slot);
+            }
+            let unmeasured = cx
+                .unmeasured
+                .take()
+                .filter(|slot| self.table.at(*slot).is_some() && self.can_watch(*slot) && !self.is_far(*slot));
             unmeasured.into_iter().for_each(|slot| self.probe(cx, slot));
             // If there is only one other member, it is the successor, which is probed in every interval anyway. So
             // random probes need at least two other members.
@@ -126,7 +137,13 @@ impl Members {
     pub(in crate::node) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now, cx.params.probe_interval);
         let mut next = now + interval;
-        if let Some(slot) = self.predecessor(cx.me.id) {
+        let predecessor = self.ring_neighbour(cx, Direction::Backward).filter(|_| watches_ring(cx));
+        for slot in self.further_watched(cx, predecessor, Direction::Backward) {
+            if self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now {
+                self.probe(cx, slot);
+            }
+        }
+        if let Some(slot) = predecessor {
             let member = self.table.get(slot);
             self.probe_phase.set_predecessor(slot, member.id, cx.me.id);
             // Count from the last ping, not from the last datagram: in a busy cluster, other datagrams arrive until the
@@ -158,23 +175,39 @@ impl Members {
         if beyond == 0 { at } else { at + Span::nanos(grid - beyond) }
     }
 
-    /// Returns the member whose id follows next after `id`, among the members that this node can watch.
-    fn successor(&self, id: NodeId) -> Option<u32> {
-        first_from(&self.table, NodeId::from_u64(id.as_u64().wrapping_add(1)), |slot| self.is_watched(slot))
+    /// Returns this node's neighbour in its ring: that of its zone, or that of all near members.
+    #[inline]
+    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<u32> {
+        let has_own_ring = self.has_own_ring(cx);
+        let is_in_ring = |slot: u32| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
+        neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && self.can_watch(slot))
     }
 
-    /// Returns the member whose id comes directly before `id`, among the members that this node can watch.
-    fn predecessor(&self, id: NodeId) -> Option<u32> {
-        last_upto(&self.table, NodeId::from_u64(id.as_u64().wrapping_sub(1)), |slot| self.is_watched(slot))
-    }
-
-    /// Whether this node and a member can be neighbours in the ring, which probe each other. They cannot if the member
-    /// is in another zone, is not alive, or has no room for this node in its table.
-    fn is_watched(&self, slot: u32) -> bool {
+    /// Whether this node and a member can be neighbours in a ring, which probe each other. They cannot if the member
+    /// is not alive, or has no room for this node in its table.
+    pub(super) fn can_watch(&self, slot: u32) -> bool {
         let member = self.table.get(slot);
-        slot != LOCAL_SLOT
-            && !self.zones.is_far(slot)
-            && member.state == State::Alive
-            && member.introduction != Introduction::InVain
+        slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain
+    }
+}
+
+#[cfg(feature = "sim")]
+impl crate::node::Node {
+    /// Returns the members that this node watches: it probes each of them if it stays silent for a probe interval.
+    pub(crate) fn watched(&self) -> impl Iterator<Item = crate::id::NodeId> + '_ {
+        let Self { cx, members, .. } = self;
+        let directions = [Direction::Forward, Direction::Backward].into_iter().filter(|_| watches_ring(cx));
+        let slots = directions.flat_map(|direction| {
+            let first = members.ring_neighbour(cx, direction);
+            first.into_iter().chain(members.further_watched(cx, first, direction))
+        });
+        slots.map(|slot| members.table.get(slot).id)
+    }
+
+    /// Whether a member is in the ring whose members watch this node.
+    pub(crate) fn shares_ring_with(&self, id: crate::id::NodeId) -> bool {
+        let members = &self.members;
+        let has_far = members.roster.near().len() < members.roster.up().len();
+        members.table.find(id).is_some_and(|slot| !has_far || members.zones.is_own(slot))
     }
 }

@@ -5,7 +5,9 @@ use core::num::NonZeroU16;
 
 use crate::event::Event;
 use crate::id::{BootId, Incarnation};
-use crate::membership::{Evidence, Form, LOCAL_SLOT, Probe, Suspicion, UpdatePriority, supersedes, suspicion_timeout};
+use crate::membership::{
+    Evidence, Form, LOCAL_SLOT, Probe, Route, Suspicion, UpdatePriority, supersedes, suspicion_timeout,
+};
 use crate::node::Phase;
 use crate::node::changes::MembershipChange;
 use crate::node::context::Context;
@@ -259,6 +261,11 @@ impl Members {
         let suspicion = *self.suspicions.get(Some(record));
         let (slot, since) = (suspicion.slot(), suspicion.since);
         debug_assert_eq!(self.table.get(slot).suspicion, Some(record), "a timer ends with its suspicion");
+        if self.is_far(slot) && self.is_unreachable(slot) {
+            // A probe would say nothing about this member. The suspicion goes on when its zone answers again.
+            cx.arm(Timer::Suspicion(record), now + self.shortest_suspicion(cx));
+            return;
+        }
         if cx.params.any_proof && self.table.get(slot).heard_at > since {
             self.postpone_for_life(cx, slot);
             return;
@@ -313,12 +320,15 @@ impl Members {
         self.probe(cx, slot);
     }
 
-    /// Declares a member dead, and announces this to the others.
-    pub(super) fn declare_dead(&mut self, cx: &mut Context, slot: u32) {
+    /// Declares a member dead. Announces this to the others, unless this node cannot reach the member's zone itself.
+    fn declare_dead(&mut self, cx: &mut Context, slot: u32) {
         debug_assert!(self.table.get(slot).state.is_up(), "a member dies once");
         let now = cx.now;
         cx.counters.deaths_declared += 1;
         let claim = Claim { state: State::Dead, accuser: cx.me.id.tag(), ..self.table.get(slot).claim() };
+        if self.is_far(slot) && self.zones.route(slot) != Route::Direct {
+            return self.give_up(cx, slot, &claim);
+        }
         self.apply_member_state(cx, slot, &claim, now);
         self.announce(cx, slot, Form::Claim, None);
     }

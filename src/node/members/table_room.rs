@@ -138,6 +138,7 @@ impl Members {
         let id = self.table.get(slot).id;
         cx.eager.note_change(id, was_up, false);
         self.update_zone(cx, slot, false);
+        self.zones.forget_member(slot);
         self.changes.note(MembershipChange::Forgotten(id));
         self.arm_forget(cx);
         self.past_instances.remember(self.table.get(slot).boot);

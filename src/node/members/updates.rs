@@ -4,7 +4,9 @@
 
 use crate::event::{Event, MemberRef};
 use crate::id::{Incarnation, NodeId};
-use crate::membership::{Capacity, Form, LOCAL_SLOT, Spread, Table, UpdatePriority, supersedes};
+use crate::membership::{
+    Capacity, Form, LOCAL_SLOT, Route, Spread, Table, UpdatePriority, ZONE_RINGS_VERSION, supersedes,
+};
 use crate::node::changes::MembershipChange;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -178,13 +180,24 @@ impl Members {
         }
         let suspicion;
         let is_death = claim.state == State::Dead && held.0.is_up();
-        if is_death && matches!(source, UpdateSource::TableCopy { .. }) && !self.is_far(slot) {
+        let is_copy = matches!(source, UpdateSource::TableCopy { .. });
+        let is_new = claim.boot == boot.short() && supersedes((claim.state, claim.incarnation), held);
+        if is_death && is_copy && is_new && self.is_unreachable(slot) {
+            // The other member has given up the zone, which this node cannot reach either.
+            return self.give_up(cx, slot, claim);
+        }
+        let is_doubtful = is_death && self.may_rest_on_one_route(slot, source);
+        let is_left_to_zone = self.is_far(slot) && self.zones.route(slot) != Route::Detour;
+        if is_death && is_copy && !is_left_to_zone {
             // The claim is from a copy of another member's table, so the others have declared this member dead long
             // ago, and will not accuse it again. With this claim alone, the suspicion would last for the longest
             // timeout. A failed probe of this node shortens it.
             self.probe(cx, slot);
         }
-        let claim = match is_death.then(|| self.hearsay_accuser(cx, source)).flatten() {
+        if is_doubtful && is_new && held.0 == State::Alive {
+            self.probe(cx, slot);
+        }
+        let claim = match is_death.then(|| self.hearsay_accuser(cx, source, is_doubtful)).flatten() {
             Some(accuser) => {
                 suspicion = Claim { state: State::Suspect, accuser, ..*claim };
                 &suspicion
@@ -216,23 +229,33 @@ impl Members {
         self.announce_received(cx, slot, form, priority, source);
     }
 
+    /// Whether a claim that the member at `slot` is dead comes from an older member in another zone. Such a member
+    /// declares a whole zone dead if it cannot reach the zone itself.
+    fn may_rest_on_one_route(&self, slot: u32, source: UpdateSource) -> bool {
+        let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
+        let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
+        let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
+        is_older && is_elsewhere && !self.is_unreachable(slot)
+    }
+
     /// Decides whether a claim that a member is dead counts only as a suspicion. If so, returns the tag of the accuser,
     /// which is 0 if there is none.
     ///
-    /// There are three cases:
+    /// There are four cases:
     /// - The claim comes from a copy of a part of another member's table, which may be old.
     /// - The sender is not known to be alive, and may have been cut off from all other members.
+    /// - The sender may just have lost its route to the zone of the member (`is_doubtful`).
     /// - This node was paused. Then every datagram may be old, and the member may have refuted its death long ago.
     ///
     /// If the parameters require no accusers, only the first case exists.
-    fn hearsay_accuser(&self, cx: &Context, source: UpdateSource) -> Option<u32> {
+    fn hearsay_accuser(&self, cx: &Context, source: UpdateSource, is_doubtful: bool) -> Option<u32> {
         match source {
             UpdateSource::TableCopy { holder, .. } => Some(holder.tag()),
             UpdateSource::Gossip { .. } if cx.params.accusers == 0 => None,
             UpdateSource::Gossip { from: None } => Some(0),
             UpdateSource::Gossip { from: Some(sender) } => {
                 let sender = self.table.get(sender);
-                (sender.state != State::Alive || self.reads_old_datagrams(cx)).then_some(sender.id.tag())
+                (sender.state != State::Alive || is_doubtful || self.reads_old_datagrams(cx)).then_some(sender.id.tag())
             }
         }
     }
@@ -410,10 +433,12 @@ impl Members {
         match claim.state {
             // Most updates only raise the incarnation of a live member. This concerns no timer and causes no event.
             State::Alive if was == State::Alive => {}
+            // To the program, the member stays dead until its zone answers again.
+            State::Alive if self.is_unreachable(slot) => {}
             State::Alive => self.emit_about(cx, slot, Event::Refuted),
             State::Suspect => {
                 self.begin_suspicion(cx, slot, claim.accuser, since);
-                if was != State::Suspect {
+                if was != State::Suspect && !self.is_unreachable(slot) {
                     self.emit_about(cx, slot, Event::Suspected);
                 }
             }

@@ -1,32 +1,18 @@
-//! Finds out which zones can be reached, and selects the members through which this node exchanges data with them.
-//!
-//! The members of another zone probe each other. This node only pings random ones of them at long intervals. If one
-//! does not answer, it pings others. If none of these answers either, the zone counts as unreachable. Its members do
-//! not count as dead at first, since the reason may be the network between the zones.
+//! Enters members in their zones, and selects the members through which this node exchanges data with other zones.
 
 use arrayvec::ArrayVec;
 
-use crate::id::{Name, NodeId};
+use crate::id::NodeId;
 use crate::membership::ring::first_from;
-use crate::membership::{BRIDGES, LOCAL_SLOT, Regrouped, RepairKind, Roster, Table, ZONES_MAX, Zone, ZoneLink, Zones};
-use crate::node::Phase;
+use crate::membership::{
+    BRIDGES, LOCAL_SLOT, Reach, Regrouped, RepairKind, Roster, Route, Table, ZONES_MAX, Zone, ZoneLink, Zones,
+};
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::timers::Timer;
-use crate::notice::Notice;
 use crate::rng::Rng;
-use crate::time::{Instant, Span};
+use crate::time::Span;
 use crate::wire::State;
-
-/// A zone counts as unreachable if this many pings to its members were not answered, and nothing else has come from
-/// there.
-const FAILURES_MAX: u8 = 10;
-/// While a zone is unreachable, this node contacts it this many times as often as usual.
-const RETRIES_IN_INTERVAL: u32 = 4;
-/// If a zone was unreachable for too long, its members are declared dead in groups of this size.
-const DEATHS_AT_ONCE: usize = 16;
-/// If a zone was unreachable for too long, this is the time between two groups of its members that are declared dead.
-const DEATHS_APART: Span = Span::millis(100);
 
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(in crate::node) type Bridges = ArrayVec<u32, { BRIDGES * ZONES_MAX }>;
@@ -77,6 +63,18 @@ impl Members {
     /// Enters a member in its zone after it has come up, or removes it after it has gone down. Then updates which
     /// members are near, which means that this node probes them itself.
     pub(in crate::node) fn update_zone(&mut self, cx: &mut Context, slot: u32, is_up: bool) {
+        self.enter_or_leave_zone(cx, slot, is_up);
+        if self.zones.take_new_room() {
+            // Enter the members for whose zone there was no room.
+            for slot in 1..self.table.end() {
+                if self.zones.is_entered(slot) && self.zones.get(slot).is_none() {
+                    self.enter_or_leave_zone(cx, slot, true);
+                }
+            }
+        }
+    }
+
+    fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: u32, is_up: bool) {
         let supports_zones = self.table.get(slot).supports_zones();
         let mut regrouped = self.zones.leave(slot);
         let zone = self.table.texts(slot).1;
@@ -95,21 +93,30 @@ impl Members {
         } else if is_up && slot != LOCAL_SLOT {
             self.roster.set_near(slot, !self.zones.is_far(slot));
         }
+        if self.zones.is_in_unreachable_zone(slot) {
+            // The timer reports the member as unreachable.
+            cx.arm_earlier(Timer::Zones, cx.now);
+        }
     }
 
     /// Decides for all members whether they are near or far (see [`Self::is_far`]), because a zone has become large or
     /// small. Then plans the first contact with the zones that are far now.
-    fn regroup_members(&mut self, cx: &mut Context) {
+    pub(super) fn regroup_members(&mut self, cx: &mut Context) {
         for slot in self.table.slots() {
             if self.roster.is_up(slot) {
                 self.roster.set_near(slot, !self.zones.is_far(slot));
             }
         }
         for at in 0..self.zones.all().len() {
-            if !self.zones.is_far_zone(at) {
+            let is_far = self.zones.is_far_zone(at);
+            let zone = &mut self.zones.all_mut()[at];
+            if !is_far {
+                // Near members are probed one by one. Only unreachable ones stay so until their zone answers.
+                if zone.reach.unreachable_since().is_none() {
+                    zone.reach = Reach::default();
+                }
                 continue;
             }
-            let zone = &mut self.zones.all_mut()[at];
             if zone.contact_at <= cx.now {
                 // The first contact is at a random time, so that the nodes of a zone do not all contact the other zones
                 // at once.
@@ -119,11 +126,6 @@ impl Members {
             }
             cx.arm_earlier(Timer::Zones, zone.contact_at);
         }
-    }
-
-    /// Whether a member is in a zone that cannot be reached.
-    pub(in crate::node) fn is_unreachable(&self, slot: u32) -> bool {
-        self.zones.is_far(slot) && self.zones.get(slot).is_some_and(|zone| zone.unreachable_since.is_some())
     }
 
     /// Whether a member is far: it is in another zone, whose members probe it.
@@ -177,152 +179,18 @@ impl Members {
             .any(|nth| first_from(&self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
     }
 
-    /// Contacts the other zones for which this is due. If a zone was unreachable for too long, declares its members
-    /// dead.
-    pub(in crate::node) fn on_zones_timer(&mut self, cx: &mut Context) {
-        let now = cx.now;
-        if !self.zones.uses_bridges() || !cx.is_member() {
-            return;
-        }
-        for at in 0..self.zones.all().len() {
-            if !self.zones.is_far_zone(at) {
-                continue;
-            }
-            let pause = self.zones.pause_between_pings(at);
-            let zone = &mut self.zones.all_mut()[at];
-            let (fanout, since) = (zone.link.fanout, zone.unreachable_since);
-            if zone.contact_at <= now {
-                let interval = zone.link.interval;
-                let retry_after = (interval / RETRIES_IN_INTERVAL).max(pause);
-                zone.contact_at = now + if since.is_some() { retry_after } else { interval };
-                (0..fanout).for_each(|_| self.contact_zone(cx, at));
-            }
-            if since.is_some_and(|since| now.since(since) >= cx.params.zone_links.down_after().into()) {
-                self.declare_zone_dead(cx, at);
-            }
-        }
-        let next = (0..self.zones.all().len()).filter(|at| self.zones.is_far_zone(*at));
-        if let Some(next) = next.map(|at| self.zones.all()[at].contact_at).min() {
-            cx.arm_earlier(Timer::Zones, next.max(now));
-        }
+    /// Returns a random member that takes part in the zone at an index of [`Zones::all`], and for which `wanted` holds.
+    pub(super) fn random_in(&self, rng: &mut Rng, at: usize, wanted: impl Fn(u32) -> bool) -> Option<u32> {
+        let is_candidate = |slot: u32| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
+        first_from(&self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
     }
 
-    /// Pings a random member of another zone.
-    fn contact_zone(&mut self, cx: &mut Context, at: usize) {
-        let name = self.zones.all()[at].name;
-        if let Some(slot) = self.random_in(&mut cx.rng, name) {
-            self.probe(cx, slot);
-        }
-    }
-
-    /// Probes a member of another zone that a peer does not know, and accuses it if it does not answer. Usually only
-    /// the members of that zone accuse each other. But they may have forgotten the dead member while this node was
-    /// paused, and would then never report its death.
-    pub(in crate::node) fn probe_unknown_far(&mut self, cx: &mut Context, slot: u32) {
-        self.probe(cx, slot);
-        let index = self.table.get(slot).probe.map(u32::from);
-        if let Some(probe) = index.and_then(|index| self.probes.get_mut(index)) {
-            probe.accuses_far = true;
-        }
-    }
-
-    /// Returns a random member, chosen among those that are up and in the zone.
-    fn random_in(&self, rng: &mut Rng, zone: Name) -> Option<u32> {
-        let is_candidate =
-            |slot: u32| self.roster.is_up(slot) && self.zones.get(slot).is_some_and(|other| other.name == zone);
-        first_from(&self.table, NodeId::from_u64(rng.next_u64()), is_candidate)
-    }
-
-    /// Returns a random member that is up, in the same zone as the member at a slot.
+    /// Returns a member to ask for the data of the zone of the member at a slot: a random one of that zone, or the helper
+    /// through which this node hears the zone.
     pub(in crate::node) fn random_in_zone_of(&self, rng: &mut Rng, slot: u32) -> Option<u32> {
-        self.random_in(rng, self.zones.get(slot)?.name)
-    }
-
-    /// Declares up to [`DEATHS_AT_ONCE`] members of a zone dead, because the zone was unreachable for too long.
-    fn declare_zone_dead(&mut self, cx: &mut Context, at: usize) {
-        let name = self.zones.all()[at].name;
-        for _ in 0..DEATHS_AT_ONCE {
-            let is_candidate = |slot: &u32| self.zones.get(*slot).is_some_and(|zone| zone.name == name);
-            let Some(slot) = self.roster.up().iter().copied().find(is_candidate) else { return };
-            self.declare_dead(cx, slot);
+        if self.zones.route(slot) == Route::Detour {
+            return self.proven_helper(slot);
         }
-        cx.arm_earlier(Timer::Zones, cx.now + DEATHS_APART);
-    }
-
-    /// Notes that a member of another zone has not answered a ping. Pings another member of the zone at once. If the link
-    /// is slow, does so only once in an interval, and otherwise after a pause. After [`FAILURES_MAX`] such pings, the zone counts as unreachable.
-    pub(in crate::node) fn note_far_silence(&mut self, cx: &mut Context, slot: u32, pinged_at: Instant) {
-        let now = cx.now;
-        let is_bridge = self.zones.is_bridge(slot);
-        self.zones.note_silent(slot, pinged_at);
-        let Some(zone) = self.zones.get_mut(slot) else { return };
-        zone.failures = zone.failures.saturating_add(1);
-        if zone.unreachable_since.is_some() {
-            return;
-        }
-        // If the silent member was a bridge, through which this node exchanges data with the zone, another member
-        // replaces it, unless the zone counts as unreachable now. In that case, no other member would answer either.
-        zone.has_lost_bridge |= is_bridge && zone.failures < FAILURES_MAX;
-        let name = zone.name;
-        if zone.failures >= FAILURES_MAX {
-            zone.unreachable_since = Some(zone.heard_at);
-            zone.contact_at = now + zone.link.interval / RETRIES_IN_INTERVAL;
-            cx.arm_earlier(Timer::Zones, zone.contact_at);
-            let members = self.zone_len(name.as_str());
-            cx.notify(Notice::ZoneUnreachable { zone: name, members });
-        } else if let Some(at) = self.zones.all().iter().position(|zone| zone.name == name) {
-            let pause = self.zones.pause_between_pings(at);
-            let zone = &mut self.zones.all_mut()[at];
-            // Any link may lose a ping now and then. Only frequent silence shows that this one may be too busy.
-            if pause == Span::ZERO || zone.retry_from <= now {
-                zone.retry_from = now + zone.link.interval;
-                self.contact_zone(cx, at);
-            } else {
-                zone.contact_at = zone.contact_at.min(now + pause);
-                cx.arm_earlier(Timer::Zones, zone.contact_at);
-            }
-        }
-    }
-
-    /// Counts a datagram from a member for the traffic of its zone. If the zone was unreachable until now, reports that
-    /// it can be reached again.
-    #[inline]
-    pub(in crate::node) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
-        if let Some(since) = self.zones.note_received(cx.now, slot, len) {
-            self.report_reachable(cx, slot, since);
-        }
-    }
-
-    #[cold]
-    fn report_reachable(&self, cx: &mut Context, slot: u32, since: Instant) {
-        if let Some(zone) = self.zones.get(slot) {
-            cx.notify(Notice::ZoneReachable { zone: zone.name, after: cx.now.since(since) });
-        }
-    }
-
-    /// Returns the number of members that are up in a zone.
-    fn zone_len(&self, zone: &str) -> u32 {
-        self.roster.up().iter().filter(|slot| self.table.texts(**slot).1 == zone).count() as u32
-    }
-
-    /// Whether a datagram from a member's zone has arrived since a certain time. Also true if the member is in no zone.
-    pub(super) fn is_zone_heard_since(&self, slot: u32, since: Instant) -> bool {
-        self.zones.get(slot).is_none_or(|zone| zone.heard_at >= since)
-    }
-
-    /// Pings a random member of the zone of the member at a slot.
-    pub(super) fn contact_zone_of(&mut self, cx: &mut Context, slot: u32) {
-        let Some(name) = self.zones.get(slot).map(|zone| zone.name) else { return };
-        if let Some(at) = self.zones.all().iter().position(|zone| zone.name == name) {
-            self.contact_zone(cx, at);
-        }
-    }
-
-    /// Probes a member of another zone to which this node has just sent data, unless a datagram from it has arrived
-    /// recently.
-    pub(in crate::node) fn check_bridge(&mut self, cx: &mut Context, slot: u32) {
-        if cx.phase == Phase::Joined && cx.now.since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2 {
-            self.probe(cx, slot);
-        }
+        self.random_in(rng, self.zones.position(slot)?, |_| true)
     }
 }

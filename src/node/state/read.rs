@@ -54,7 +54,9 @@ impl States {
         let log = store.log(entry.log());
         let is_held = entry.is_held() && !store.key(slot).starts_with(&[0]);
         let is_own = log.owner == cx.me.id && log.life == members.table.get(LOCAL_SLOT).incarnation.life();
-        let counts = log.owner_is_up || is_own || !entry.is_ephemeral();
+        let is_unreachable = members.zones.unreachable_len() > 0
+            && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
+        let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral();
         if !is_held || entry.is_tombstone() || !counts {
             return None;
         }

@@ -124,7 +124,7 @@ impl States {
             }
             let slot = request.next_slot % end.max(1);
             request.next_slot = slot + 1;
-            let is_up = slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.roster.is_up(slot);
+            let is_up = slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot);
             if is_up && !self.has_confirmed(slot, request.version) {
                 if !cx.try_push(members.outgoing(slot, Message::Survey { nonce: request.nonce })) {
                     // The outbox is full. The next round begins with this member.
@@ -243,7 +243,7 @@ impl Node {
     pub fn coverage(&self) -> Option<Coverage> {
         let SurveyRequest { owner, life, version, sent: asked, .. } = self.states.survey.request?;
         let held = self.surveyed().filter(|(_, progress)| progress.is_some_and(|p| p.complete >= version)).count();
-        let of = self.members.up_count();
+        let of = self.members.reachable_count();
         debug_assert!(held as u32 <= of);
         // If the timer is not armed, the survey has ended, and this node asks no member any more.
         let running = (held as u32) < of && self.cx.is_armed(Timer::Survey);
@@ -267,7 +267,7 @@ impl Node {
     /// in a large cluster whose data changes while the members answer.
     pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
         let others = (1..self.members.table.end())
-            .filter(|slot| self.members.table.at(*slot).is_some() && self.members.roster.is_up(*slot));
+            .filter(|slot| self.members.table.at(*slot).is_some() && self.members.is_reachable(*slot));
         let others = others.map(|slot| (self.members.table.get(slot).id, self.states.survey.answers.get(slot)));
         core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))
             .chain(others)

@@ -37,6 +37,7 @@ mod raised;
 mod replicas;
 mod silence;
 mod stranger;
+mod watchers;
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -46,6 +47,7 @@ pub use promises::{CheckedWorld, Promise};
 pub(crate) use promises::{Promises, is_ready};
 pub use quiet::Quiet;
 pub(crate) use replicas::Value as SharedKeyValue;
+pub use watchers::unwatched;
 
 use super::{Build, HostId, Observer, Passing, World, Written};
 use crate::closed_enum::closed_enum;

@@ -1,7 +1,7 @@
 //! Tests zones that lose each other, and the failure of the members between them.
 
 use bruit::sim::{Death, HostId};
-use bruit::{Class, Span, ZoneLinks};
+use bruit::{Class, Node, Span, ZoneLinks};
 
 use super::support::{Cluster, ZONES, agree, cluster, link, publish, write};
 
@@ -48,7 +48,8 @@ fn zones_survive_a_long_cut() {
         }
         world.run_for(Span::secs(60));
     }
-    assert_eq!(world.observer.deaths, [], "nobody has died");
+    let reported = hosts.len() * EACH as usize;
+    assert_eq!(world.observer.deaths.len(), reported, "each node has reported each member of the other zone once");
     let last = [eu[0], us[0]].map(|host| publish(&mut world, host, Class::Normal));
     world.run_for(Span::secs(1));
     world.network.heal();
@@ -60,7 +61,9 @@ fn zones_survive_a_long_cut() {
     assert!(took.is_some_and(|took| took < Span::secs(5)), "all agree after {took:?}");
     let reached = |world: &Cluster| world.running().all(|(_, node)| node.zones().all(|zone| zone.unreachable == 0));
     assert!(world.run_until(Span::secs(5), reached).is_some());
-    assert_eq!(world.observer.deaths, []);
+    assert_eq!(world.observer.deaths.len(), reported);
+    let has_no_verdict = |node: &Node| node.counters().deaths_declared + node.counters().refutations == 0;
+    assert!(world.running().all(|(_, node)| has_no_verdict(node)), "nobody has died");
 }
 
 #[test]

@@ -104,10 +104,15 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         delay_ms: Option<u64>,
     },
-    /// Remove a dead member from the cluster.
+    /// Remove a member that is dead or in an unreachable zone.
     Remove {
         /// The member's name or id.
         node: String,
+    },
+    /// Remove all members of a zone in which none is up.
+    RemoveZone {
+        /// The name of the zone.
+        zone: String,
     },
     /// Change the agent's own tags, and return all of them.
     Tags {
@@ -499,6 +504,7 @@ mod tests {
             (Request::Members {}, r#"{"cmd":"members"}"#),
             (Request::Leave { timeout_ms: None, delay_ms: None }, r#"{"cmd":"leave"}"#),
             (Request::Remove { node: "a".into() }, r#"{"cmd":"remove","node":"a"}"#),
+            (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
             (Request::Subscribe { topic: None, order: RumorOrder::Origin }, r#"{"cmd":"subscribe","order":"origin"}"#),

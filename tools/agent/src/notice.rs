@@ -52,6 +52,12 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             vec![("zone", zone.as_str().into()), ("after_ms", after.as_millis().into())]
         }
         Notice::StateIncomplete { waited } => vec![("waited_ms", waited.as_millis().into())],
+        Notice::ZoneDetour { zone, through, same_zone } => vec![
+            ("zone", zone.as_str().into()),
+            ("through", through.as_str().into()),
+            ("same_zone", (*same_zone).into()),
+        ],
+        Notice::ZoneDirect { zone } => vec![("zone", zone.as_str().into())],
         Notice::Fence { valid } => vec![("valid", (*valid).into())],
         Notice::Released(released) => member(released),
         Notice::NotPinned { event_loop, os_error } => {

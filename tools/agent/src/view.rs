@@ -137,6 +137,9 @@ pub struct Zone {
     pub unreachable: u32,
     /// For how many milliseconds the zone has been unreachable. Null if it can be reached.
     pub unreachable_ms: Option<u64>,
+    /// If the zone answers other members but not the agent: a member that reaches it. Otherwise null.
+    #[serde(default)]
+    pub through: Option<String>,
     /// The agent's bridges to the zone: the members that receive its rumors, updates and writes, and forward them
     /// inside the zone.
     pub bridges: Vec<String>,
@@ -450,6 +453,17 @@ pub struct Removed {
     pub removed: String,
     /// The member's id.
     pub id: String,
+}
+
+/// The answer to `bruit remove --zone Z --json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RemovedZone {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The name of the zone.
+    pub zone: String,
+    /// The names of the removed members, without those that had left already.
+    pub removed: Vec<String>,
 }
 
 /// The answer to `bruit tags --json`.

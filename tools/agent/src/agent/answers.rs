@@ -1,7 +1,7 @@
 //! Builds the answers to requests that clients send to the agent's control socket.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use bruit::net::CommandError;
@@ -18,7 +18,6 @@ use crate::control::{Publish, Request, RumorOrder};
 use crate::rumor;
 use crate::view::Asked;
 use crate::view::Published;
-use crate::view::Removed;
 use crate::view::{
     Clients, Counts, Distribution, Fence, Fingerprints, Info, Member, Members, Pairs, Seal, Socket, Stat, Usage, Zone,
     Zones,
@@ -52,6 +51,7 @@ pub fn size_at_most(request: &Request, shared: &Shared) -> usize {
         | Request::Join { .. }
         | Request::Leave { .. }
         | Request::Remove { .. }
+        | Request::RemoveZone { .. }
         | Request::Tags { .. }
         | Request::Set(_)
         | Request::Get(_)
@@ -76,17 +76,20 @@ pub fn members(shared: &Shared) -> Members {
     let mut found = shared.handle.members();
     found.sort_by(|a, b| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
     let heard: HashMap<NodeId, Duration> = shared.handle.last_heard().into_iter().collect();
-    let unreachable = standing::unreachable_zones(&shared.handle);
+    let unreachable: HashSet<NodeId> = shared.handle.unreachable_members().into_iter().collect();
     let leaving = shared.departures.announced();
     Members {
         schema: 1,
         own: shared.handle.name().to_string(),
         members: found
             .into_iter()
-            .map(|m| Member {
-                unreachable: m.state.is_up() && unreachable.contains(&m.zone),
-                leaving: m.state.is_up() && leaving.contains(&m.id),
-                ..member(m, &heard)
+            .map(|mut m| {
+                // The document has a key of its own for members that are not up only because of their zone.
+                let unreachable = unreachable.contains(&m.id);
+                if unreachable {
+                    m.state = State::Alive;
+                }
+                Member { unreachable, leaving: m.state.is_up() && leaving.contains(&m.id), ..member(m, &heard) }
             })
             .collect(),
         membership_fingerprint: fingerprint(shared.handle.info().membership_fingerprint),
@@ -109,6 +112,7 @@ pub fn zone(zone: bruit::net::Zone) -> Zone {
         dead: zone.dead,
         unreachable: zone.unreachable,
         unreachable_ms: zone.unreachable_for.map(millis),
+        through: zone.through.map(|name| name.to_string()),
         bridges: zone.bridges.iter().map(ToString::to_string).collect(),
         sent_datagrams: zone.traffic.sent_datagrams,
         sent_bytes: zone.traffic.sent_bytes,
@@ -285,27 +289,6 @@ pub fn join(shared: &Shared, names: &[String]) -> Result<Asked, Failure> {
     shared.seeds.add(seeds);
     let text = |seeds: &[Seed]| seeds.iter().map(ToString::to_string).collect();
     Ok(Asked { schema: 1, asked: others.iter().map(ToString::to_string).collect(), waiting: text(&found.waiting) })
-}
-
-/// Removes a dead member from the cluster, so that all members treat it as if it had left. `node` is the name or the id
-/// of the member.
-pub fn remove(shared: &Shared, node: &str) -> Result<Removed, Failure> {
-    let members = shared.handle.members();
-    let by_id = u64::from_str_radix(node, 16).ok().filter(|_| node.len() == 16).map(NodeId::from_u64);
-    let found =
-        members.iter().find(|m| m.name.as_str() == node).or_else(|| members.iter().find(|m| Some(m.id) == by_id));
-    let Some(member) = found else {
-        return Err(Failure::new(Code::Failed, format_args!("no member is called `{node}`"))
-            .advise("`bruit members` lists them"));
-    };
-    if member.state == State::Left {
-        return Err(Failure::new(
-            Code::Failed,
-            format_args!("`{node}` has already left the cluster; the members will forget it by themselves"),
-        ));
-    }
-    shared.handle.remove(member.id).map_err(refused)?;
-    Ok(Removed { schema: 1, removed: member.name.to_string(), id: member.id.to_string() })
 }
 
 /// Publishes several rumors with a single call to the node. Returns one result for each request, in the same order.

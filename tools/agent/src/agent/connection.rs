@@ -183,7 +183,8 @@ fn answer_to(request: &Request, shared: &Shared, asker: Asker<'_>) -> String {
             Ok(output::json(&examine::examine(shared, asker, *local, *timeout_ms)))
         }
         Request::Join { addrs } => answers::join(shared, addrs).map(|doc| output::json(&doc)),
-        Request::Remove { node } => answers::remove(shared, node).map(|doc| output::json(&doc)),
+        Request::Remove { node } => super::removal::member(shared, node).map(|doc| output::json(&doc)),
+        Request::RemoveZone { zone } => super::removal::zone(shared, zone).map(|doc| output::json(&doc)),
         Request::Tags { set, unset } => tags::change(shared, set, unset).map(|doc| output::json(&doc)),
         Request::Set(asked) => state::set(shared, asker, asked).map(|doc| output::json(&doc)),
         Request::Get(asked) => state::get(shared, asked).map(|doc| output::json(&doc)),

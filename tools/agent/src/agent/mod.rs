@@ -35,6 +35,7 @@ pub mod names;
 mod partitions;
 mod places;
 mod reload;
+mod removal;
 mod resolver;
 mod room;
 mod seeds;
@@ -484,13 +485,18 @@ fn hear(shared: &Shared, log: &Log) {
         // Send the event to subscribers before it is logged. Otherwise a client that sees the event in the log, and
         // then subscribes, would receive the same event again.
         let several = if let Event::Resync { lost } = event { lost } else { 1 };
-        shared.subscribers.tell(several, || event::document(&event));
+        let is_of_zone = shared.partitions.note(&event, &shared.handle);
+        shared.subscribers.tell(several, || {
+            let mark = is_of_zone.then(|| ("unreachable", Value::from(matches!(event, Event::Failed(_)))));
+            subscribers::document(event.name(), event::fields(&event).into_iter().chain(mark).collect())
+        });
         shared.watchers.hear(&event);
-        shared.monitor.note(&event);
-        let (level, sentence) = event::sentence(&event);
-        log.event(level, event.name(), event::fields(&event), &sentence);
+        if !is_of_zone {
+            shared.monitor.note(&event);
+            let (level, sentence) = event::sentence(&event);
+            log.event(level, event.name(), event::fields(&event), &sentence);
+        }
         count_at = count_at.or_else(|| shared.standings.count_after(&event));
-        shared.partitions.note(&event);
         if let Event::Up(member) = &event {
             shared.families.note_up(member.addr, &shared.handle, log);
         }
@@ -541,10 +547,8 @@ fn log_notices(shared: &Shared, log: &Log) {
             if matches!(notice, Notice::ZoneUnreachable { .. } | Notice::ZoneReachable { .. } | Notice::TagsChanged) {
                 shared.standings.report(&shared.handle, &shared.subscribers, log);
             }
-            if let Notice::ZoneReachable { zone, after } = notice {
-                let members = shared.handle.members().into_iter();
-                let there = members.filter(|member| member.state.is_up() && member.zone == zone.as_str());
-                shared.partitions.zone_is_back(after.into(), there.map(|member| member.name.to_string()));
+            if let Notice::ZoneReachable { after, .. } = notice {
+                shared.partitions.zone_is_back(after.into());
             }
         }
     }

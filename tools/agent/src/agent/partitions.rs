@@ -1,11 +1,12 @@
 //! Reports the end of a partition with one event: how long it lasted, which members are back, and which shared keys are
 //! in conflict.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bruit::{BootId, Event, NodeId};
+use bruit::net::{Handle, Member};
+use bruit::{BootId, Event, MemberRef, NodeId};
 use bruit_terminal::output;
 use serde_json::Value;
 
@@ -26,10 +27,19 @@ pub struct Partitions(Mutex<Parted>);
 
 #[derive(Debug, Default)]
 struct Parted {
-    /// The members that were declared dead, each with its boot id, which changes at a restart, and the time of the
-    /// declaration.
-    gone: HashMap<NodeId, (BootId, Instant)>,
+    /// The members that have failed, and are still in the member table.
+    gone: HashMap<NodeId, Gone>,
     healing: Option<Healing>,
+}
+
+/// A member that has failed.
+#[derive(Clone, Copy, Debug)]
+struct Gone {
+    /// The boot id of the member, which changes at a restart.
+    boot: BootId,
+    since: Instant,
+    /// Whether the member has failed only because its zone cannot be reached.
+    with_zone: bool,
 }
 
 /// A partition that is ending: members are still coming back.
@@ -37,31 +47,53 @@ struct Parted {
 struct Healing {
     /// The time at which the first of the members in `back` was separated from this one.
     since: Instant,
-    back: Vec<String>,
+    /// The names of the members that are back, each once, however often it was separated.
+    back: BTreeSet<String>,
     report_at: Instant,
 }
 
 impl Parted {
-    /// Notes an event. A member that was declared dead and comes back without a restart was only separated from this
-    /// one.
-    fn note(&mut self, event: &Event, now: Instant) {
+    /// Notes an event. A member that has failed and comes back without a restart was only separated from this one.
+    /// `is_unreachable` says whether a member has failed only because its zone cannot be reached.
+    ///
+    /// Returns whether the event only says that the member's zone was lost or is back.
+    fn note(&mut self, event: &Event, now: Instant, is_unreachable: impl FnOnce(&MemberRef) -> bool) -> bool {
         match event {
-            Event::Failed(member) => drop(self.gone.insert(member.id, (member.boot, now))),
-            Event::Refuted(member) | Event::Up(member) => {
-                if let Some((_, since)) = self.gone.remove(&member.id).filter(|(boot, _)| *boot == member.boot) {
-                    self.note_back(since, now, [member.name.to_string()]);
-                }
+            Event::Failed(member) => {
+                let with_zone = is_unreachable(member);
+                let earlier = self.gone.get(&member.id).filter(|gone| gone.boot == member.boot);
+                let since = earlier.map_or(now, |gone| gone.since);
+                self.gone.insert(member.id, Gone { boot: member.boot, since, with_zone });
+                with_zone
             }
-            Event::Left(member) | Event::Forgotten(member) => drop(self.gone.remove(&member.id)),
-            _ => {}
+            Event::Refuted(member) | Event::Up(member) => {
+                let Some(gone) = self.gone.remove(&member.id).filter(|gone| gone.boot == member.boot) else {
+                    return false;
+                };
+                self.note_back(gone.since, now).back.insert(member.name.to_string());
+                gone.with_zone && matches!(event, Event::Refuted(_))
+            }
+            Event::Left(member) | Event::Forgotten(member) => {
+                self.gone.remove(&member.id);
+                false
+            }
+            _ => false,
         }
     }
 
-    fn note_back(&mut self, since: Instant, now: Instant, names: impl IntoIterator<Item = String>) {
-        let healing = self.healing.get_or_insert(Healing { since, back: Vec::new(), report_at: now });
+    fn note_back(&mut self, since: Instant, now: Instant) -> &mut Healing {
+        let healing = self.healing.get_or_insert(Healing { since, back: BTreeSet::new(), report_at: now });
         (healing.since, healing.report_at) = (healing.since.min(since), now + QUIET_FOR);
-        healing.back.extend(names);
+        healing
     }
+}
+
+/// Whether a member has failed only because its zone could not be reached. The zone may be back already. Then the member
+/// is up in the same incarnation, whereas a death is only refuted by a higher one.
+fn has_failed_with_zone(handle: &Handle, failed: &MemberRef) -> bool {
+    let is_back =
+        |member: &Member| member.id == failed.id && member.incarnation == failed.incarnation && member.state.is_up();
+    handle.unreachable_members().contains(&failed.id) || handle.members().iter().any(is_back)
 }
 
 impl Partitions {
@@ -69,16 +101,21 @@ impl Partitions {
         work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Notes an event of the membership.
-    pub fn note(&self, event: &Event) {
-        self.with(|parted| parted.note(event, Instant::now()));
+    /// Notes an event of the membership. Returns whether the event only says that the member's zone was lost or is back.
+    /// Operators get one notice for the zone in place of such events.
+    pub fn note(&self, event: &Event, handle: &Handle) -> bool {
+        if matches!(event, Event::Resync { .. }) {
+            // The lost events may have said that members are forgotten.
+            let listed: HashSet<NodeId> = handle.members().iter().map(|member| member.id).collect();
+            self.with(|parted| parted.gone.retain(|id, _| listed.contains(id)));
+        }
+        self.with(|parted| parted.note(event, Instant::now(), |failed| has_failed_with_zone(handle, failed)))
     }
 
-    /// Notes that a zone can be reached again. `after` is the time for which it could not be reached, and `names` are
-    /// the names of its members that are up.
-    pub fn zone_is_back(&self, after: Duration, names: impl IntoIterator<Item = String>) {
+    /// Notes that a zone can be reached again. `after` is the time for which it could not be reached.
+    pub fn zone_is_back(&self, after: Duration) {
         let now = Instant::now();
-        self.with(|parted| parted.note_back(now.checked_sub(after).unwrap_or(now), now, names));
+        self.with(|parted| _ = parted.note_back(now.checked_sub(after).unwrap_or(now), now));
     }
 
     /// Returns when to report the end of a partition, if one is ending.
@@ -92,6 +129,10 @@ impl Partitions {
         let Some(healing) = self.with(|parted| parted.healing.take_if(|healing| healing.report_at <= now)) else {
             return;
         };
+        let back = Vec::from_iter(healing.back);
+        if back.is_empty() {
+            return;
+        }
         let lasted = (healing.report_at - QUIET_FOR).saturating_duration_since(healing.since);
         let keys = state::conflicts(shared).into_iter().flatten().flatten().map(|key| key.key);
         let keys: Vec<String> = keys.collect();
@@ -99,13 +140,13 @@ impl Partitions {
         let fields = || {
             vec![
                 ("lasted_ms", u64::try_from(lasted.as_millis()).unwrap_or(u64::MAX).into()),
-                ("members", healing.back.len().into()),
-                ("names", names(&healing.back)),
+                ("members", back.len().into()),
+                ("names", names(&back)),
                 ("conflicts", names(&keys)),
             ]
         };
         shared.subscribers.tell(1, || document("partition_healed", fields()));
-        log.event(Level::Info, "partition_healed", fields(), &sentence(&healing.back, lasted, &keys));
+        log.event(Level::Info, "partition_healed", fields(), &sentence(&back, lasted, &keys));
     }
 }
 
@@ -121,7 +162,7 @@ fn sentence(back: &[String], lasted: Duration, keys: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bruit::{Incarnation, MemberRef, Name};
+    use bruit::{Incarnation, Name};
 
     use super::*;
 
@@ -136,15 +177,25 @@ mod tests {
         let (mut parted, begin) = (Parted::default(), Instant::now());
         let at = |seconds| begin + Duration::from_secs(seconds);
         for (nth, name) in ["b", "c", "d", "e"].into_iter().enumerate() {
-            parted.note(&Event::Failed(member(name, 1)), at(nth as u64));
+            parted.note(&Event::Failed(member(name, 1)), at(nth as u64), |_| false);
         }
-        parted.note(&Event::Up(member("b", 2)), at(60));
-        parted.note(&Event::Left(member("c", 1)), at(60));
+        parted.note(&Event::Up(member("b", 2)), at(60), |_| false);
+        parted.note(&Event::Left(member("c", 1)), at(60), |_| false);
         assert_eq!(parted.healing, None, "one has restarted, one was removed");
-        parted.note(&Event::Refuted(member("e", 1)), at(61));
-        parted.note(&Event::Refuted(member("d", 1)), at(62));
-        let back = vec!["e".to_owned(), "d".to_owned()];
+        parted.note(&Event::Refuted(member("e", 1)), at(61), |_| false);
+        parted.note(&Event::Refuted(member("d", 1)), at(62), |_| false);
+        let back = BTreeSet::from(["d".to_owned(), "e".to_owned()]);
         assert_eq!(parted.healing, Some(Healing { since: at(2), back, report_at: at(62) + QUIET_FOR }));
         assert!(sentence(&["d".to_owned()], Duration::from_secs(60), &[]).starts_with("1 member back after 1m; no"));
+    }
+
+    #[test]
+    fn a_member_is_named_once_however_often_it_comes_back() {
+        let (mut parted, now) = (Parted::default(), Instant::now());
+        for with_zone in [true, false, true] {
+            assert_eq!(parted.note(&Event::Failed(member("b", 1)), now, |_| with_zone), with_zone);
+            assert_eq!(parted.note(&Event::Refuted(member("b", 1)), now, |_| false), with_zone);
+        }
+        assert_eq!(parted.healing.map(|healing| healing.back.len()), Some(1));
     }
 }

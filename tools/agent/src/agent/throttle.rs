@@ -17,7 +17,16 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// A trouble is over if it has not occurred for this time, and for twice its pause.
 const OVER_AFTER: Duration = Duration::from_secs(60);
 /// The events that report a change, not a condition. They are always logged, so the log shows the present state.
-const CHANGES: [&str; 6] = ["failed", "fence", "standing", "zone_unreachable", "zone_reachable", "address_changed"];
+const CHANGES: [&str; 8] = [
+    "failed",
+    "fence",
+    "standing",
+    "zone_unreachable",
+    "zone_reachable",
+    "zone_detour",
+    "zone_direct",
+    "address_changed",
+];
 /// The fields that tell the troubles of one kind apart. The first one that a line has counts.
 const SUBJECTS: [&str; 10] = ["message", "at", "key", "setting", "member", "name", "by", "peer", "origin", "capacity"];
 

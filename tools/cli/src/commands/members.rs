@@ -71,8 +71,13 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 }
 
 fn table(doc: &Members, paint: Paint) -> String {
-    let counts = Counts::of(doc.members.iter().map(|member| member.state.as_str()));
-    let foot = format!("{counts}, as {} sees it; fingerprint {}", doc.own, doc.membership_fingerprint);
+    let counts =
+        Counts::of(doc.members.iter().filter(|member| !member.unreachable).map(|member| member.state.as_str()));
+    let unreachable = match doc.members.iter().filter(|member| member.unreachable).count() {
+        0 => String::new(),
+        count => format!(", {count} {UNREACHABLE}"),
+    };
+    let foot = format!("{counts}{unreachable}, as {} sees it; fingerprint {}", doc.own, doc.membership_fingerprint);
     format!("{}{}\n", rows(doc).render(paint), paint.paint(DIM, &foot))
 }
 

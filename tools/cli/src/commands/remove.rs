@@ -1,17 +1,24 @@
-//! `bruit remove`: removes a dead member from the cluster.
+//! `bruit remove`: removes a dead member or a lost zone from the cluster.
 
 use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::view::Removed;
+use bruit_agent::view::{Removed, RemovedZone};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 
-/// Remove a dead member from the member lists of the whole cluster
+/// Remove a dead member, or a lost zone, from the member lists of the whole cluster
+///
+/// A member of an unreachable zone can be removed like a dead one. A removed member that still runs comes back when it
+/// reaches the cluster again.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     control: Control,
     /// The member's name, or its id (16 hexadecimal digits)
-    node: String,
+    #[arg(required_unless_present = "zone")]
+    node: Option<String>,
+    /// Remove all members of this zone; none of them may be up
+    #[arg(long, value_name = "ZONE", conflicts_with = "node")]
+    zone: Option<String>,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
@@ -20,7 +27,15 @@ pub struct Args {
 /// Sends the request and prints the result.
 pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
-    let removed: Removed = client.ask(&Request::Remove { node: args.node })?;
+    if let Some(zone) = args.zone {
+        let removed: RemovedZone = client.ask(&Request::RemoveZone { zone })?;
+        if args.json {
+            return output::print_json(&removed);
+        }
+        let members = output::count(removed.removed.len() as u64, "member");
+        return output::print(&format!("removed {members} of the zone {}\n", removed.zone));
+    }
+    let removed: Removed = client.ask(&Request::Remove { node: args.node.unwrap_or_default() })?;
     if args.json {
         return output::print_json(&removed);
     }

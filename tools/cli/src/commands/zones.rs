@@ -9,8 +9,9 @@ use crate::watch::{self, Show};
 
 /// List the zones that an agent knows, with their members and its traffic with them
 ///
-/// A zone is unreachable if none of its members answers. They are not declared dead, because the network between the
-/// zones may have failed. Bridges are the members through which this agent sends what it publishes and writes.
+/// A zone is unreachable if its members answer neither this agent nor the members that it asks. They are not declared
+/// dead, because the network between the zones may have failed. Bridges are the members through which this agent sends
+/// what it publishes and writes. If the zone answers only others, "through" names one of those instead.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -41,7 +42,10 @@ fn row(zone: &Zone, own: bool) -> Vec<Cell> {
         count(zone.suspect, DOUBTFUL),
         count(zone.dead, BAD),
         count(zone.unreachable, BAD),
-        zone.bridges.join(" ").into(),
+        match &zone.through {
+            Some(through) => Cell::new(DOUBTFUL, format!("through {through}")),
+            None => zone.bridges.join(" ").into(),
+        },
         bytes(zone.sent_bytes).into(),
         bytes(zone.received_bytes).into(),
     ]

@@ -22,6 +22,9 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     assert_eq!(zones["zones"][1]["bridges"].as_array().map(Vec::len), Some(2), "{zones}");
     assert_eq!(others[4].ask(&["set", "color", "red"]).code, 0);
     until("the key crosses", || a.ask(&["get", "color"]).stdout.contains("red"));
+    for agent in [&others[0], &others[4]] {
+        assert_eq!(agent.ask(&["set", "--mine", "load", "1"]).code, 0);
+    }
 
     Agent::signal_all(&others[2..], "STOP");
     let event = a.log("zone_unreachable");
@@ -35,6 +38,24 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     Agent::signal_all(&others[2..], "CONT");
     assert_eq!(a.log("zone_reachable")["zone"], "us");
     until("they are alive", || counts(&a.ask(&["zones", "--json"]).json()) == [Some(3), Some(0), Some(0)]);
+    assert_eq!(a.log("partition_healed")["members"], 3);
+    let loads = || {
+        serde_json::from_str::<Value>(&a.ask(&["agg", "load", "--json"]).stdout).unwrap_or_default()["count"].clone()
+    };
+    until("their attributes count", || loads() == 2);
+    for (zone, cause) in [("us", "still answers"), ("eu", "is in the zone"), ("ap", "no member is in")] {
+        let out = a.ask(&["remove", "--zone", zone]);
+        assert!(out.code == 1 && out.stderr.contains(cause), "{zone}: {out:?}");
+    }
+
+    Agent::signal_all(&others[2..], "STOP");
+    until("they are lost again", || counts(&a.ask(&["zones", "--json"]).json()) == [Some(0), Some(0), Some(3)]);
+    until("their attributes do not count", || loads() == 1);
+    assert_eq!(a.ask(&["set", "color", "blue", "--wait"]).code, 0, "the lost members are not waited for");
+    assert_eq!(a.ask(&["remove", "us-1"]).code, 0);
+    assert_eq!(a.ask(&["remove", "--zone", "us", "--json"]).json()["removed"], json!(["us-2", "us-3"]));
+    let is_clean = |zones: Value| counts(&zones) == [Some(0); 3] && zones["zones"][1]["unreachable_ms"].is_null();
+    until("no alert stays", || is_clean(others[0].ask(&["zones", "--json"]).json()));
 }
 
 #[test]

@@ -238,8 +238,23 @@ fn of_members(status: &Status, missing: &Missing, found: &mut Found) {
                 zone.zone.zone,
                 count(zone.zone.unreachable, "member")
             ),
-            &format!("This has lasted for {time}. Check the network between the zones"),
+            &format!(
+                "This has lasted for {time}. Check the network between the zones. If the zone is lost for good, use \
+                 `bruit remove --zone {}`",
+                zone.zone.zone
+            ),
         );
+    }
+    for zone in status.zones.iter().map(|zone| &zone.zone) {
+        let Some(through) = &zone.through else { continue };
+        let zone_of = |name: &str| status.members.iter().find(|member| member.name == name).map(|member| &member.zone);
+        let advice = if zone_of(through) == zone_of(&status.agent.name) {
+            "The fault is probably at this host. Check its routes and its firewall"
+        } else {
+            "Check the link between the two zones. Until it works, data takes longer between them"
+        };
+        let text = format!("The zone {} does not answer this agent, but it answers {through}", zone.zone);
+        found.add(Severity::Warning, "zone_detour", text, advice);
     }
     let dead = in_state("dead");
     if !dead.is_empty() {

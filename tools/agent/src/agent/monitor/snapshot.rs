@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use bruit::SeenVoters;
 use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
+use bruit::{NodeId, SeenVoters};
 
 use super::super::Shared;
 use super::lock;
@@ -30,6 +30,8 @@ pub struct Snapshot {
     pub missing_key: Option<bruit::seal::KeyId>,
     pub ranges: Vec<Ranges>,
     pub members: Vec<Member>,
+    /// The members that are not up only because their zone cannot be reached.
+    unreachable: HashSet<NodeId>,
     pub zones: Vec<Zone>,
     /// How many voters the agent sees, if its configuration declares any.
     pub voters: Option<SeenVoters>,
@@ -62,19 +64,18 @@ impl Snapshot {
             missing_key: handle.missing_key(),
             ranges: handle.ranges(),
             members: handle.members(),
+            unreachable: handle.unreachable_members().into_iter().collect(),
             info,
             zones,
             voters,
         }
     }
 
-    /// Returns the members with their states. Members that are up in a zone that cannot be reached are `unreachable`.
+    /// Returns the members with their states. Those that are down only because their zone cannot be reached are
+    /// `unreachable`.
     pub fn members_by_state(&self) -> impl Iterator<Item = (&Member, &'static str)> {
-        let unreachable: HashSet<&str> =
-            self.zones.iter().filter(|zone| zone.unreachable_for.is_some()).map(|zone| zone.name.as_str()).collect();
-        self.members.iter().map(move |member| {
-            let is_cut_off = member.state.is_up() && unreachable.contains(member.zone.as_str());
-            (member, if is_cut_off { "unreachable" } else { member.state.name() })
-        })
+        let state =
+            |member: &Member| if self.unreachable.contains(&member.id) { "unreachable" } else { member.state.name() };
+        self.members.iter().map(move |member| (member, state(member)))
     }
 }

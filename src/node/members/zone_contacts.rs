@@ -1,0 +1,271 @@
+//! Pings the other zones, and finds out whether they can be reached.
+//!
+//! The members of another zone probe each other. This node only pings random ones of them at long intervals. If one
+//! does not answer, it pings others, and then asks helpers to ping them. [`Reach`](crate::membership::Reach) draws the
+//! conclusion.
+//!
+//! A helper whose ping fails begins the same check. So if a zone is lost, the first member that notices it alerts the
+//! others, and yet each of them relies only on its own observation.
+
+use crate::config::HELPERS_MAX;
+use crate::membership::{Route, Silence};
+use crate::node::Phase;
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::node::members::zone_helpers::Helpers;
+use crate::node::timers::Timer;
+use crate::notice::Notice;
+use crate::time::{Instant, Span};
+use crate::wire::State;
+
+/// While a zone does not answer, this node contacts it this many times as often as usual.
+const RETRIES_IN_INTERVAL: u32 = 4;
+/// The number of near members that are asked to ping a zone which does not answer. On a slow link, one is asked.
+const NEAR_HELPERS: usize = 3;
+
+const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
+
+impl Members {
+    /// Contacts the far zones for which this is due, and arms the timer for the next contact.
+    pub(super) fn contact_due_zones(&mut self, cx: &mut Context) {
+        let now = cx.now;
+        for at in 0..self.zones.all().len() {
+            if !self.zones.is_far_zone(at) {
+                continue;
+            }
+            let retry_after = self.retry_interval(at);
+            let zone = &mut self.zones.all_mut()[at];
+            if zone.contact_at <= now {
+                let is_direct = zone.reach.route() == Route::Direct;
+                zone.contact_at = now + if is_direct { zone.link.interval } else { retry_after };
+                (0..zone.link.fanout).for_each(|_| self.contact_zone(cx, at));
+            }
+            cx.arm_earlier(Timer::Zones, self.zones.all()[at].contact_at);
+        }
+    }
+
+    /// Returns the time between two contacts with a zone that does not answer this node.
+    fn retry_interval(&self, at: usize) -> Span {
+        (self.zones.all()[at].link.interval / RETRIES_IN_INTERVAL).max(self.zones.pause_between_pings(at))
+    }
+
+    /// Pings a random member of another zone. If the last ping there failed, prefers members that have not been silent,
+    /// so that a few dead members do not make their zone seem lost.
+    fn contact_zone(&mut self, cx: &mut Context, at: usize) {
+        let now = cx.now;
+        let is_responsive = |slot: u32| self.zones.is_responsive(now, slot, self.table.get(slot).heard_at);
+        let prefers = !self.zones.all()[at].reach.is_settled();
+        let preferred = prefers.then(|| self.random_in(&mut cx.rng, at, is_responsive)).flatten();
+        if let Some(slot) = preferred.or_else(|| self.random_in(&mut cx.rng, at, |_| true)) {
+            self.contact(cx, at, slot);
+        }
+    }
+
+    /// Pings a member of another zone, and accepts only an ack as the answer.
+    fn contact(&mut self, cx: &mut Context, at: usize, slot: u32) {
+        // A probe of a suspect that is in flight already must still be able to accuse it.
+        let is_accusing = self.table.get(slot).probe.is_some() && self.table.get(slot).state == State::Suspect;
+        self.probe(cx, slot);
+        let index = self.table.get(slot).probe.filter(|_| !is_accusing);
+        let is_far = self.is_far(slot);
+        match index.and_then(|index| self.probes.get_mut(index.into())) {
+            Some(probe) => probe.needs_ack = is_far,
+            None => self.contact_by(cx, at, cx.now + cx.params.probe_interval),
+        }
+    }
+
+    /// Makes sure that the next contact with a zone is not later than `latest`.
+    fn contact_by(&mut self, cx: &mut Context, at: usize, latest: Instant) {
+        let zone = &mut self.zones.all_mut()[at];
+        zone.contact_at = zone.contact_at.min(latest);
+        cx.arm_earlier(Timer::Zones, zone.contact_at.max(cx.now));
+    }
+
+    /// Pings a random member of the zone of the member at a slot.
+    pub(super) fn contact_zone_of(&mut self, cx: &mut Context, slot: u32) {
+        if let Some(at) = self.zones.position(slot) {
+            self.contact_zone(cx, at);
+        }
+    }
+
+    /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
+    pub(super) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: u32) {
+        let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
+        if answers && cx.phase == Phase::Joined && self.is_far(slot) && !self.zones.is_limited(slot) {
+            self.contact_zone_of(cx, slot);
+        }
+    }
+
+    /// Probes a member of another zone that a peer does not know, and accuses it if it does not answer. Usually only
+    /// the members of that zone accuse each other. But they may have forgotten the dead member while this node was
+    /// paused, and would then never report its death.
+    pub(in crate::node) fn probe_unknown_far(&mut self, cx: &mut Context, slot: u32) {
+        if self.is_unreachable(slot) {
+            return;
+        }
+        self.probe(cx, slot);
+        let index = self.table.get(slot).probe.map(u32::from);
+        if let Some(probe) = index.and_then(|index| self.probes.get_mut(index)) {
+            probe.accuses_far = true;
+        }
+    }
+
+    /// Probes a member of another zone to which this node has just sent data, unless a datagram from it has arrived
+    /// recently, or its whole zone is known not to answer.
+    pub(in crate::node) fn check_bridge(&mut self, cx: &mut Context, slot: u32) {
+        let is_silent = cx.now.since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
+        if cx.phase == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Takes the next step of a probe whose far target has not answered: asks helpers if a verdict on the zone depends
+    /// on them, and otherwise ends the probe.
+    pub(super) fn on_far_silence(&mut self, cx: &mut Context, index: u32) {
+        let Some(probe) = self.probes.get(index).copied() else { return };
+        let Some(zone) = self.zones.get(probe.target).filter(|zone| zone.reach.needs_helpers()) else {
+            return self.end_contact(cx, index, Silence::NotAsked);
+        };
+        let mut helpers = Helpers::new();
+        helpers.extend(self.proven_helper(probe.target));
+        if helpers.is_empty() || zone.reach.route() != Route::Detour || !zone.reach.is_settled() {
+            let mut near = [0; NEAR_HELPERS];
+            let wanted = if self.zones.is_limited(probe.target) { 1 } else { NEAR_HELPERS };
+            let is_new = |slot: u32| self.can_help(slot, probe.target) && !helpers.contains(&slot);
+            let found = self.roster.sample(&mut cx.rng, &mut near[..wanted], is_new);
+            helpers.extend(near[..found].iter().copied());
+            self.add_helper_in_third_zone(cx, probe.target, &mut helpers);
+        }
+        let wait = self.request_pings(cx, index, &helpers) + probe.timeout;
+        cx.arm(Timer::ProbeInFlight(index), cx.now + wait);
+        if let Some(probe) = self.probes.get_mut(index) {
+            probe.asks_about_zone = true;
+        }
+    }
+
+    /// Ends a probe that a far member has not answered. Unless the route to its zone is clear, pings another member
+    /// there at once. If the link is slow, does so only once in an interval, and otherwise after a pause.
+    pub(super) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
+        let now = cx.now;
+        let Some((slot, pinged_at)) = self.probes.get(index).map(|probe| (probe.target, probe.began_at)) else {
+            return;
+        };
+        self.end_probe_of(cx, slot);
+        let Some(at) = self.zones.position(slot).filter(|_| self.is_far(slot)) else { return };
+        let (is_bridge, pause) = (self.zones.is_bridge(slot), self.zones.pause_between_pings(at));
+        self.zones.note_silent(slot, pinged_at);
+        let zone = &mut self.zones.all_mut()[at];
+        let before = zone.reach;
+        zone.reach.note_silence(silence, zone.last_sign_of_life());
+        let reach = zone.reach;
+        // If the silent member was a bridge, another member replaces it, unless no other would answer either.
+        zone.has_lost_bridge |= is_bridge && reach.route() == Route::Direct;
+        if reach.is_settled() {
+            if reach.route() != before.route() {
+                zone.contact_at = now + zone.link.interval / RETRIES_IN_INTERVAL;
+                self.report_route(cx, at, before.route());
+            }
+        } else if pause == Span::ZERO || zone.retry_from <= now {
+            // Any link may lose a ping now and then. Only frequent silence shows that this one may be too busy.
+            zone.retry_from = now + zone.link.interval;
+            self.contact_zone(cx, at);
+        } else {
+            self.contact_by(cx, at, now + pause);
+        }
+        if reach.is_doubtful() && !before.is_doubtful() {
+            self.contact_other_zones(cx);
+        }
+    }
+
+    /// Contacts the zones that seem to answer. They may have been cut off too, and only those that do answer can help.
+    fn contact_other_zones(&mut self, cx: &mut Context) {
+        for at in 0..self.zones.all().len() {
+            if self.zones.is_far_zone(at) && self.zones.all()[at].reach.answers() {
+                self.contact_by(cx, at, cx.now + self.zones.pause_between_pings(at));
+            }
+        }
+    }
+
+    /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the sender,
+    /// which is known to be alive.
+    #[inline]
+    pub(in crate::node) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
+        if self.zones.note_received(cx.now, slot, len) {
+            self.contact_sender(cx, slot);
+        }
+    }
+
+    #[cold]
+    fn contact_sender(&mut self, cx: &mut Context, slot: u32) {
+        let may_ping = cx.phase == Phase::Joined && self.zones.takes_part(slot);
+        let Some(at) = self.zones.position(slot).filter(|_| may_ping) else { return };
+        let pause = self.zones.pause_between_pings(at).max(cx.params.probe_interval);
+        let zone = &mut self.zones.all_mut()[at];
+        if zone.sender_ping_from <= cx.now {
+            zone.sender_ping_from = cx.now + pause;
+            self.contact(cx, at, slot);
+        }
+    }
+
+    /// Notes an ack from a member. It proves that datagrams travel to the member's zone and back.
+    #[inline]
+    pub(super) fn note_answer_from(&mut self, cx: &mut Context, slot: u32) {
+        if self.zones.is_any_known() && self.zones.takes_part(slot) {
+            self.reset_route(cx, slot);
+        }
+    }
+
+    /// Notes that the target of a probe has answered a helper.
+    pub(super) fn note_answer_through(&mut self, cx: &mut Context, target: u32, helper: u32) {
+        let Some(zone) = self.zones.get_mut(target) else { return };
+        (zone.helper, zone.heard_by_helper_at) = (Some(helper), cx.now);
+        if self.zones.takes_part(target) && !self.is_far(target) {
+            self.reset_route(cx, target);
+        }
+    }
+
+    /// Forgets the unanswered pings to the zone of a member.
+    fn reset_route(&mut self, cx: &mut Context, slot: u32) {
+        let Some(at) = self.zones.position(slot) else { return };
+        let before = core::mem::take(&mut self.zones.all_mut()[at].reach).route();
+        if before != Route::Direct {
+            self.report_route(cx, at, before);
+        }
+    }
+
+    /// Reports that the route to a zone has changed. The timer then reports the members of the zone.
+    #[cold]
+    fn report_route(&mut self, cx: &mut Context, at: usize, before: Route) {
+        cx.arm_earlier(Timer::Zones, cx.now);
+        if let Route::Unreachable { since } = before {
+            cx.notify(Notice::ZoneReachable { zone: self.zones.all()[at].name, after: cx.now.since(since) });
+            if !self.zones.is_far_zone(at) {
+                // The zone has become small while it was unreachable.
+                self.regroup_members(cx);
+            }
+        }
+        let zone = &self.zones.all()[at];
+        match zone.reach.route() {
+            Route::Direct if before == Route::Detour => cx.notify(Notice::ZoneDirect { zone: zone.name }),
+            Route::Direct => {}
+            Route::Detour => {
+                if let Some(helper) = zone.helper.filter(|slot| self.table.at(*slot).is_some()) {
+                    let (through, same_zone) = (self.member_ref(cx, helper).name, self.zones.is_own(helper));
+                    cx.notify(Notice::ZoneDetour { zone: zone.name, through, same_zone });
+                }
+            }
+            Route::Unreachable { .. } => {
+                cx.notify(Notice::ZoneUnreachable { zone: zone.name, members: zone.up_count() });
+            }
+        }
+    }
+
+    /// Whether a member's zone has shown a sign of life since a certain time. Also true if the member is in no zone.
+    pub(super) fn is_zone_heard_since(&self, slot: u32, since: Instant) -> bool {
+        self.zones.get(slot).is_none_or(|zone| match zone.reach.route() {
+            Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
+            Route::Detour => zone.heard_by_helper_at >= since,
+            Route::Unreachable { .. } => false,
+        })
+    }
+}

@@ -1,0 +1,73 @@
+//! Chooses helpers in other zones for indirect probes.
+//!
+//! If two sites have no link, all helpers in the prober's zone share its fault, and would confirm the death of a live
+//! member. A helper in a third zone may reach both sites.
+
+use arrayvec::ArrayVec;
+
+use crate::config::HELPERS_MAX;
+use crate::membership::{Evidence, LOCAL_SLOT, Probe, Route, ZONES_MAX};
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::wire::State;
+
+/// The slots of the helpers that a probe asks together.
+pub(super) type Helpers = ArrayVec<u32, HELPERS_MAX>;
+
+impl Members {
+    /// Whether the member at `slot` can be asked to ping `target`.
+    pub(super) fn can_help(&self, slot: u32, target: u32) -> bool {
+        slot != target && self.table.get(slot).state == State::Alive
+    }
+
+    /// Returns the helper that has last reached the zone of `target`, if it can be asked again.
+    pub(in crate::node) fn proven_helper(&self, target: u32) -> Option<u32> {
+        let helper = self.zones.get(target)?.helper?;
+        let is_reached = !self.is_far(helper) || self.zones.route(helper) == Route::Direct;
+        (self.table.at(helper).is_some() && self.can_help(helper, target) && is_reached).then_some(helper)
+    }
+
+    /// Adds helpers in other zones to the near ones that were chosen for a probe which may end in an accusation.
+    pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
+        let target = probe.target;
+        if !self.zones.is_any_known() || cx.params.helpers == 0 {
+            return;
+        }
+        // The near helpers may have died together with the target, if its zone is little.
+        let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
+        let is_elsewhere = self.zones.position(target).is_some_and(|at| Some(at) != self.zones.position(LOCAL_SLOT));
+        if is_elsewhere {
+            push_new(helpers, self.proven_helper(target));
+        }
+        // The earlier probes have found a helper that reaches the target, if there is one. The last probe would only
+        // be slower with another far helper.
+        if lacks_helpers || is_elsewhere && self.suspicion(target).evidence != Evidence::LastProbe {
+            self.add_helper_in_third_zone(cx, target, helpers);
+        }
+    }
+
+    /// Adds a helper from a random zone that answers, other than that of this node and that of `target`.
+    pub(super) fn add_helper_in_third_zone(&self, cx: &mut Context, target: u32, helpers: &mut Helpers) {
+        let excluded = [self.zones.position(LOCAL_SLOT), self.zones.position(target)];
+        let mut thirds = ArrayVec::<usize, ZONES_MAX>::new();
+        for (at, zone) in self.zones.all().iter().enumerate() {
+            let answers = zone.reach.answers() || !self.zones.is_far_zone(at);
+            if zone.up_count() > 0 && answers && !excluded.contains(&Some(at)) {
+                thirds.push(at);
+            }
+        }
+        if !thirds.is_empty() {
+            let at = thirds[cx.rng.below(thirds.len() as u32) as usize];
+            push_new(helpers, self.random_in(&mut cx.rng, at, |slot| self.can_help(slot, target)));
+        }
+    }
+}
+
+/// Adds a helper if it is not listed yet. If the list is full, it replaces the first one.
+fn push_new(helpers: &mut Helpers, helper: Option<u32>) {
+    let Some(helper) = helper.filter(|helper| !helpers.contains(helper)) else { return };
+    if helpers.is_full() {
+        helpers.remove(0);
+    }
+    helpers.push(helper);
+}

@@ -1,0 +1,51 @@
+//! Checks that every member has two watchers, once all faults are repaired and all updates have spread. A watcher
+//! probes the member as soon as it has been silent for a probe interval.
+//!
+//! Older members do not always watch the right neighbours, and others fill these gaps. So in a ring with older members,
+//! the rule needs two other members of the present version, and no more older ones than a node looks past.
+
+use std::collections::BTreeMap;
+
+use super::{Check, Violation, violations};
+use crate::id::NodeId;
+use crate::membership::ZONE_RINGS_VERSION;
+use crate::node::{Node, OLDER_PASSED_MAX, Phase};
+use crate::sim::{HostId, Observer, World};
+
+/// The number of watchers that every member has, if there are that many other members.
+const WATCHERS: usize = 2;
+
+/// Returns a violation of [`Check::MissedDeath`] for each member that fewer than two others watch, so that its death
+/// would be noticed late. The result is valid once [`disquiet`](super::disquiet) finds nothing.
+///
+/// Only members that reach each other in both directions, and that have room for each other, count. Clusters that probe
+/// in random order are not checked.
+#[must_use]
+pub fn unwatched<O: Observer>(world: &World<O>) -> Vec<Violation> {
+    let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
+    if members.iter().any(|(_, node)| !node.params().ring_watch) {
+        return Vec::new();
+    }
+    let mut watchers: BTreeMap<NodeId, Vec<HostId>> = BTreeMap::new();
+    for (host, node) in &members {
+        node.watched().for_each(|id| watchers.entry(id).or_default().push(*host));
+    }
+    let mut found = Vec::new();
+    for (host, node) in &members {
+        let me = node.me();
+        let connects = |other: HostId| world.network.connects(*host, other) && world.network.connects(other, *host);
+        let peers: Vec<&(HostId, &Node)> = members
+            .iter()
+            .filter(|(other, peer)| other != host && connects(*other) && peer.member(me.id).is_some())
+            .collect();
+        let has = peers.iter().filter(|(peer, _)| watchers.get(&me.id).is_some_and(|all| all.contains(peer))).count();
+        let ring = peers.iter().map(|(_, peer)| *peer).filter(|peer| node.shares_ring_with(peer.me().id));
+        let (older, present): (Vec<&Node>, Vec<&Node>) =
+            ring.partition(|peer| peer.params().newest_protocol < ZONE_RINGS_VERSION);
+        let is_promised = older.is_empty() || present.len() >= WATCHERS && older.len() <= OLDER_PASSED_MAX;
+        if is_promised && has < WATCHERS.min(peers.len()) {
+            found.push((*host, format!("{} in the zone {:?} has {has} watchers", me.name, me.zone)));
+        }
+    }
+    violations([(Check::MissedDeath, found)], world.now())
+}

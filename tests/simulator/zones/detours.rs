@@ -1,0 +1,91 @@
+//! Tests zones that answer some members, but not others.
+
+use bruit::sim::{Build, Death, HostId};
+use bruit::{Class, Notice, Publication, SharedOp, SharedWrite, Span, Topic};
+
+use super::sites::{Sites, cut, params, see_down, sites, spec, zone_notices};
+
+/// Checks that a rumor and a write of each of `origins` reach all members.
+fn assert_data_flows(world: &mut Sites, origins: [HostId; 2]) {
+    let others = world.running().count() - 1;
+    for (origin, key) in origins.into_iter().zip([b"a", b"b"]) {
+        let publication = Publication { topic: Topic::new("t"), class: Class::Normal, payload: key };
+        let id = world.publish(origin, publication).expect("room");
+        let write = SharedWrite { key, op: SharedOp::Set(b"1"), rule: None, class: Class::Normal, wall_ms: 0 };
+        world.write_shared(origin, write).expect("room");
+        let has_arrived = |world: &Sites| {
+            world.observer.delivered.get(&id) == Some(&others)
+                && world.running().all(|(_, node)| node.shared(key).is_some())
+        };
+        assert!(world.run_until(Span::secs(25), has_arrived).is_some(), "{:?}", world.observer.delivered);
+    }
+}
+
+#[test]
+fn a_host_without_a_route_blames_itself() {
+    for (seed, (outward, inward)) in [(true, true), (true, false), (false, true)].into_iter().enumerate() {
+        let (mut world, [eu, us]) = sites(seed as u64, [("eu", 4), ("us", 4)], &params(20));
+        cut(&mut world, &eu[..usize::from(outward)], &us);
+        cut(&mut world, &us, &eu[..usize::from(inward)]);
+        world.run_for(Span::secs(90));
+        assert_data_flows(&mut world, [eu[0], us[0]]);
+        assert_eq!(world.observer.failures, 0, "case {seed}");
+        assert!(world.notices(eu[0]).any(|(_, notice)| matches!(notice, Notice::ZoneDetour { same_zone: true, .. })));
+        world.network.heal();
+        world.run_for(Span::secs(5));
+        assert_eq!(zone_notices(&world, eu[0]), ["zone_detour", "zone_direct"], "case {seed}");
+        assert!(eu[1..].iter().chain(&us).all(|host| zone_notices(&world, *host).is_empty()), "case {seed}");
+    }
+}
+
+#[test]
+fn sites_without_a_link_hear_each_other_through_a_third() {
+    for (seed, (hub, spoke)) in [(3, 4), (1, 4), (3, 2), (4, 1)].into_iter().enumerate() {
+        let (mut world, [eu, _, ap]) = sites(seed as u64, [("eu", 4), ("us", hub), ("ap", spoke)], &params(20));
+        cut(&mut world, &eu, &ap);
+        cut(&mut world, &ap, &eu);
+        world.run_for(Span::secs(90));
+        assert_data_flows(&mut world, [eu[0], ap[0]]);
+        assert_eq!(world.observer.failures, 0, "case {seed}");
+        world.crash(ap[0], Death::Silent);
+        assert!(world.run_until(Span::secs(40), |world| see_down(world, &eu, &ap[..1])).is_some(), "case {seed}");
+    }
+}
+
+#[test]
+fn older_members_serve_as_helpers() {
+    let params = params(20);
+    let (mut world, [eu, us]) = sites(1, [("eu", 1), ("us", 3)], &params);
+    for name in ["old-1", "old-2"] {
+        let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
+        world.start_build(&spec(name, "eu", &params), older, &seeds).expect("a good spec");
+    }
+    world.run_for(Span::secs(15));
+    cut(&mut world, &us, &eu);
+    world.run_for(Span::secs(60));
+    assert_eq!((zone_notices(&world, eu[0]), world.observer.failures), (vec!["zone_detour"], 0));
+}
+
+#[test]
+fn a_detour_ends_when_nobody_hears_the_zone() {
+    let (mut world, [eu, us]) = sites(1, [("eu", 4), ("us", 4)], &params(3_600));
+    cut(&mut world, &us, &eu[..1]);
+    world.run_for(Span::secs(20));
+    cut(&mut world, &us, &eu);
+    assert!(world.run_until(Span::secs(15), |world| see_down(world, &eu, &us)).is_some());
+    assert_eq!(zone_notices(&world, eu[0]), ["zone_detour", "zone_unreachable"]);
+}
+
+#[test]
+fn a_link_that_fails_one_way_is_reported_once() {
+    let (mut world, [eu, us]) = sites(2, [("eu", 4), ("us", 4)], &params(3_600));
+    cut(&mut world, &eu, &us);
+    world.run_for(Span::secs(120));
+    assert!(see_down(&world, &eu, &us) && see_down(&world, &us, &eu));
+    world.network.heal();
+    world.run_for(Span::secs(5));
+    for host in eu.iter().chain(&us) {
+        assert!(see_down(&world, &[*host], &[]));
+        assert_eq!(zone_notices(&world, *host), ["zone_unreachable", "zone_reachable"]);
+    }
+}
