@@ -118,7 +118,7 @@ fn missing_keys(world: &World) -> Vec<Option<bruit::seal::KeyId>> {
 fn members_without_the_new_key_know_that_they_are_locked_out() {
     let ways = [Away::Cut(Span::secs(40)), Away::Cut(Span::secs(700)), Away::Paused(Span::secs(40))];
     for (away, last_step) in ways.into_iter().zip([&[1][..], &[1], &[1, 0]]) {
-        for (count, zones) in [(1, false), (3, false)] {
+        for (count, zones) in [(1, false), (3, false), (3, true)] {
             let (mut world, hosts) = cluster(8, sealing(&[0]), zones);
             let gone = &hosts[NODES - count..];
             change_without(&mut world, gone, away, &[sealing(&[0, 1]), sealing(&[1, 0]), sealing(last_step)]);
@@ -127,6 +127,7 @@ fn members_without_the_new_key_know_that_they_are_locked_out() {
             for span in [Span::secs(90), Span::secs(700)] {
                 world.run_for(span);
                 assert_eq!(missing_keys(&world), expected, "{count} of them, {away:?}, zones: {zones}, {span:?}");
+                assert!(world.running().all(|(host, node)| node.is_ready() != gone.contains(&host)));
                 assert!(world.running().all(|(_, node)| node.adopted_key().is_none()), "nobody returns to the old key");
             }
             gone.iter().for_each(|host| world.set_sealing(*host, sealing(&[1, 0])));

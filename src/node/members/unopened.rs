@@ -141,36 +141,37 @@ impl Members {
 
     /// Whether the member at a slot is not up, although it has not left.
     fn is_lost(&self, slot: u32) -> bool {
-        self.table.get(slot).state == State::Dead
+        self.shown_state(slot) == State::Dead
     }
 
     /// Whether this node has lost at least `count` of the members in its table.
     fn has_lost(&self, count: u32) -> bool {
+        let Some(dead) = count.checked_sub(self.zones.unreachable_len()).filter(|dead| *dead > 0) else { return true };
         let mut lost = self.roster.down().iter().filter(|slot| self.is_lost(**slot));
-        self.roster.down_len() >= count && lost.nth(count as usize - 1).is_some()
+        self.roster.down_len() >= dead && lost.nth(dead as usize - 1).is_some()
     }
 
     /// Whether this node had lost at least half of its members when it began to forget them, and has gained none since.
     fn has_forgotten_half(&self) -> bool {
-        self.unopened.outnumbered_at.is_some_and(|up| self.up_count() <= up)
+        self.unopened.outnumbered_at.is_some_and(|up| self.reachable_count() <= up)
     }
 
     /// Notes that the member at a slot is about to be forgotten.
     pub(super) fn note_forgetting(&mut self, slot: u32) {
         if self.is_lost(slot) && !self.has_forgotten_half() {
-            self.unopened.outnumbered_at = self.has_lost(self.up_count()).then(|| self.up_count());
+            self.unopened.outnumbered_at = self.has_lost(self.reachable_count()).then(|| self.reachable_count());
         }
     }
 
     fn lockout(&self, cx: &Context) -> Option<LockedOut> {
-        let lasts = |locked: &LockedOut| cx.now < locked.until && self.up_count() <= locked.up;
+        let lasts = |locked: &LockedOut| cx.now < locked.until && self.reachable_count() <= locked.up;
         self.unopened.locked_out.filter(|locked| cx.phase == Phase::Joined && lasts(locked))
     }
 
     /// Concludes that this node is locked out, if a lost member seals with an unknown key, and at least half of the
     /// members are lost.
     fn look_for_lockout(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>, key: KeyId) {
-        let (header, now, up) = (&datagram.header, cx.now, self.up_count());
+        let (header, now, up) = (&datagram.header, cx.now, self.reachable_count());
         // The sender of a retired key is the one that is locked out.
         if cx.has_retired(key) || self.unopened.counted_at.is_some_and(|at| now.since(at) < cx.params.hello_interval) {
             return;
