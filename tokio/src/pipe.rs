@@ -18,6 +18,7 @@ use crate::look;
 pub(crate) struct Pipe(AsyncFd<OwnedFd>);
 
 impl Pipe {
+    #[allow(deprecated, reason = "it is sound for an owned descriptor, and older versions of tokio have no other way")]
     pub(crate) fn new(handle: &Handle) -> io::Result<Self> {
         AsyncFd::with_interest(handle.readiness()?.as_fd().try_clone_to_owned()?, Interest::READABLE).map(Self)
     }

@@ -13,7 +13,7 @@
 //! this process takes the place of the bridge ([`Switch`]).
 
 use std::io::Write;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -109,6 +109,30 @@ impl Network {
             network.delayed_by = Some("a thread of this program, since the kernel has no netem");
         }
         Ok(network)
+    }
+
+    /// Creates one host that has only loopback. Nodes at different addresses of it can be cut off from each other with
+    /// [`Network::drop_only`].
+    ///
+    /// # Errors
+    /// If a tool fails. Everything created until then is removed.
+    pub fn one_host() -> Result<Self, Failure> {
+        let mut network = Self::new();
+        let own = network.add("0")?;
+        ip(&["-n", &own, "link", "set", "lo", "up"])?;
+        nft(&own, &drop_rules(0.0))?;
+        Ok(network)
+    }
+
+    /// Makes the first host drop the UDP datagrams with these sources and destinations, and no others.
+    ///
+    /// # Errors
+    /// If `nft` fails.
+    pub fn drop_only(&self, links: &[(Ipv4Addr, Ipv4Addr)]) -> Result<(), Failure> {
+        let rule = |(from, to): &(Ipv4Addr, Ipv4Addr)| {
+            format!("add rule inet lab in meta l4proto udp ip saddr {from} ip daddr {to} drop\n")
+        };
+        nft(&self.namespace(0), &format!("flush chain inet lab in\n{}", links.iter().map(rule).collect::<String>()))
     }
 
     /// Returns what delays the datagrams, or `None` if nothing does.

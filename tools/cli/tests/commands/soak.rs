@@ -1,13 +1,13 @@
-//! Runs a short soak test of real agents, with the same checks as in a long soak test.
+//! Runs short soak tests of real agents, with the same checks as in a long soak test.
 
 use std::path::Path;
 use std::time::Duration;
 
 use bruit_lab::progress::Progress;
-use bruit_lab::soak::{Plan, run};
+use bruit_lab::soak::features::{Feature, Features, Layout};
+use bruit_lab::soak::{Outcome, Plan, run};
 
-#[test]
-fn short_soak_finds_no_faults() {
+fn soak(features: Features) -> Outcome {
     let plan = Plan {
         binary: Path::new(env!("CARGO_BIN_EXE_bruit")).to_owned(),
         agents: 4,
@@ -15,11 +15,30 @@ fn short_soak_finds_no_faults() {
         rumors: 20,
         fault_every: 1,
         seed: 3,
+        features,
+        older: Vec::new(),
+        journal: None,
     };
     let outcome = run(&plan, &mut Progress::new()).expect("the agents run");
     let rumors = &outcome.rumors;
-    assert!(rumors.published > 100 && rumors.received > rumors.published, "{outcome:?}");
+    assert!(rumors.published > 100 && rumors.received > 0, "{outcome:?}");
     assert_eq!((rumors.repeated, rumors.missing, rumors.false_losses), (0, 0, 0), "{outcome:?}");
-    assert!(outcome.differences.is_empty(), "{outcome:?}");
+    assert!(outcome.differences.is_empty() && outcome.kept_keys > 0, "{outcome:?}");
     assert!(outcome.counted.iter().all(|n| (outcome.counter.0..=outcome.counter.1).contains(n)), "{outcome:?}");
+    outcome
+}
+
+#[test]
+fn short_soak_finds_no_faults() {
+    let outcome = soak(Features::default());
+    assert!(outcome.rumors.received > outcome.rumors.published, "{outcome:?}");
+}
+
+#[test]
+fn short_soak_restarts_resizes_and_rekeys_at_once() {
+    let on = [Feature::Encryption, Feature::Fences, Feature::Loops, Feature::Rolling, Feature::Resizing];
+    let outcome = soak(Features::new(&on, Some(Layout::Small)));
+    for act in ["restart", "replace the key", "add a "] {
+        assert!(outcome.acts.iter().any(|(done, _)| done.starts_with(act)), "{act}: {outcome:?}");
+    }
 }

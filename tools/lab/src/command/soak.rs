@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
@@ -12,6 +13,7 @@ use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::progress::Progress;
 use crate::report::{Report, Table};
+use crate::soak::features::{self, Feature, Features, Layout};
 use crate::soak::{Memory, Outcome, Plan, run as soak};
 
 /// The shortest run, in seconds, in which the memory of the first agent is judged. In a shorter run, the tables of the
@@ -40,6 +42,36 @@ pub struct Args {
     /// The seed for all random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Turn all features and faults on
+    #[arg(long, conflicts_with_all = ["mix", "with"])]
+    all: bool,
+    /// Let the seed choose the features and faults, and the zones
+    #[arg(long)]
+    mix: bool,
+    /// Turn these features and faults on; separated by commas
+    #[arg(long, value_name = "FEATURES", value_delimiter = ',')]
+    with: Vec<Feature>,
+    /// Leave these out of --all or --mix
+    #[arg(long, value_name = "FEATURES", value_delimiter = ',', hide_possible_values = true)]
+    without: Vec<Feature>,
+    /// How the agents are divided into zones [default: mixed if zones are on]
+    #[arg(long, value_name = "LAYOUT")]
+    zones: Option<Layout>,
+    /// A program `bruit` of an older version, which every fourth agent runs; may be repeated
+    #[arg(long, value_name = "PATH")]
+    older: Vec<PathBuf>,
+    /// Write the faults and the logs of all agents into this file
+    #[arg(long, value_name = "FILE")]
+    journal: Option<PathBuf>,
+}
+
+impl Args {
+    fn features(&self) -> Features {
+        let on = if self.all { Feature::value_variants() } else { &self.with };
+        let features =
+            if self.mix { Features::drawn(self.seed, on, self.zones) } else { Features::new(on, self.zones) };
+        features.without(&self.without)
+    }
 }
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
@@ -51,6 +83,9 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         rumors: args.rumors,
         fault_every: args.fault_every,
         seed: args.seed,
+        features: args.features(),
+        older: args.older.clone(),
+        journal: args.journal.clone(),
     };
     let outcome = soak(&plan, &mut Progress::new())?;
     Ok(report(args, &machine, &outcome))
@@ -60,7 +95,11 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
     let Args { nodes, seconds, seed, .. } = args;
     let title = format!("{nodes} agents under random use and faults for {seconds} s, seed {seed}");
     let mut report = Report::new("soak", &title, machine);
-    let Outcome { rumors, false_deaths, agreed_after, differences, counter, counted, .. } = outcome;
+    let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, differences, counter, counted, .. } = outcome;
+    let features = args.features();
+    // The value of a counter can be wrong after a partition, and a restarted agent begins with new memory.
+    let judges_counter = ![Feature::Cuts, Feature::LostSite, Feature::Retentions].iter().any(|it| features.has(*it));
+    let judges_memory = *seconds >= MEMORY_FROM && !features.has(Feature::Rolling);
     let [allocated, resident] =
         [|m: &Memory| m.allocated, |m: &Memory| m.resident].map(|of| halves(&outcome.memory, of));
     let mut table = Table::new(&["what", "figure", "required"]);
@@ -70,17 +109,40 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
     row("repeated deliveries", rumors.repeated.to_string(), "0");
     row("missing deliveries", rumors.missing.to_string(), "0");
     row("reports of a loss that did not happen", rumors.false_losses.to_string(), "0");
+    row("other reports of a loss", rumors.losses.to_string(), "");
+    if !args.older.is_empty() {
+        row("missing or wrongly reported at older agents", rumors.at_older.to_string(), "");
+    }
     row("living members declared dead", false_deaths.len().to_string(), "0");
+    if features.has(Feature::Fences) {
+        row("valid fences seen during cuts", outcome.fences_seen.to_string(), "");
+        row("valid fences on different sides", fence_overlaps.len().to_string(), "0");
+    }
+    row("shared keys that all must have kept", outcome.kept_keys.to_string(), "");
     row("all agree after", agreed_after.map_or("never".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())), "");
-    row("counter at each agent", spread(counted), &format!("{} to {}", counter.0, counter.1));
+    let range = format!("{} to {}{}", counter.0, counter.1, if judges_counter { "" } else { ", not judged" });
+    row("counter at each agent", spread(counted), &range);
     row("memory allocated by the first, half way", megabytes(allocated.0), "");
-    row("memory allocated by the first, at the end", megabytes(allocated.1), "the same");
+    row(
+        "memory allocated by the first, at the end",
+        megabytes(allocated.1),
+        if judges_memory { "the same" } else { "" },
+    );
     row("resident memory of the first, half way", megabytes(resident.0), "");
     row("resident memory of the first, at the end", megabytes(resident.1), "");
     report.table(&table);
+    let (names, zones) = (features.names(), features::name(&features.layout));
+    let on = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    report.line(&format!("features: {on}; zones: {zones}; older programs: {}", args.older.len()));
     let acts: Vec<String> = outcome.acts.iter().map(|(act, times)| format!("{act} {times}")).collect();
     report.line(&format!("done: {}", acts.join(", ")));
-    for example in rumors.examples.iter().chain(false_deaths.iter().take(12)).chain(differences) {
+    for example in rumors
+        .examples
+        .iter()
+        .chain(false_deaths.iter().take(12))
+        .chain(fence_overlaps.iter().take(12))
+        .chain(differences)
+    {
         report.line(example);
     }
     let mut refusals: Vec<(&String, &u64)> = outcome.refusals.iter().collect();
@@ -93,11 +155,12 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
     report.require(rumors.false_losses == 0, format_args!("{} losses were reported wrongly", rumors.false_losses));
     report.require(rumors.unread == 0, format_args!("{} lines were not read in time", rumors.unread));
     report.require(false_deaths.is_empty(), format_args!("{} living members were declared dead", false_deaths.len()));
+    report.require(fence_overlaps.is_empty(), "fences were valid on different sides of a cut");
     report.require(agreed_after.is_some(), "the agents do not agree");
-    let counts = counted.iter().all(|value| (counter.0..=counter.1).contains(value));
+    let counts = !judges_counter || counted.iter().all(|value| (counter.0..=counter.1).contains(value));
     report.require(counts, format_args!("the counter has {}, not {} to {}", spread(counted), counter.0, counter.1));
     report.require(
-        *seconds < MEMORY_FROM || allocated.1 * 100 <= allocated.0 * 101,
+        !judges_memory || allocated.1 * 100 <= allocated.0 * 101,
         format_args!("memory grew from {} to {}", megabytes(allocated.0), megabytes(allocated.1)),
     );
     report.key("nodes", *nodes);
@@ -108,8 +171,15 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
         json!({
             "published": rumors.published, "untold": rumors.unsent, "received": rumors.received, "repeated": rumors.repeated,
             "missing": rumors.missing, "false_losses": rumors.false_losses, "unread": rumors.unread,
+            "losses": rumors.losses, "at_older": rumors.at_older,
         }),
     );
+    report.key("features", names);
+    report.key("zones", zones);
+    report.key("older", args.older.len());
+    report.key("fences", json!({ "seen": outcome.fences_seen, "overlaps": fence_overlaps }));
+    report.key("kept_keys", outcome.kept_keys);
+    report.key("differences", differences.clone());
     report.key("false_deaths", false_deaths.clone());
     report.key("agreed_after_ms", agreed_after.map(super::millis_of));
     report.key("counter", json!({ "least": counter.0, "most": counter.1, "counted": counted }));

@@ -1,34 +1,53 @@
 //! A long test of real agents, which get random requests and suffer random faults. It checks that all agents receive
-//! all rumors exactly once, that no living member is declared dead, and that all agents agree at the end.
+//! all rumors exactly once, that no living member is declared dead, that fences are valid on only one side of a cut,
+//! and that all agents are one cluster at the end.
 //!
-//! An instance of an agent is one run of its process. `presence` records when an instance was active. `ledger` compares
-//! what was published with what was received. `process` starts an instance and talks to it. This file chooses what
-//! happens, and checks the cluster when it is quiet again.
+//! ```text
+//! features, fleet, program, process     what the agents are, and their processes
+//! requests, faults/, cut                what happens to them
+//! record, presence                      what has happened
+//! ledger, deaths, fences, agreement     the checks
+//! ```
+//! An instance of an agent is one run of its process. This file runs the loop of the test, and feeds the checks.
 
+mod agreement;
+mod cut;
+mod deaths;
+mod faults;
+pub mod features;
+mod fences;
+mod fleet;
 pub mod ledger;
 pub mod presence;
 mod process;
+mod program;
+mod record;
+mod requests;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
-use bruit::Rng;
-use nix::sys::signal::Signal;
+use bruit::{Config, Limits, Rng};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
-use crate::folder::Folder;
 use crate::interrupt;
 use crate::progress::Progress;
-use ledger::{Ledger, Verdict};
-use process::{Launch, Process, Report};
+use agreement::View;
+use deaths::Party;
+use faults::Schedule;
+use features::{Feature, Features};
+use fences::{Fences, Promise};
+use fleet::{FIRST, Fleet, SHORT_RUMOR_RETENTION};
+use ledger::Verdict;
+use process::Report;
+use record::Record;
+use requests::{COUNTER, KEPT, Requests, boot};
 
 pub use process::Memory;
 
-/// A starting agent gets the addresses of up to this many running agents, and joins the cluster through them.
-const SEEDS: usize = 3;
 /// The pause between two rounds of the test's loop. Each round does the publications, writes and faults that are due.
 const STEP: Duration = Duration::from_millis(20);
 /// The time from when all agents have joined until the first fault.
@@ -40,20 +59,15 @@ const JOINED_WITHIN: Duration = Duration::from_secs(5);
 const LATE_MAX: Duration = Duration::from_secs(300);
 /// How long the agents may take to agree after the last fault.
 const AGREE_WITHIN: Duration = Duration::from_secs(120);
-/// A member that has run for this long without a pause must not be declared dead.
-const CALM: Duration = Duration::from_secs(10);
-/// The key of the shared counter to which all agents add.
-const COUNTER: &str = "soak/counter";
-/// The number of different shared keys that the agents write, besides the counter. Each agent also writes as many
-/// attributes, which are keys that only this agent can write.
-const KEYS: u32 = 40;
+/// The time between two requests for the fence of each agent, during a cut.
+const FENCES_EVERY: Duration = Duration::from_millis(250);
 
 /// The parameters of a soak test.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The path of the agent's program.
     pub binary: PathBuf,
-    /// The number of agents. The first one runs from beginning to end.
+    /// The number of agents. Only a rolling restart stops the first one.
     pub agents: usize,
     /// How long the test sends requests to the agents and causes faults. On a slow machine, it goes on for a few minutes
     /// until as many rumors are published as were planned for this time.
@@ -64,6 +78,28 @@ pub struct Plan {
     pub fault_every: u32,
     /// The seed for all random choices.
     pub seed: u64,
+    /// The features of the agents, and the faults besides crashes, pauses and departures.
+    pub features: Features,
+    /// Programs of older versions. Every fourth agent runs one of them.
+    pub older: Vec<PathBuf>,
+    /// A file for the faults and the lines of the agents' logs, in the order of time.
+    pub journal: Option<PathBuf>,
+}
+
+impl Plan {
+    /// Returns the random numbers for one purpose. They depend on the seed, but not on what other purposes draw.
+    fn rng(&self, purpose: &str) -> Rng {
+        Rng::from_seed(purpose.bytes().fold(self.seed, |seed, byte| Rng::from_seed(seed ^ u64::from(byte)).next_u64()))
+    }
+
+    /// Returns for how long agents retain a rumor at least: until it is too old, or until they need its room.
+    fn retention(&self) -> Duration {
+        let is_short = self.features.has(Feature::Retentions);
+        let by_age = if is_short { SHORT_RUMOR_RETENTION } else { Config::default().rumor_retention };
+        let factor = if self.features.has(Feature::Traffic) { requests::FACTOR_MAX } else { 1.0 };
+        let by_room = f64::from(Limits::default().rumors) / (f64::from(self.rumors.max(1)) * factor);
+        by_age.min(Duration::from_secs_f64(by_room))
+    }
 }
 
 /// The results of a soak test.
@@ -75,6 +111,12 @@ pub struct Outcome {
     pub acts: Vec<(&'static str, u64)>,
     /// A sentence for each living member that was declared dead.
     pub false_deaths: Vec<String>,
+    /// How many valid fences were seen while the network had sides.
+    pub fences_seen: u64,
+    /// A sentence for each time that fences were valid on different sides.
+    pub fence_overlaps: Vec<String>,
+    /// How many shared keys that were written once the agents must hold at the end.
+    pub kept_keys: usize,
     /// How long the agents took to agree after the last fault, or `None` if they did not.
     pub agreed_after: Option<Duration>,
     /// One sentence for each difference between the agents that was left at the end.
@@ -91,142 +133,69 @@ pub struct Outcome {
     pub refusals: HashMap<String, u64>,
 }
 
-/// The present state of an agent.
-#[derive(Debug)]
-enum State {
-    Running(Process),
-    Paused { process: Process, until: Duration },
-    Down { until: Duration },
-}
-
-/// One agent. It keeps its name when its process is restarted.
-#[derive(Debug)]
-struct Agent {
-    name: String,
-    /// The number that identifies the agent's latest instance in the ledger. An instance is one run of the process.
-    instance: usize,
-    rounds: u32,
-    state: State,
-}
-
 struct Soak<'a> {
-    plan: &'a Plan,
-    began: Instant,
-    folder: Folder,
-    cluster: String,
-    agents: Vec<Agent>,
-    ledger: Ledger,
-    /// The number of each instance in `ledger`, by its boot id. An instance is one run of an agent's process, and its
-    /// boot id is a random number.
-    instances: HashMap<String, usize>,
-    joined: HashMap<usize, bool>,
+    fleet: Fleet<'a>,
+    record: Record,
+    requests: Requests,
+    schedules: Vec<Schedule>,
+    fences: Fences,
+    /// The instances that have reported one of `joined` and `subscribed`.
+    half_ready: HashSet<usize>,
     reports: Receiver<Report>,
-    report: Sender<Report>,
-    rng: Rng,
-    acts: HashMap<&'static str, u64>,
-    additions: Vec<(usize, Duration)>,
     outcome: Outcome,
 }
 
 /// Runs a soak test.
 ///
 /// # Errors
-/// On Ctrl-C, or if an agent does not start or answer.
+/// On Ctrl-C, if the features cannot be had, or if an agent does not start or answer.
 pub fn run(plan: &Plan, progress: &mut Progress) -> Result<Outcome, Failure> {
     let (report, reports) = channel();
+    let mut record = Record::new(plan)?;
     let mut soak = Soak {
-        plan,
-        began: Instant::now(),
-        folder: Folder::make("soak")?,
-        cluster: format!("bruit-soak-{}", std::process::id()),
-        agents: Vec::new(),
-        ledger: Ledger::default(),
-        instances: HashMap::new(),
-        joined: HashMap::new(),
+        fleet: Fleet::start(plan, report, &mut record)?,
+        requests: Requests::new(plan, record.now()),
+        record,
+        schedules: Vec::new(),
+        fences: Fences::default(),
+        half_ready: HashSet::new(),
         reports,
-        report,
-        rng: Rng::from_seed(plan.seed),
-        acts: HashMap::new(),
-        additions: Vec::new(),
         outcome: Outcome::default(),
     };
-    for member in 0..plan.agents {
-        let state = State::Down { until: Duration::ZERO };
-        soak.agents.push(Agent { name: format!("soak-{member:02}"), instance: 0, rounds: 0, state });
-        soak.start(member)?;
-    }
     soak.run_with_faults(progress)?;
     soak.heal(progress)?;
     Ok(soak.finish())
 }
 
 impl Soak<'_> {
-    fn now(&self) -> Duration {
-        self.began.elapsed()
-    }
-
-    fn count(&mut self, act: &'static str) {
-        *self.acts.entry(act).or_default() += 1;
-    }
-
-    fn start(&mut self, member: usize) -> Result<(), Failure> {
-        let running =
-            |agent: &Agent| if let State::Running(process) = &agent.state { Some(process.addr.clone()) } else { None };
-        let seeds: Vec<String> = self.agents.iter().filter_map(running).take(SEEDS).collect();
-        let instance = self.ledger.add_instance(self.now());
-        let agent = &mut self.agents[member];
-        agent.instance = instance;
-        agent.rounds += 1;
-        let launch = Launch {
-            binary: &self.plan.binary,
-            cluster: &self.cluster,
-            name: &agent.name,
-            folder: self.folder.path(),
-            seeds: &seeds,
-            round: agent.rounds,
-        };
-        let process = Process::start(&launch, instance, &self.report)?;
-        self.instances.insert(process.boot_id.clone(), instance);
-        agent.state = State::Running(process);
-        Ok(())
-    }
-
-    /// Publishes rumors, writes keys, and makes agents crash, pause and leave, until the time is up.
+    /// Makes requests and causes faults until the time is up.
     fn run_with_faults(&mut self, progress: &mut Progress) -> Result<(), Failure> {
-        let (end, latest) = (self.now() + self.plan.time, self.now() + self.plan.time + LATE_MAX);
-        let planned = (self.plan.time.as_secs_f64() * f64::from(self.plan.rumors)) as u64;
-        let is_late = |soak: &Self| soak.ledger.publications() < planned && soak.now() < latest;
-        let rumor_every = Duration::from_secs(1) / self.plan.rumors.max(1);
-        let sample_every = (self.plan.time / 300).max(Duration::from_millis(200));
-        let (mut rumor_at, mut write_at, mut sample_at) = (self.now(), self.now(), self.now());
-        let mut fault_at = self.now() + JOINED_WITHIN;
-        let mut all_have_joined = false;
-        while self.now() < end || is_late(self) {
+        let (plan, began) = (self.fleet.plan, self.record.now());
+        let end = began + plan.time;
+        let is_steady = !plan.features.has(Feature::Traffic);
+        let planned = if is_steady { (plan.time.as_secs_f64() * f64::from(plan.rumors)) as u64 } else { 0 };
+        let is_late = |record: &Record| record.ledger.publications() < planned && record.now() < end + LATE_MAX;
+        let sample_every = (plan.time / 300).max(Duration::from_millis(200));
+        let (mut sample_at, mut fences_at) = (began, began);
+        while self.record.now() < end || is_late(&self.record) {
             interrupt::check()?;
             self.read_reports();
-            self.resume_and_restart()?;
-            let now = self.now();
-            if !all_have_joined && self.ledger.have_all_subscribed() {
-                all_have_joined = true;
-                fault_at = fault_at.min(now + FIRST_FAULT_AFTER);
+            let now = self.record.now();
+            self.fleet.resume_and_restart(now, &mut self.record)?;
+            if self.schedules.is_empty() && (self.record.ledger.have_all_subscribed() || now >= began + JOINED_WITHIN) {
+                self.schedules = Schedule::all(plan, now + FIRST_FAULT_AFTER);
             }
-            if now >= rumor_at {
-                rumor_at += rumor_every;
-                self.publish()?;
+            self.requests.step(&mut self.fleet, &mut self.record)?;
+            for schedule in &mut self.schedules {
+                schedule.step(&mut self.fleet, &mut self.record, false)?;
             }
-            if now >= write_at {
-                write_at += Duration::from_millis(250);
-                self.write()?;
-            }
-            if now >= fault_at {
-                fault_at = now + Duration::from_millis(u64::from(self.rng.below(2_000 * self.plan.fault_every)));
-                self.cause_fault()?;
+            if now >= fences_at {
+                fences_at = now + FENCES_EVERY;
+                self.check_fences()?;
             }
             if now >= sample_at {
                 sample_at += sample_every;
-                if let State::Running(first) = &self.agents[0].state {
-                    self.outcome.memory.push(first.memory()?);
-                }
+                self.outcome.memory.extend(self.fleet.process(FIRST).map(|first| first.memory()).transpose()?);
             }
             progress.show(format_args!("{} s of {} s", now.as_secs(), end.as_secs()));
             std::thread::sleep(STEP);
@@ -234,197 +203,79 @@ impl Soak<'_> {
         Ok(())
     }
 
-    /// Returns a random running agent: the number of its instance, and its process.
-    fn random_running(&mut self) -> (usize, &mut Process) {
-        let running: Vec<usize> =
-            (0..self.agents.len()).filter(|i| matches!(self.agents[*i].state, State::Running(_))).collect();
-        let chosen = running[self.rng.below(running.len() as u32) as usize];
-        let agent = &mut self.agents[chosen];
-        match &mut agent.state {
-            State::Running(process) => (agent.instance, process),
-            State::Paused { .. } | State::Down { .. } => unreachable!("only running agents were drawn from"),
-        }
-    }
-
-    /// Sends a request to a random agent. If the agent refuses, counts the refusal and returns `None`.
-    fn request_of_random(
-        &mut self,
-        act: &'static str,
-        request: &Value,
-    ) -> Result<Option<(usize, Duration, Value)>, Failure> {
-        let at = self.now();
-        let (instance, process) = self.random_running();
-        let answer = process.ask(request)?;
-        self.count(act);
-        if let Some(error) = answer["error"].as_str() {
-            *self.outcome.refusals.entry(format!("{act}: {}", without_names(error))).or_default() += 1;
-            return Ok(None);
-        }
-        Ok(Some((instance, at, answer)))
-    }
-
-    fn publish(&mut self) -> Result<(), Failure> {
-        let class = ["urgent", "normal", "bulk"][self.rng.below(3) as usize];
-        let payload = "x".repeat(self.rng.below(200) as usize);
-        let request = json!({ "cmd": "publish", "topic": "soak", "class": class, "payload": payload });
-        if let Some((instance, at, answer)) = self.request_of_random("publish", &request)? {
-            let rumor = (boot(&answer), answer["sequence"].as_u64().unwrap_or_default());
-            self.ledger.published(instance, rumor, at);
-        }
-        Ok(())
-    }
-
-    fn write(&mut self) -> Result<(), Failure> {
-        let key = self.rng.below(KEYS);
-        let value = self.rng.next_u32().to_string();
-        match self.rng.below(10) {
-            0..=2 => {
-                let request = json!({ "cmd": "set", "key": COUNTER, "add": 1 });
-                if let Some((instance, at, _)) = self.request_of_random("add to a counter", &request)? {
-                    self.additions.push((instance, at));
-                }
-            }
-            3..=5 => {
-                let request = json!({ "cmd": "set", "key": format!("soak/own-{key}"), "value": value, "mine": true });
-                self.request_of_random("set an own key", &request)?;
-            }
-            6 | 7 => {
-                let request = json!({ "cmd": "set", "key": format!("soak/all-{key}"), "value": value });
-                self.request_of_random("set a shared key", &request)?;
-            }
-            8 => {
-                self.request_of_random("unset", &json!({ "cmd": "unset", "key": format!("soak/all-{key}") }))?;
-            }
-            _ => {
-                self.request_of_random(
-                    "unset",
-                    &json!({ "cmd": "unset", "key": format!("soak/own-{key}"), "mine": true }),
-                )?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes one random agent crash, pause or leave, but never the first one. Does nothing if that agent is not
-    /// running, or if at least a third of all agents are not.
-    fn cause_fault(&mut self) -> Result<(), Failure> {
-        let running = self.agents.iter().filter(|agent| matches!(agent.state, State::Running(_))).count();
-        if running * 3 <= self.agents.len() * 2 {
-            return Ok(());
-        }
-        let member = 1 + self.rng.below(self.agents.len() as u32 - 1) as usize;
-        let now = self.now();
-        let back = now + Duration::from_millis(u64::from(500 + self.rng.below(20_000)));
-        let agent = &mut self.agents[member];
-        let mut process = match std::mem::replace(&mut agent.state, State::Down { until: back }) {
-            State::Running(process) => process,
-            other => {
-                agent.state = other;
-                return Ok(());
-            }
-        };
-        match self.rng.below(3) {
-            0 => {
-                drop(process);
-                self.ledger.presence(agent.instance).end(now);
-                self.count("crash");
-            }
-            1 => {
-                process.signal(Signal::SIGSTOP)?;
-                self.ledger.presence(agent.instance).pause(now);
-                agent.state = State::Paused { process, until: back };
-                self.count("pause");
-            }
-            _ => {
-                self.ledger.presence(agent.instance).end(now);
-                process.ask(&json!({ "cmd": "leave" }))?;
-                self.count("leave");
-            }
-        }
-        Ok(())
-    }
-
-    /// Continues the paused agents and restarts the ended ones whose time for this has come.
-    fn resume_and_restart(&mut self) -> Result<(), Failure> {
-        let now = self.now();
-        for member in 0..self.agents.len() {
-            let agent = &mut self.agents[member];
-            match std::mem::replace(&mut agent.state, State::Down { until: now }) {
-                State::Paused { process, until } if until <= now => {
-                    process.signal(Signal::SIGCONT)?;
-                    self.ledger.presence(agent.instance).resume(now);
-                    agent.state = State::Running(process);
-                }
-                State::Down { until } if until <= now => self.start(member)?,
-                other => agent.state = other,
-            }
-        }
-        Ok(())
-    }
-
     /// Records everything that the agents have reported.
     fn read_reports(&mut self) {
         while let Ok(Report { instance, at, line }) = self.reports.try_recv() {
-            let at = at - self.began;
-            let number = |key: &str| line[key].as_u64().unwrap_or_default();
+            let at = at - self.record.began;
+            if line["event"] != "rumor" {
+                self.record.note(format_args!("instance {instance}: {line}"));
+            }
+            let (ledger, number) = (&mut self.record.ledger, |key: &str| line[key].as_u64().unwrap_or_default());
             match line["event"].as_str() {
-                Some("joined" | "subscribed") => {
-                    // An agent reports both `joined` and `subscribed`, in either order. After the second of these
-                    // reports, the agent is ready to receive rumors.
-                    if self.joined.insert(instance, true).is_some() {
-                        self.ledger.subscribed(instance, at);
-                    }
-                }
-                Some("rumor") => self.ledger.received(instance, (boot(&line), number("sequence"))),
-                Some("rumors_lost") => self.ledger.lost(instance, boot(&line), number("from"), number("to")),
-                Some("resync") => self.ledger.unread(instance, number("lost")),
+                // An agent reports both `joined` and `subscribed`, in either order. After the second of these reports,
+                // the agent is ready to receive rumors.
+                Some("joined" | "subscribed") if !self.half_ready.insert(instance) => ledger.subscribed(instance, at),
+                Some("rumor") => ledger.received(instance, (boot(&line), number("sequence")), at),
+                Some("rumors_lost") => ledger.lost(instance, boot(&line), (number("from"), number("to")), at),
+                Some("resync") => ledger.unread(instance, number("lost")),
                 Some("failed") => self.check_death(instance, at, &line),
                 Some(_) | None => {}
             }
         }
     }
 
-    /// Checks a report that a member has died. The report is false if the same instance of that member had been running
-    /// without a pause for [`CALM`].
+    /// Checks the report of the instance `by` that a member has died.
     fn check_death(&mut self, by: usize, at: Duration, line: &Value) {
-        let Some(&instance) = line["boot_id"].as_str().and_then(|boot| self.instances.get(boot)) else { return };
-        if at > CALM && self.ledger.presence(instance).ran_throughout(at - CALM, at) {
+        let Some(&instance) = line["boot_id"].as_str().and_then(|boot| self.fleet.instances.get(boot)) else { return };
+        let party = |of: usize| Party { seat: self.fleet.seats[of], presence: self.record.ledger.presence_of(of) };
+        if deaths::is_false(party(by), party(instance), at, &self.record.cuts) {
             let name = line["name"].as_str().unwrap_or_default();
-            // Also describe the agent that declared the member dead. If that agent has just started or been paused, it
-            // may know less than others.
-            let observer = self.ledger.presence(by);
-            let ran = observer.running_time(Duration::ZERO, at);
-            let lately = observer.running_time(at.saturating_sub(CALM), at).min(ran);
+            let ran = party(by).presence.running_time(Duration::ZERO, at);
+            let cut = self.record.cuts.last().filter(|cut| at <= cut.to);
+            let during = cut.map(|cut| format!(", during {:?}", cut.shape)).unwrap_or_default();
             self.outcome.false_deaths.push(format!(
-                "instance {by}, which had run for {ran:.1?}, {lately:.1?} of it in the last {CALM:?}, declared {name} \
-                 dead after {at:.1?}: {line}"
+                "instance {by} at seat {}, which had run for {ran:.1?}, declared {name} dead after {at:.1?}{during}",
+                party(by).seat
             ));
         }
     }
 
-    /// Continues all paused agents and restarts all ended ones. Then waits until all rumors have arrived, and all
-    /// agents have the same members and the same fingerprints (hashes of their replicated data), or until
-    /// [`AGREE_WITHIN`] has passed.
-    fn heal(&mut self, progress: &mut Progress) -> Result<(), Failure> {
-        for agent in &mut self.agents {
-            match &mut agent.state {
-                State::Paused { until, .. } | State::Down { until } => *until = Duration::ZERO,
-                State::Running(_) => {}
+    /// Asks the running agents for their fences, if the network is cut.
+    fn check_fences(&mut self) -> Result<(), Failure> {
+        let Some(cut) = self.record.cuts.last().filter(|cut| cut.to == Duration::MAX) else { return Ok(()) };
+        for seat in self.fleet.running() {
+            let asked = self.record.now();
+            let fence = self.fleet.info(seat)?.unwrap_or_default()["fence"].take();
+            if let Some(remaining) = fence["remaining_ms"].as_u64().filter(|_| fence["valid"] == true) {
+                let remaining = Duration::from_millis(remaining);
+                self.fences.note(Promise { seat, asked, answered: self.record.now(), remaining }, cut);
             }
         }
-        self.resume_and_restart()?;
-        let healed = self.now();
+        Ok(())
+    }
+
+    /// Ends all faults and completes all procedures. Then waits until all rumors have arrived and the agents are one
+    /// cluster, or until [`AGREE_WITHIN`] has passed.
+    fn heal(&mut self, progress: &mut Progress) -> Result<(), Failure> {
+        let healed = self.record.now();
+        self.record.note(format_args!("the faults end"));
         loop {
             interrupt::check()?;
             self.read_reports();
-            let waited = self.now() - healed;
+            for schedule in &mut self.schedules {
+                schedule.step(&mut self.fleet, &mut self.record, true)?;
+            }
+            // Only agents that have left for good stay down.
+            self.fleet.resume_and_restart(Duration::MAX - STEP, &mut self.record)?;
             self.outcome.differences = self.differences()?;
+            let now = self.record.now();
+            let waited = now - healed;
             if self.outcome.differences.is_empty() {
                 self.outcome.agreed_after.get_or_insert(waited);
             } else {
                 self.outcome.agreed_after = None;
             }
-            let is_over = self.outcome.agreed_after.is_some() && self.ledger.is_complete();
+            let is_over = self.outcome.agreed_after.is_some() && self.record.ledger.is_complete(now);
             if waited > AGREE_WITHIN || is_over && waited > ledger::SENT_WITHIN {
                 return Ok(());
             }
@@ -436,55 +287,38 @@ impl Soak<'_> {
     /// Returns a sentence for each difference between the views of the agents. Also records the value that each agent
     /// has for the shared counter.
     fn differences(&mut self) -> Result<Vec<String>, Failure> {
-        let expected: HashMap<String, String> =
-            self.agents.iter().map(|agent| (agent.name.clone(), agent.rounds.to_string())).collect();
-        let mut differences = Vec::new();
-        let mut fingerprints: Option<(String, Value)> = None;
+        let mut differences: Vec<String> = self.schedules.iter().filter_map(Schedule::unfinished).collect();
+        let mut views = Vec::new();
         self.outcome.counted.clear();
-        for agent in &mut self.agents {
-            let State::Running(process) = &mut agent.state else { continue };
+        for seat in self.fleet.agents.keys().copied().collect::<Vec<_>>() {
+            let (name, round) = (self.fleet.agents[&seat].name.clone(), self.fleet.agents[&seat].rounds);
+            let Some(process) = self.fleet.process(seat) else {
+                differences.push(format!("{name} is not running"));
+                continue;
+            };
             let members = process.ask(&json!({ "cmd": "members" }))?;
-            let alive = members["members"].as_array().into_iter().flatten().filter(|m| m["state"] == "alive");
-            let seen: HashMap<String, String> = alive
-                .map(|m| {
-                    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-                    (text(&m["name"]), text(&m["tags"]["round"]))
-                })
-                .collect();
-            if seen != expected {
-                differences.push(format!("{} sees {} of {} as they are", agent.name, seen.len(), expected.len()));
-            }
-            let info = process.ask(&json!({ "cmd": "info" }))?;
-            let (first, theirs) =
-                fingerprints.get_or_insert_with(|| (agent.name.clone(), info["fingerprints"].clone()));
-            if *theirs != info["fingerprints"] {
-                differences.push(format!("{} and {first} have different fingerprints", agent.name));
-            }
+            let keys = process.ask(&json!({ "cmd": "keys", "prefix": KEPT }))?;
+            views.push(View { name, round, members, info: process.ask(&json!({ "cmd": "info" }))?, keys });
             let counter = process.ask(&json!({ "cmd": "get", "key": COUNTER }))?;
             let value = counter["value"].as_str().and_then(|value| value.parse().ok());
             self.outcome.counted.push(value.unwrap_or_default());
         }
+        let kept = self.requests.kept(&self.record.ledger);
+        self.outcome.kept_keys = kept.len();
+        differences.extend(agreement::differences(&views, &kept));
         Ok(differences)
     }
 
     fn finish(mut self) -> Outcome {
         self.read_reports();
-        let sent = self.additions.iter().filter(|(instance, at)| self.ledger.was_sent(*instance, *at)).count();
-        self.outcome.counter = (sent as i64, self.additions.len() as i64);
-        self.outcome.rumors = self.ledger.verdict(self.now());
-        self.outcome.acts = self.acts.into_iter().collect();
-        self.outcome.acts.sort_unstable();
-        self.outcome
+        Outcome {
+            rumors: self.record.ledger.verdict(self.record.now()),
+            counter: self.requests.counter(&self.record.ledger),
+            acts: self.record.acts.into_iter().collect(),
+            refusals: self.record.refusals,
+            fences_seen: self.fences.seen,
+            fence_overlaps: self.fences.overlaps,
+            ..self.outcome
+        }
     }
-}
-
-/// Removes the quoted names from a message, so that equal refusals for different keys are counted together.
-fn without_names(message: &str) -> String {
-    message.split('`').step_by(2).collect::<Vec<_>>().join("..")
-}
-
-/// Returns the low half of the publisher's boot id from an agent's line or answer about a rumor. The boot id is a
-/// random number that changes at each start.
-fn boot(line: &Value) -> u32 {
-    line["boot"].as_str().and_then(|boot| u32::from_str_radix(boot, 16).ok()).unwrap_or_default()
 }

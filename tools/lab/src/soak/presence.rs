@@ -42,6 +42,17 @@ impl Presence {
         self.ended.is_some()
     }
 
+    /// Returns when the process started.
+    #[must_use]
+    pub const fn started(&self) -> Duration {
+        self.started
+    }
+
+    /// Returns the moments at which the process started or continued.
+    fn beginnings(&self) -> impl Iterator<Item = Duration> + '_ {
+        self.pauses.iter().filter_map(|(_, end)| *end).chain([self.started])
+    }
+
     /// Returns how long the process ran between two moments.
     #[must_use]
     pub fn running_time(&self, from: Duration, to: Duration) -> Duration {
@@ -56,6 +67,14 @@ impl Presence {
     pub fn ran_throughout(&self, from: Duration, to: Duration) -> bool {
         self.started <= from && self.running_time(from, to) == to.saturating_sub(from)
     }
+}
+
+/// Whether all of these ran at the same time, for `length` without interruption, between two moments.
+#[must_use]
+pub fn ran_together(all: &[&Presence], from: Duration, to: Duration, length: Duration) -> bool {
+    let beginnings = all.iter().flat_map(|presence| presence.beginnings()).chain([from]);
+    let mut fitting = beginnings.filter(|begin| from <= *begin && *begin + length <= to);
+    fitting.any(|begin| all.iter().all(|presence| presence.ran_throughout(begin, begin + length)))
 }
 
 #[cfg(test)]

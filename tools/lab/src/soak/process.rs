@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
+use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -33,17 +34,14 @@ pub struct Report {
 pub struct Launch<'a> {
     /// The path of the program.
     pub binary: &'a Path,
-    /// The cluster's label.
-    pub cluster: &'a str,
+    /// The network namespace in which the agent runs, if it is not that of this process.
+    pub namespace: Option<String>,
     /// The agent's name.
     pub name: &'a str,
     /// The folder for the agent's socket and its error output.
     pub folder: &'a Path,
-    /// The addresses of running agents, through which this one joins the cluster.
-    pub seeds: &'a [String],
-    /// How often the agent has been started. Its tag `round` has this value, so that others can tell its instances
-    /// apart.
-    pub round: u32,
+    /// The agent's configuration file.
+    pub config: &'a Path,
 }
 
 /// The memory of a process, in bytes.
@@ -60,7 +58,8 @@ pub struct Memory {
 #[derive(Debug)]
 pub struct Process {
     child: Child,
-    control: PathBuf,
+    /// The path of the control socket.
+    pub control: PathBuf,
     connection: BufReader<UnixStream>,
     /// The file with the agent's standard error.
     stderr_path: PathBuf,
@@ -68,6 +67,8 @@ pub struct Process {
     pub addr: String,
     /// The agent's boot id, a random number that changes at each start, as text.
     pub boot_id: String,
+    /// The address at which the agent answers HTTP requests, if it does.
+    pub http: Option<SocketAddr>,
 }
 
 impl Process {
@@ -76,26 +77,26 @@ impl Process {
     /// # Errors
     /// If the agent does not start. The message includes the agent's error output.
     pub fn start(launch: &Launch<'_>, instance: usize, reports: &Sender<Report>) -> Result<Self, Failure> {
-        let Launch { binary, cluster, name, folder, seeds, round } = launch;
+        let Launch { binary, namespace, name, folder, config } = launch;
         let control = folder.join(format!("{name}.sock"));
         let stderr_path = folder.join(format!("{name}.err"));
-        let mut command = Command::new(binary);
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("BRUIT_") {
-                command.env_remove(variable);
+        let mut command = match namespace {
+            // `ip` replaces itself by the agent, which so keeps the process id.
+            Some(namespace) => {
+                let mut ip = command("ip".as_ref());
+                ip.args(["netns", "exec", namespace]).arg(binary);
+                ip
             }
-        }
-        command.args(["agent", "--log-format", "json", "--bind", "127.0.0.1:0", "--cluster", cluster, "--name", name]);
-        command.arg("--control").arg(&control).args(["--tag", &format!("round={round}")]);
-        for seed in *seeds {
-            command.args(["--join", seed]);
-        }
+            None => command(binary),
+        };
+        command.args(["agent", "--log-format", "json", "--name", name]);
+        command.arg("--control").arg(&control).arg("--config").arg(config);
         let errors = File::create(&stderr_path).map_err(Failure::doing(stderr_path.display()))?;
         let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
         let mut child = spawned.map_err(Failure::doing(binary.display()))?;
         let log = child.stdout.take().ok_or_else(|| Failure::new("an agent has no standard output"))?;
         forward(instance, log, reports)?;
-        let connection = match connect(&control) {
+        let connection = match connect(&control, &mut child) {
             Ok(stream) => BufReader::new(stream),
             Err(error) => {
                 // Ignore errors: the process may have ended by itself already.
@@ -105,11 +106,13 @@ impl Process {
                 return Err(Failure::new(format_args!("{name} has not started: {error} {}", errors.trim())));
             }
         };
-        let mut process = Self { child, control, connection, stderr_path, addr: String::new(), boot_id: String::new() };
+        let mut process =
+            Self { child, control, connection, stderr_path, addr: String::new(), boot_id: String::new(), http: None };
         let info = process.ask(&json!({ "cmd": "info" }))?;
         process.addr = info["addr"].as_str().unwrap_or_default().to_owned();
         process.boot_id = info["boot_id"].as_str().unwrap_or_default().to_owned();
-        let mut subscription = connect(&process.control).map_err(Failure::doing("subscribing"))?;
+        process.http = info["http"].as_str().and_then(|addr| addr.parse().ok());
+        let mut subscription = connect(&process.control, &mut process.child).map_err(Failure::doing("subscribing"))?;
         subscription.set_read_timeout(None).map_err(Failure::doing("subscribing"))?;
         subscription.write_all(b"{\"cmd\":\"subscribe\"}\n").map_err(Failure::doing("subscribing"))?;
         forward(instance, subscription, reports)?;
@@ -128,6 +131,20 @@ impl Process {
             return Err(Failure::new(format_args!("{}: {error}{}", doing(), self.last_errors())));
         }
         serde_json::from_str(&line).map_err(Failure::doing(doing()))
+    }
+
+    /// Asks the agent to leave the cluster and to end. Does not wait for that.
+    ///
+    /// # Errors
+    /// If the agent has ended already.
+    pub fn begin_to_leave(&mut self) -> Result<(), Failure> {
+        let doing = Failure::doing(format!("asking {} to leave", self.control.display()));
+        self.connection.get_mut().write_all(b"{\"cmd\":\"leave\"}\n").map_err(doing)
+    }
+
+    /// Whether the process has ended.
+    pub fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
     }
 
     /// If the agent has ended, returns how it ended and the last lines of its error output.
@@ -176,8 +193,29 @@ impl Drop for Process {
     }
 }
 
-/// Connects to an agent's control socket. Waits for up to [`ANSWER_WITHIN`] until the agent listens.
-fn connect(control: &Path) -> std::io::Result<UnixStream> {
+/// Returns a command for a program, without the variables of the environment that would configure an agent.
+pub fn command(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    for (variable, _) in std::env::vars_os() {
+        if variable.to_string_lossy().starts_with("BRUIT_") {
+            command.env_remove(variable);
+        }
+    }
+    command
+}
+
+/// Runs a command to its end, and returns its output.
+///
+/// # Errors
+/// The error output of a command that has failed.
+pub fn output(command: &mut Command) -> Result<String, String> {
+    let done = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
+}
+
+/// Connects to an agent's control socket. Waits for up to [`ANSWER_WITHIN`] until the agent listens or ends.
+fn connect(control: &Path, agent: &mut Child) -> std::io::Result<UnixStream> {
     let began = Instant::now();
     loop {
         match UnixStream::connect(control) {
@@ -185,7 +223,7 @@ fn connect(control: &Path) -> std::io::Result<UnixStream> {
                 stream.set_read_timeout(Some(ANSWER_WITHIN))?;
                 return Ok(stream);
             }
-            Err(error) if began.elapsed() > ANSWER_WITHIN => return Err(error),
+            Err(error) if began.elapsed() > ANSWER_WITHIN || agent.try_wait()?.is_some() => return Err(error),
             Err(_) => std::thread::sleep(Duration::from_millis(20)),
         }
     }

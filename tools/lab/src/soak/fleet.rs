@@ -1,0 +1,391 @@
+//! The agents of a soak test: their configurations, and the starts, pauses and ends of their processes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+
+use bruit::Rng;
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+use super::Plan;
+use super::features::Feature;
+use super::process::{Launch, Process, Report, command, output};
+use super::program::Program;
+use super::record::Record;
+use crate::failure::Failure;
+use crate::folder::Folder;
+use crate::network::Network;
+
+/// A starting agent gets the addresses of up to this many running agents, and joins the cluster through them.
+pub const SEEDS: usize = 3;
+/// The number of voters at the start, which is also the lowest.
+pub const VOTERS_MIN: usize = 3;
+/// The setting `fence_ttl` of all agents.
+pub const FENCE_TTL: Duration = Duration::from_secs(3);
+/// The setting `rumor_retention` with [`Feature::Retentions`].
+pub const SHORT_RUMOR_RETENTION: Duration = Duration::from_secs(25);
+/// The seat of the agent that no crash, pause or departure hits.
+pub const FIRST: usize = 0;
+/// One of this many agents is of an older version, if there are older programs.
+const OLDER_ONE_IN: usize = 4;
+
+/// The present state of an agent. `until` is the time at which it runs again.
+#[derive(Debug)]
+enum State {
+    Running(Process),
+    Paused { process: Process, until: Duration },
+    Ending { process: Process, until: Duration },
+    Down { until: Duration },
+}
+
+/// The way in which an agent stops running.
+#[derive(Clone, Copy, Debug)]
+pub enum Stop {
+    Crash,
+    Pause,
+    Leave,
+    Terminate,
+}
+
+/// One agent. It keeps its name when its process is restarted.
+#[derive(Debug)]
+pub struct Agent {
+    pub name: String,
+    /// The number of the agent's latest instance in the ledger.
+    pub instance: usize,
+    /// How often the agent has been started. Its tag `round` has this value, so that others can tell its instances
+    /// apart.
+    pub rounds: u32,
+    pub is_voter: bool,
+    pub has_fence: bool,
+    /// The index of the agent's program. All but the first are of older versions.
+    program: usize,
+    /// The address of its latest instance.
+    addr: String,
+    seeds: Vec<String>,
+    loops: u32,
+    /// For a start by a rolling restart, which keeps the address: the number of seeds.
+    planned_seeds: Option<usize>,
+    state: State,
+}
+
+impl Agent {
+    /// Whether the agent is of an older version.
+    pub const fn is_older(&self) -> bool {
+        self.program > 0
+    }
+}
+
+/// All agents, by their seats. A seat is a number that decides the address, the site and the version of an agent.
+#[derive(Debug)]
+pub struct Fleet<'a> {
+    pub plan: &'a Plan,
+    pub agents: BTreeMap<usize, Agent>,
+    /// The number of voters that the configuration files declare.
+    pub voters: usize,
+    /// The number of each instance in the ledger, by its boot id.
+    pub instances: HashMap<String, usize>,
+    /// The seat of each instance.
+    pub seats: Vec<usize>,
+    programs: Vec<Program>,
+    /// The number of names that agents have had.
+    names: usize,
+    reports: Sender<Report>,
+    rng: Rng,
+    /// The namespace of all agents, if there are cuts. Like the folder, it is dropped after the agents.
+    pub network: Option<Network>,
+    pub folder: Folder,
+}
+
+/// Returns the IP address of the agent at a seat.
+pub const fn ip(seat: usize) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, 0, seat as u8 + 1)
+}
+
+impl<'a> Fleet<'a> {
+    /// Starts all agents of a plan.
+    ///
+    /// # Errors
+    /// If a program or this machine lacks what the features need, or an agent does not start.
+    pub fn start(plan: &'a Plan, reports: Sender<Report>, record: &mut Record) -> Result<Self, Failure> {
+        let paths = [&plan.binary].into_iter().chain(&plan.older);
+        let programs = paths.map(|path| Program::ask(path)).collect::<Result<Vec<_>, _>>()?;
+        let encrypts = plan.features.has(Feature::Encryption);
+        if let Some(program) = programs.iter().find(|program| encrypts && !program.knows("key_file")) {
+            let path = program.path.display();
+            return Err(Failure::new(format_args!("{path} cannot encrypt; leave it out, or add --without encryption")));
+        }
+        if plan.agents < plan.older.len() * OLDER_ONE_IN {
+            let needed = plan.older.len() * OLDER_ONE_IN;
+            return Err(Failure::new(format_args!(
+                "every fourth agent is an older one, so give --nodes {needed} or more"
+            )));
+        }
+        let network = match plan.features.has(Feature::Cuts).then(Network::unavailable_because) {
+            Some(Some(why)) => return Err(Failure::new(format_args!("no cuts: {why}; or add --without cuts"))),
+            Some(None) => Some(Network::one_host()?),
+            None => None,
+        };
+        let mut fleet = Self {
+            plan,
+            agents: BTreeMap::new(),
+            voters: VOTERS_MIN,
+            instances: HashMap::new(),
+            seats: Vec::new(),
+            programs,
+            names: 0,
+            reports,
+            rng: plan.rng("starts"),
+            network,
+            folder: Folder::make("soak")?,
+        };
+        // An older agent votes only if the voters stay the same, since it cannot reload their number.
+        let has_older_voter = !plan.older.is_empty() && fleet.has_fence(1);
+        let voters = [0, 1, if has_older_voter { OLDER_ONE_IN - 1 } else { 2 }];
+        for seat in 0..plan.agents {
+            fleet.add(seat, plan.features.has(Feature::Fences) && voters.contains(&seat), record)?;
+        }
+        Ok(fleet)
+    }
+
+    /// Whether the agents of a program have fences.
+    fn has_fence(&self, program: usize) -> bool {
+        let features = &self.plan.features;
+        features.has(Feature::Fences)
+            && self.programs[program].knows("fence_ttl")
+            && (program == 0 || !features.has(Feature::Resizing))
+    }
+
+    /// Starts an agent with a new name at a free seat. It gets the key file of the first agent.
+    pub fn add(&mut self, seat: usize, is_voter: bool, record: &mut Record) -> Result<(), Failure> {
+        let older = self.plan.older.len();
+        let is_older = older > 0 && seat % OLDER_ONE_IN == OLDER_ONE_IN - 1 && (!is_voter || self.has_fence(1));
+        let program = if is_older { 1 + seat / OLDER_ONE_IN % older } else { 0 };
+        let agent = Agent {
+            name: format!("soak-{:02}", self.names),
+            instance: 0,
+            rounds: 0,
+            is_voter,
+            has_fence: self.has_fence(program),
+            program,
+            addr: String::new(),
+            seeds: Vec::new(),
+            loops: 1,
+            planned_seeds: None,
+            state: State::Down { until: Duration::ZERO },
+        };
+        self.names += 1;
+        self.agents.insert(seat, agent);
+        if self.plan.features.has(Feature::Encryption) {
+            let file = self.file(seat, "key");
+            let made = if seat == FIRST {
+                output(command(&self.plan.binary).arg("keygen").arg(&file)).map(drop)
+            } else {
+                fs::copy(self.file(FIRST, "key"), &file).map(drop).map_err(|error| error.to_string())
+            };
+            made.map_err(Failure::doing(file.display()))?;
+        }
+        self.launch(seat, record)
+    }
+
+    /// Returns the path of a file of an agent.
+    pub fn file(&self, seat: usize, extension: &str) -> PathBuf {
+        self.folder.path().join(format!("{}.{extension}", self.agents[&seat].name))
+    }
+
+    /// Writes the configuration file of an agent.
+    fn configure(&self, seat: usize) -> Result<(), Failure> {
+        let (agent, features) = (&self.agents[&seat], &self.plan.features);
+        let mut settings = vec![
+            ("cluster", json!(format!("bruit-soak-{}", std::process::id()))),
+            ("bind", json!(agent.addr)),
+            ("join", json!(agent.seeds)),
+            ("loops", json!(agent.loops)),
+            ("tags.round", json!(agent.rounds.to_string())),
+        ];
+        settings.extend(features.layout.zone(features.layout.site(seat)).map(|zone| ("zone", json!(zone))));
+        if features.has(Feature::Rolling) {
+            settings.push(("http", json!(format!("{}:0", ip(seat)))));
+        }
+        if features.has(Feature::Encryption) {
+            settings.push(("key_file", json!(self.file(seat, "key").to_string_lossy())));
+        }
+        if agent.is_voter {
+            settings.push(("tags.role", json!("voter")));
+        }
+        let seconds = |time: Duration| json!(format!("{}s", time.as_secs()));
+        if agent.has_fence {
+            let voters = [("voters", json!(self.voters)), ("voter_tag", json!("role=voter"))];
+            settings.extend(voters.into_iter().chain([("fence_ttl", seconds(FENCE_TTL))]));
+        }
+        if features.has(Feature::Retentions) {
+            settings.push(("protocol.rumor_retention", seconds(SHORT_RUMOR_RETENTION)));
+            settings.push(("protocol.down_retention", json!("40s")));
+            settings.push(("protocol.tombstone_retention", json!("60s")));
+            // After this time, older agents declare the members of a zone dead for everybody.
+            settings.extend((!agent.is_older()).then(|| ("zones.down_after", json!("15s"))));
+        }
+        // An agent that reloads meanwhile must not read half a file.
+        let (draft, file) = (self.file(seat, "draft"), self.file(seat, "toml"));
+        let written = fs::write(&draft, self.programs[agent.program].config(&settings));
+        written.and_then(|()| fs::rename(&draft, &file)).map_err(Failure::doing(file.display()))
+    }
+
+    /// Declares another number of voters in the files of all agents with fences, and makes them reload.
+    pub fn declare_voters(&mut self, voters: usize) -> Result<(), Failure> {
+        self.voters = voters;
+        for (seat, agent) in self.agents.iter().filter(|(_, agent)| agent.has_fence) {
+            self.configure(*seat)?;
+            if let State::Running(process) | State::Paused { process, .. } = &agent.state {
+                process.signal(Signal::SIGHUP)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the next instance of an agent.
+    fn launch(&mut self, seat: usize, record: &mut Record) -> Result<(), Failure> {
+        let planned_seeds = self.agent(seat).planned_seeds.take();
+        let addrs = |seats: Vec<usize>| seats.iter().map(|seat| self.agents[seat].addr.clone()).collect::<Vec<_>>();
+        let seeds = match planned_seeds {
+            Some(seeds) => addrs(self.agents.keys().copied().take(seeds).collect()),
+            None => addrs(self.running().into_iter().take(SEEDS).collect()),
+        };
+        let loops = if self.plan.features.has(Feature::Loops) { 1 + self.rng.below(3) } else { 1 };
+        // On the machine's own loopback, a fixed port may be taken.
+        let port = if self.network.is_some() { 4_100 } else { 0 };
+        let instance = record.ledger.add_instance(record.now());
+        self.seats.push(seat);
+        let agent = self.agent(seat);
+        (agent.instance, agent.rounds, agent.seeds, agent.loops) = (instance, agent.rounds + 1, seeds, loops);
+        if planned_seeds.is_none() {
+            agent.addr = format!("{}:{port}", ip(seat));
+        }
+        if agent.is_older() {
+            record.ledger.mark_older(instance);
+        }
+        self.configure(seat)?;
+        let agent = &self.agents[&seat];
+        let launch = Launch {
+            binary: &self.programs[agent.program].path,
+            namespace: self.network.as_ref().map(|network| network.namespace(0)),
+            name: &agent.name,
+            folder: self.folder.path(),
+            config: &self.file(seat, "toml"),
+        };
+        let process = Process::start(&launch, instance, &self.reports)?;
+        record.note(format_args!("{} starts as instance {instance}, with seeds {:?}", agent.name, agent.seeds));
+        self.instances.insert(process.boot_id.clone(), instance);
+        let agent = self.agent(seat);
+        agent.addr.clone_from(&process.addr);
+        agent.state = State::Running(process);
+        Ok(())
+    }
+
+    fn agent(&mut self, seat: usize) -> &mut Agent {
+        self.agents.get_mut(&seat).expect("callers name only seats that are taken")
+    }
+
+    /// Returns the seats of the running agents, in order.
+    pub fn running(&self) -> Vec<usize> {
+        let running = self.agents.iter().filter(|(_, agent)| matches!(agent.state, State::Running(_)));
+        running.map(|(seat, _)| *seat).collect()
+    }
+
+    /// Returns the process of the agent at a seat, if it is running.
+    pub fn process(&mut self, seat: usize) -> Option<&mut Process> {
+        match &mut self.agents.get_mut(&seat)?.state {
+            State::Running(process) => Some(process),
+            State::Paused { .. } | State::Ending { .. } | State::Down { .. } => None,
+        }
+    }
+
+    /// Sends a request to an agent. Returns `None` if the agent is not running.
+    pub fn ask(&mut self, seat: usize, request: &Value) -> Result<Option<Value>, Failure> {
+        self.process(seat).map(|process| process.ask(request)).transpose()
+    }
+
+    /// Returns the document `info` of an agent. Returns `None` if the agent is not running.
+    pub fn info(&mut self, seat: usize) -> Result<Option<Value>, Failure> {
+        self.ask(seat, &json!({ "cmd": "info" }))
+    }
+
+    /// Runs the command `bruit` as a client of an agent.
+    ///
+    /// # Errors
+    /// The message of the command, if it fails.
+    pub fn client(&mut self, seat: usize, args: &[&str]) -> Result<String, String> {
+        let mut client = command(&self.plan.binary);
+        let process = self.process(seat).ok_or("the agent is not running")?;
+        output(client.args(args).arg("--control").arg(&process.control))
+    }
+
+    /// Stops a running agent until the time `until`. A crash also hits an agent that is not running.
+    pub fn stop(&mut self, seat: usize, how: Stop, until: Duration, record: &mut Record) -> Result<(), Failure> {
+        let (agent, now) = (self.agent(seat), record.now());
+        record.note(format_args!("{} stops: {how:?}", agent.name));
+        let presence = record.ledger.presence(agent.instance);
+        agent.state = match (std::mem::replace(&mut agent.state, State::Down { until }), how) {
+            (_, Stop::Crash) => State::Down { until },
+            (State::Running(process), Stop::Pause) => {
+                process.signal(Signal::SIGSTOP)?;
+                presence.pause(now);
+                agent.state = State::Paused { process, until };
+                return Ok(());
+            }
+            (State::Running(mut process), Stop::Leave) => {
+                process.begin_to_leave()?;
+                State::Ending { process, until }
+            }
+            (State::Running(process), Stop::Terminate) => {
+                process.signal(Signal::SIGTERM)?;
+                State::Ending { process, until }
+            }
+            (state, Stop::Pause | Stop::Leave | Stop::Terminate) => {
+                agent.state = state;
+                return Ok(());
+            }
+        };
+        presence.end(now);
+        Ok(())
+    }
+
+    /// Restarts a running agent as a service manager does, at the same address. Its seeds are the first `seeds` agents,
+    /// whether they run or not.
+    pub fn restart(&mut self, seat: usize, seeds: usize, record: &mut Record) -> Result<(), Failure> {
+        self.agent(seat).planned_seeds = Some(seeds);
+        self.stop(seat, Stop::Terminate, Duration::ZERO, record)
+    }
+
+    /// Frees the seat of an agent that has ended and is never to run again. Returns whether it has.
+    pub fn retire(&mut self, seat: usize) -> bool {
+        matches!(self.agents[&seat].state, State::Down { until: Duration::MAX }) && self.agents.remove(&seat).is_some()
+    }
+
+    /// Continues the paused agents and restarts the ended ones that are to run again by the time `due`.
+    pub fn resume_and_restart(&mut self, due: Duration, record: &mut Record) -> Result<(), Failure> {
+        for seat in self.agents.keys().copied().collect::<Vec<_>>() {
+            let agent = self.agent(seat);
+            match std::mem::replace(&mut agent.state, State::Down { until: due }) {
+                State::Paused { process, until } if until <= due => {
+                    process.signal(Signal::SIGCONT)?;
+                    let now = record.now();
+                    record.ledger.presence(agent.instance).resume(now);
+                    record.note(format_args!("{} continues", agent.name));
+                    agent.state = State::Running(process);
+                }
+                State::Ending { mut process, until } => {
+                    agent.state =
+                        if process.has_ended() { State::Down { until } } else { State::Ending { process, until } };
+                }
+                State::Down { until } if until <= due => self.launch(seat, record)?,
+                other => agent.state = other,
+            }
+        }
+        Ok(())
+    }
+}
