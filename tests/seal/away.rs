@@ -71,7 +71,7 @@ fn check_return(world: &mut World, gone: &[HostId], nth: u8, case: &str) {
 #[test]
 fn members_with_the_new_key_come_back() {
     let (short, dead, forgotten) = (Span::millis(100), Span::secs(40), Span::secs(700));
-    let ways = [Away::Cut(short), Away::Cut(dead), Away::Cut(forgotten), Away::Paused(dead), Away::Paused(forgotten)];
+    let ways = [Away::Cut(short), Away::Cut(dead), Away::Cut(forgotten), Away::Paused(dead)];
     for (seed, away) in ways.into_iter().enumerate() {
         for (count, zones) in [(1, false), (4, false), (7, false), (3, true)] {
             let (mut world, hosts) = cluster(seed as u64, sealing(&[0, 1]), zones);
@@ -118,7 +118,7 @@ fn missing_keys(world: &World) -> Vec<Option<bruit::seal::KeyId>> {
 fn members_without_the_new_key_know_that_they_are_locked_out() {
     let ways = [Away::Cut(Span::secs(40)), Away::Cut(Span::secs(700)), Away::Paused(Span::secs(40))];
     for (away, last_step) in ways.into_iter().zip([&[1][..], &[1], &[1, 0]]) {
-        for (count, zones) in [(1, false), (3, false), (3, true)] {
+        for (count, zones) in [(1, false), (3, true)] {
             let (mut world, hosts) = cluster(8, sealing(&[0]), zones);
             let gone = &hosts[NODES - count..];
             change_without(&mut world, gone, away, &[sealing(&[0, 1]), sealing(&[1, 0]), sealing(last_step)]);

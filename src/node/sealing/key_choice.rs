@@ -36,8 +36,8 @@ pub(super) struct KeyChoice {
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and where.
     untried: Option<(KeyId, SocketAddr)>,
-    /// The last key that was tried.
-    tried: Option<KeyId>,
+    /// The last key that was tried, and when.
+    tried: Option<(KeyId, Instant)>,
 }
 
 impl KeyChoice {
@@ -116,6 +116,12 @@ impl Node {
             Some(_) | None => return,
         };
         sealer.choice.untried = Some((key, to));
+        // A node that was cut off probes rarely. So a member gets the challenge at once, unless one has just left.
+        let table = &self.members.table;
+        let is_member = table.find(datagram.header.sender).is_some_and(|slot| table.addr(slot) == to);
+        if is_member && sealer.choice.tried.is_none_or(|(_, at)| now.since(at) >= ASK_EVERY) {
+            self.try_other_key();
+        }
     }
 
     /// Tries the key of the last refusal. This is called in each probe interval, so forged refusals cause no more traffic
@@ -124,7 +130,7 @@ impl Node {
     pub(in crate::node) fn try_other_key(&mut self) {
         let Some(sealer) = &mut self.cx.sealer else { return };
         if let Some((key, to)) = sealer.choice.untried.take() {
-            sealer.choice.tried = Some(key);
+            sealer.choice.tried = Some((key, self.cx.now));
             self.cx.challenge(to, Purpose::OtherKey, Some(key));
         }
     }
@@ -136,7 +142,7 @@ impl Node {
     pub(super) fn on_other_key_accepted(&mut self, datagram: &Datagram<'_>, sender: &Sender, cookie: &Cookie) {
         let (present, chooses) = (self.cx.sender_key_id(), self.chooses_key());
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
-        let was_tried = sealer.choice.tried == Some(key);
+        let was_tried = sealer.choice.tried.is_some_and(|(tried, _)| tried == key);
         if !chooses || !was_tried || present == Some(key) || cookie.status == SeedStatus::Joining {
             return;
         }
