@@ -119,6 +119,9 @@ pub struct Zone {
     pub heard_by_helper_at: Instant,
     /// The time from which on a datagram from the zone may cause another ping, while the zone does not answer pings.
     pub sender_ping_from: Instant,
+    /// The slot of a member that has come up while the zone did not answer, and the time until which it may show that
+    /// the zone is back. Until then, no further member of the zone is marked as unreachable.
+    pub newcomer: Option<(u32, Instant)>,
     /// The time from which this node may ping the zone again at once if a ping gets no answer, although the link is slow.
     pub retry_from: Instant,
     /// The time at which this node contacts the zone next.
@@ -144,6 +147,12 @@ impl Zone {
     #[must_use]
     pub fn last_sign_of_life(&self) -> Instant {
         self.heard_at.max(self.heard_by_helper_at)
+    }
+
+    /// Returns [`Zone::newcomer`], unless its time is over.
+    #[must_use]
+    pub fn awaited_newcomer(&self, now: Instant) -> Option<(u32, Instant)> {
+        self.newcomer.filter(|(_, until)| now < *until)
     }
 
     /// Whether enough members are up. An unreachable zone stays large while its members are removed, since otherwise
@@ -487,6 +496,7 @@ impl Zones {
             helper: None,
             heard_by_helper_at: Instant::ZERO,
             sender_ping_from: Instant::ZERO,
+            newcomer: None,
             retry_from: Instant::ZERO,
             contact_at: now,
             busy_until: now,

@@ -106,6 +106,11 @@ impl Node {
             if members.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
                 continue;
             }
+            let awaited = members.zones.get(slot).and_then(|zone| zone.awaited_newcomer(cx.now));
+            if let Some((_, until)) = awaited.filter(|_| !members.is_unreachable(slot)) {
+                cx.arm_earlier(Timer::Zones, until);
+                continue;
+            }
             if room == 0 {
                 return cx.arm_earlier(Timer::Zones, cx.now + EVENTS_APART);
             }

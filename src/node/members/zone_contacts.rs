@@ -54,8 +54,12 @@ impl Members {
     fn contact_zone(&mut self, cx: &mut Context, at: usize) {
         let now = cx.now;
         let is_responsive = |slot: u32| self.zones.is_responsive(now, slot, self.table.get(slot).heard_at);
-        let prefers = !self.zones.all()[at].reach.is_settled();
-        let preferred = prefers.then(|| self.random_in(&mut cx.rng, at, is_responsive)).flatten();
+        let zone = &self.zones.all()[at];
+        let is_there = |slot: &u32| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
+        let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
+        if preferred.is_none() && !zone.reach.is_settled() {
+            preferred = self.random_in(&mut cx.rng, at, is_responsive);
+        }
         if let Some(slot) = preferred.or_else(|| self.random_in(&mut cx.rng, at, |_| true)) {
             self.contact(cx, at, slot);
         }
@@ -85,6 +89,18 @@ impl Members {
     pub(super) fn contact_zone_of(&mut self, cx: &mut Context, slot: u32) {
         if let Some(at) = self.zones.position(slot) {
             self.contact_zone(cx, at);
+        }
+    }
+
+    /// Pings a member that has come up in a zone which does not answer. The zone is probably being restarted, so the
+    /// member gets time for two pings before it counts as unreachable.
+    pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: u32) {
+        let Some(at) = self.zones.position(slot).filter(|_| self.zones.takes_part(slot)) else { return };
+        let until = cx.now + self.retry_interval(at) + cx.params.probe_interval;
+        let zone = &mut self.zones.all_mut()[at];
+        if !zone.reach.answers() && zone.awaited_newcomer(cx.now).is_none() && cx.is_member() {
+            zone.newcomer = Some((slot, until));
+            self.contact_by(cx, at, cx.now);
         }
     }
 
@@ -227,7 +243,9 @@ impl Members {
     /// Forgets the unanswered pings to the zone of a member.
     fn reset_route(&mut self, cx: &mut Context, slot: u32) {
         let Some(at) = self.zones.position(slot) else { return };
-        let before = core::mem::take(&mut self.zones.all_mut()[at].reach).route();
+        let zone = &mut self.zones.all_mut()[at];
+        zone.newcomer = None;
+        let before = core::mem::take(&mut zone.reach).route();
         if before != Route::Direct {
             self.report_route(cx, at, before);
         }

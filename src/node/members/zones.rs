@@ -93,9 +93,8 @@ impl Members {
         } else if is_up && slot != LOCAL_SLOT {
             self.roster.set_near(slot, !self.zones.is_far(slot));
         }
-        if self.zones.is_in_unreachable_zone(slot) {
-            // The timer reports the member as unreachable.
-            cx.arm_earlier(Timer::Zones, cx.now);
+        if is_up {
+            self.check_newcomer(cx, slot);
         }
     }
 

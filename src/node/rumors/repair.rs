@@ -427,7 +427,8 @@ fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> O
         return members.random_in_zone_of(&mut cx.rng, slot);
     }
     let mut drawn = [0; 1];
-    let found = members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot));
+    let found =
+        members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot) && members.is_reachable(slot));
     drawn[..found].first().copied()
 }
 

@@ -42,6 +42,18 @@ fn members_of_a_lost_zone_are_down_until_it_is_back() {
 }
 
 #[test]
+fn restarted_members_of_a_lost_zone_do_not_fail_again() {
+    let (mut world, [eu, us]) = sites(6, [("eu", 4), ("us", 3)], &params(3_600));
+    crash(&mut world, &us);
+    assert!(world.run_until(Span::secs(15), |world| see_down(world, &eu, &us)).is_some());
+    let seeds = [world.addr(eu[0])];
+    us.iter().for_each(|host| world.restart(*host, None, &seeds).expect("a good spec"));
+    world.run_for(Span::secs(10));
+    assert!(see_down(&world, &eu, &[]));
+    assert_eq!(world.observer.failures, eu.len() * us.len());
+}
+
+#[test]
 fn each_node_gives_up_a_zone_by_itself() {
     let (mut world, [eu, us]) = sites(2, [("eu", 4), ("us", 4)], &params(60));
     world.network.partition(&[&eu, &us]);
