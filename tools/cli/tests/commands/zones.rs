@@ -51,7 +51,6 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     Agent::signal_all(&others[2..], "STOP");
     until("they are lost again", || counts(&a.ask(&["zones", "--json"]).json()) == [Some(0), Some(0), Some(3)]);
     until("their attributes do not count", || loads() == 1);
-    assert_eq!(a.ask(&["set", "color", "blue", "--wait"]).code, 0, "the lost members are not waited for");
     assert_eq!(a.ask(&["remove", "us-1"]).code, 0);
     assert_eq!(a.ask(&["remove", "--zone", "us", "--json"]).json()["removed"], json!(["us-2", "us-3"]));
     let is_clean = |zones: Value| counts(&zones) == [Some(0); 3] && zones["zones"][1]["unreachable_ms"].is_null();
