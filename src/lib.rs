@@ -155,5 +155,5 @@ pub use sentences::Severity;
 pub use state::{Key, Stamp, StateRef};
 pub use text::{NameError, ParseError};
 pub use time::{Instant, Span};
-pub use voters::{SeenVoters, Standing, Voters};
+pub use voters::{SeenVoters, Standing, Voters, VotersError};
 pub use wire::KEY_MAX;

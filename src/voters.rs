@@ -4,6 +4,8 @@
 //! an operator declares how many members vote. A node that sees more than half of them up may assume that it is on the
 //! side that acts for the cluster. [`Standing`] says why this is not certain.
 
+use core::fmt;
+
 use crate::closed_enum::closed_enum;
 use crate::wire::State;
 
@@ -64,11 +66,46 @@ pub struct SeenVoters {
     pub known: u32,
 }
 
+/// The reason why a node did not take other voters. It keeps the former ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum VotersError {
+    /// The node was started without voters, so it has no memory for them.
+    Undeclared,
+    /// The member table has no room for that many voters.
+    TooMany {
+        /// The declared number of voters.
+        got: u32,
+        /// The value of [`Limits::members`](crate::Limits::members).
+        max: u32,
+    },
+    /// The tag would change while the voters have no [seats](crate::Node::seated_voters). The voters with the old tag
+    /// and those with the new one could then both give fences.
+    NoSeats,
+}
+
+impl fmt::Display for VotersError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Undeclared => f.write_str("this node was started without voters; restart it to declare them"),
+            Self::TooMany { got, max } => {
+                write!(f, "voters is {got}, but limits.members permits only {max} members; raise the limit")
+            }
+            Self::NoSeats => f.write_str(
+                "the tag of the voters cannot change before they have agreed on their seats; try again when all declared \
+                 voters run this version and have fences, or restart the node with the new tag",
+            ),
+        }
+    }
+}
+
+impl core::error::Error for VotersError {}
+
 impl Voters {
     /// Declares that all members vote, and that there are `count` of them. Returns `None` if `count` is 0.
     ///
-    /// If members come and go, declare the highest number that can run at the same time. With a lower number, two sides
-    /// of a partition can both see a majority.
+    /// Declare the number that the cluster is meant to have. With a lower one, two groups that have never met can both
+    /// see a majority.
     #[must_use]
     pub const fn new(count: u32) -> Option<Self> {
         if count == 0 { None } else { Some(Self { count, tag: None }) }
@@ -86,9 +123,9 @@ impl Voters {
         self.count
     }
 
-    /// Returns the key of the tag that voters have, or `None` if all members vote.
-    pub(crate) fn tag_key(&self) -> Option<&str> {
-        self.tag.as_ref().map(|(key, _)| &**key)
+    /// Returns the key and the value of the tag that voters have, or `None` if all members vote.
+    pub(crate) fn tag(&self) -> Option<(&str, &str)> {
+        self.tag.as_ref().map(|(key, value)| (&**key, &**value))
     }
 
     /// Returns whether a member with these tags votes.
@@ -98,7 +135,7 @@ impl Voters {
     }
 
     /// Counts the voters among all members that a node knows, itself included. Each member is given by its state and
-    /// its tags.
+    /// its tags. The count ignores seats and forgotten voters, unlike [`Node::seen_voters`](crate::Node::seen_voters).
     pub fn seen<'a, T>(&self, members: impl IntoIterator<Item = (State, T)>) -> SeenVoters
     where
         T: IntoIterator<Item = (&'a str, &'a str)>,

@@ -202,7 +202,7 @@ typedef struct {
   const char *tags;
   // The tag of the members that vote on fences, as "KEY=VALUE". Default: all members vote.
   const char *voter_tag;
-  // The highest number of voters that can run at the same time. It must be the same at all nodes. Default: 0, and the
+  // The number of voters that the cluster is meant to have. It should be the same at all nodes. Default: 0, and the
   // node has no fence. See bruit_fence.
   uint32_t voters;
   // How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
@@ -416,6 +416,13 @@ uint64_t bruit_fence(const bruit_node *node);
 // Like bruit_fence. The clock of the program must include the time for which the machine is suspended, such as
 // CLOCK_BOOTTIME on Linux, and `now` must be read after the last datagram was received.
 uint64_t bruit_core_fence(bruit_core *core, uint64_t now);
+
+// Declares another number and tag of the voters, as in bruit_config, while the node runs. Do so at every node, in any
+// order. The tag may be null: then all members vote. The node must have been started with voters.
+bruit_status bruit_set_voters(const bruit_node *node, uint32_t voters, const char *tag);
+
+// Like bruit_set_voters. Allocates memory, and frees it before it returns.
+bruit_status bruit_core_set_voters(bruit_core *core, uint64_t now, uint32_t voters, const char *tag);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -5,12 +5,13 @@ use std::mem::{MaybeUninit, offset_of};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use engine::{Config, Limits, Params, Profile, Voters};
+use engine::{Config, Limits, Params, Profile};
 
 use crate::arguments::optional_text;
 use crate::failure::{bruit_status, fail};
 use crate::keys::sealing;
 use crate::tags::pairs;
+use crate::voters::declared;
 use bruit_status::BRUIT_INVALID;
 
 /// The default of `bruit_config::fence_ttl_ms`.
@@ -55,7 +56,7 @@ pub struct bruit_config {
     pub tags: *const c_char,
     /// The tag of the members that vote on fences, as "KEY=VALUE". Default: all members vote.
     pub voter_tag: *const c_char,
-    /// The highest number of voters that can run at the same time. It must be the same at all nodes. Default: 0, and the
+    /// The number of voters that the cluster is meant to have. It should be the same at all nodes. Default: 0, and the
     /// node has no fence. See bruit_fence.
     pub voters: u32,
     /// How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
@@ -125,10 +126,8 @@ pub(crate) unsafe fn settings<'a>(config: *const bruit_config) -> Result<Setting
     if let Some(sealing) = sealing(text("config.key_file", config.key_file)?, text("config.key", config.key)?)? {
         params = params.with_sealing(sealing).map_err(invalid)?;
     }
-    if let Some(mut voters) = Voters::new(config.voters) {
-        for (key, value) in pairs(text("config.voter_tag", config.voter_tag)?.unwrap_or_default())? {
-            voters = voters.with_tag(key, value);
-        }
+    let voter_tag = if config.voters == 0 { None } else { text("config.voter_tag", config.voter_tag)? };
+    if let Some(voters) = declared(config.voters, voter_tag.unwrap_or_default())? {
         let ttl = if config.fence_ttl_ms == 0 { FENCE_TTL_MS } else { config.fence_ttl_ms };
         params = params.with_fence(voters, Duration::from_millis(ttl.into())).map_err(invalid)?;
     }

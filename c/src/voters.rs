@@ -1,9 +1,27 @@
-//! The fence of a node, which shows whether the node belongs to the majority of the voters.
+//! The fence of a node, which shows whether the node belongs to the majority of the voters, and changes of the voters.
 
-use crate::arguments::value;
-use crate::failure::caught;
+use std::ffi::c_char;
+
+use engine::Voters;
+use engine::net::SetVotersError;
+
+use crate::arguments::{optional_text, value};
+use crate::failure::{bruit_status, caught, fail, not_done, status};
 use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
+use crate::tags::pairs;
+use bruit_status::BRUIT_INVALID;
+
+/// Returns `count` voters with the tag in `tag`, which may be empty. `None` if `count` is 0.
+pub(crate) fn declared(count: u32, tag: &str) -> Result<Option<Voters>, bruit_status> {
+    let Some(voters) = Voters::new(count) else { return Ok(None) };
+    Ok(Some(pairs(tag)?.into_iter().fold(voters, |voters, (key, value)| voters.with_tag(key, value))))
+}
+
+/// Like [`declared`], but refuses 0.
+fn at_least_one(count: u32, tag: Option<&str>) -> Result<Voters, bruit_status> {
+    declared(count, tag.unwrap_or_default())?.ok_or_else(|| fail(BRUIT_INVALID, "voters is 0; declare at least 1"))
+}
 
 /// Returns for how many nanoseconds this node may still act for the cluster; 0 if it may not, because no majority of the
 /// voters answers it, or because its config has no voters. Call this before each step that must not happen on two sides
@@ -22,4 +40,33 @@ pub unsafe extern "C" fn bruit_core_fence(core: *mut bruit_core, now: u64) -> u6
     // SAFETY: the caller passes null or a core.
     let left = unsafe { with(core, now, |node, now, _| Ok(node.fence_deadline().since(now))) };
     left.map_or(0, |left| left.as_nanos())
+}
+
+/// Declares another number and tag of the voters, as in bruit_config, while the node runs. Do so at every node, in any
+/// order. The tag may be null: then all members vote. The node must have been started with voters.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_set_voters(node: *const bruit_node, voters: u32, tag: *const c_char) -> bruit_status {
+    status(|| {
+        // SAFETY: the caller passes null or a node, and null or a string.
+        let (node, tag) = unsafe { (value("the node", node)?, optional_text("the tag of the voters", tag)?) };
+        node.handle.set_voters(at_least_one(voters, tag)?).map_err(|error| match error {
+            SetVotersError::Command(error) => not_done(error),
+            error => fail(BRUIT_INVALID, error),
+        })
+    })
+}
+
+/// Like bruit_set_voters. Allocates memory, and frees it before it returns.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_core_set_voters(
+    core: *mut bruit_core,
+    now: u64,
+    voters: u32,
+    tag: *const c_char,
+) -> bruit_status {
+    // SAFETY: the caller passes null or a core, and null or a string.
+    status(|| unsafe {
+        let voters = at_least_one(voters, optional_text("the tag of the voters", tag)?)?;
+        with(core, now, |node, now, _| node.set_voters(now, &voters).map_err(|error| fail(BRUIT_INVALID, error)))
+    })
 }

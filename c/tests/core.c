@@ -159,6 +159,8 @@ int main(void) {
     CHECK(failed[0] == 1 && failed[1] == 1);
     /* Two of three voters are a majority, so both may act, also for the dead member. */
     CHECK(released[0] == 1 && released[1] == 1 && bruit_core_fence(cores[0], now) > 0);
+    CHECK(bruit_core_set_voters(cores[0], now, 0, NULL) == BRUIT_INVALID);
+    CHECK(bruit_core_set_voters(cores[0], now, 4, NULL) == BRUIT_OK && bruit_core_fence(cores[0], now) > 0);
     bruit_member members[2];
     CHECK(bruit_core_members(cores[1], members, 2) == 3);
     CHECK(strcmp(members[0].name, "node-1") == 0 && members[0].is_self && members[0].state == BRUIT_STATE_ALIVE);

@@ -78,6 +78,7 @@ pub struct Params {
     pub(crate) max_datagram: usize,
     pub(crate) limits: Limits,
     pub(crate) zone_links: ZoneLinks,
+    pub(crate) voters: Option<Voters>,
     pub(crate) fence: Option<FenceParams>,
     pub(crate) sealing: Option<Sealing>,
     /// The second cluster whose label the node accepts from its start on.
@@ -89,7 +90,6 @@ pub struct Params {
 /// The settings of a node's fence, see [`Params::with_fence`].
 #[derive(Clone, Debug)]
 pub(crate) struct FenceParams {
-    pub voters: Voters,
     /// The time for which a member's vote for the fence counts, from the moment at which the node asked for the vote.
     pub ttl: Span,
 }
@@ -119,7 +119,7 @@ impl Params {
     /// Removes everything that an event loop does not need if it handles only rumors.
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn handle_only_rumors(&mut self) {
-        self.fence = None;
+        (self.voters, self.fence) = (None, None);
         self.limits = Limits {
             suspects: 1,
             book: 1,
@@ -193,11 +193,19 @@ impl Params {
             max_datagram: c.max_datagram as usize,
             limits: limits.clone(),
             zone_links: ZoneLinks::default(),
+            voters: None,
             fence: None,
             sealing: None,
             accepted_cluster: None,
             newest_protocol: NEWEST_PROTOCOL,
         })
+    }
+
+    /// Declares the voters, so that [`Node::seen_voters`](crate::Node::seen_voters) tells whether the node sees a
+    /// majority of them. [`Params::with_fence`] does this too. Declare them at every voter.
+    #[must_use]
+    pub fn with_voters(self, voters: Voters) -> Self {
+        Self { voters: Some(voters), ..self }
     }
 
     /// Gives the node a fence: a deadline that moves on as long as a majority of the voters answers the node.
@@ -207,9 +215,9 @@ impl Params {
     /// The node asks the voters for votes again and again. Each vote counts for `ttl`, from the moment at which the
     /// node sent the request. The fence is valid as long as the votes of a majority count.
     ///
-    /// Set the same voters and the same `ttl` at every voter, and at every node that needs a fence. Never run more
-    /// voters than `voters` declares. Members without these settings give no votes. The node asks each voter more than
-    /// three times in each `ttl`, so a few voters are better than many.
+    /// Set the same voters and the same `ttl` at every voter, and at every node that needs a fence. Members without
+    /// these settings give no votes. The node asks each voter more than three times in each `ttl`, so a few voters are
+    /// better than many. Voters may come and go one at a time; see [`Node::set_voters`](crate::Node::set_voters).
     ///
     /// # Errors
     /// If `ttl` is shorter than `probe_interval` or longer than `down_retention`.
@@ -222,7 +230,7 @@ impl Params {
                 return Err(ConfigError::Contradiction { less, less_is, more, more_is });
             }
         }
-        Ok(Self { fence: Some(FenceParams { voters, ttl }), ..self })
+        Ok(Self { fence: Some(FenceParams { ttl }), ..self.with_voters(voters) })
     }
 
     /// Gives the node keys, with which it encrypts and authenticates its datagrams. Without them, anybody who can send

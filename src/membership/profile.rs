@@ -137,8 +137,8 @@ pub enum TagsError {
         /// The number of bytes that the member table has left for the name, zone and tags of this node.
         left: usize,
     },
-    /// The tag decides whether this node votes for [fences](crate::Params::with_fence). The tag can change only with a
-    /// restart, because a voter then waits until its former votes have expired before it votes again.
+    /// The tag decides whether this node votes for [fences](crate::Params::with_fence). While the voters have no
+    /// [seats](crate::Node::seated_voters), the tag can change only with a restart.
     Voter {
         /// The key of the tag.
         tag: TagKey,
@@ -164,8 +164,8 @@ impl fmt::Display for TagsError {
             ),
             Self::Voter { tag } => write!(
                 f,
-                "the tag {tag} decides whether this node votes for fences, and that cannot change while it runs; restart \
-                 the node with the new tags"
+                "the tag {tag} decides whether this node votes for fences, and the voters have not agreed on their seats; \
+                 try again when all declared voters run this version and have fences, or restart the node with the new tags"
             ),
         }
     }

@@ -71,6 +71,7 @@ mod traces;
 #[cfg(not(feature = "tracing"))]
 #[path = "no_traces.rs"]
 mod traces;
+mod voters;
 mod waiter;
 mod waiting;
 mod waker;
@@ -92,6 +93,7 @@ pub use readiness::Readiness;
 pub use state::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
 pub use stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
 pub use tags::SetTagsError;
+pub use voters::SetVotersError;
 pub use waiter::Waiter;
 
 /// Does nothing.

@@ -226,6 +226,11 @@ impl Endpoint {
                 self.publish_members();
                 return Ok(());
             }
+            Request::SetVoters(new) => {
+                new.hand_to(&mut self.node, now);
+                self.shared.vitals.voters.store(&self.node);
+                return Ok(());
+            }
             Request::ForgetSilentSeeds => {
                 self.node.forget_silent_seeds(now);
                 return Ok(());

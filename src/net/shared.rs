@@ -22,6 +22,7 @@ use super::stats::IoMode;
 use super::stats_board::StatsBoard;
 use super::system::{self, Calls};
 use super::tags::NewTags;
+use super::voters::{NewVoters, VoterCount};
 use super::waker::WakeHandle;
 use crate::id::{BootId, ClusterKey, Name, NodeId};
 use crate::id::{RumorId, Topic};
@@ -46,6 +47,7 @@ pub(super) enum Request {
     /// Advertise this address, which the handle has checked.
     SetAddr(SocketAddr),
     SetTags(Arc<NewTags>),
+    SetVoters(Arc<NewVoters>),
     ForgetSilentSeeds,
     ForgetSeeds(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),
     /// Send with the label of the first cluster, and also accept that of the second.
@@ -235,6 +237,7 @@ pub(super) fn wait<T>(timeout: Duration, mut look: impl FnMut() -> Option<T>) ->
 pub(super) struct Vitals {
     round_at: AtomicU64,
     fence_deadline: AtomicU64,
+    pub voters: VoterCount,
     fingerprint: AtomicU64,
     state_fingerprint: AtomicU64,
     health: AtomicU32,
@@ -273,6 +276,7 @@ impl Vitals {
         self.is_ready.store(node.is_ready(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
+        self.voters.store(node);
         self.round_at.store(now.as_nanos(), Release);
     }
 

@@ -162,7 +162,7 @@ impl Traces {
     }
 
     fn report_standing(&mut self, now: Instant, node: &Node) {
-        let Some(seen) = node.seen_voters() else { return };
+        let Some(seen) = node.seen_voters().filter(|_| node.phase() == crate::node::Phase::Joined) else { return };
         let standing = seen.standing();
         let severity = match standing {
             Standing::Majority | Standing::Undeclared => Severity::Info,

@@ -271,8 +271,8 @@ pub struct Node {
     rumors: rumors::Rumors,
     states: state::States,
     averaging: averaging::Averaging,
-    /// Finds out whether this node belongs to the majority of the voters. `None` if fences are not configured.
-    fences: Option<fences::Fences>,
+    /// Finds out whether this node belongs to the majority of the voters. `None` if no voters are declared.
+    fences: Option<Box<fences::Fences>>,
     readiness: readiness::Readiness,
     /// The last handover, if there was one.
     handing: Option<handover::Handing>,
@@ -334,6 +334,7 @@ impl Node {
         };
         node.add_self(identity)?;
         node.cx.check_boot_id();
+        node.count_voters();
         Ok(node)
     }
 
@@ -446,7 +447,7 @@ impl Node {
             }
             Input::Join(seeds) => self.on_join(seeds),
             Input::Leave => self.members.on_leave_command(&mut self.cx),
-            Input::Remove(id) => self.members.on_remove_command(&mut self.cx, id),
+            Input::Remove(id) => self.on_remove_command(id),
             Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, &publication),
             Input::Subscribe { topic, order } => self.rumors.on_subscribe(&mut self.cx, topic, order),
             Input::Unsubscribe { topic } => {

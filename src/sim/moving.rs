@@ -14,6 +14,7 @@ use crate::membership::TagsError;
 use crate::node::Input;
 use crate::notice::Notice;
 use crate::time::{Instant, Span};
+use crate::voters::{Voters, VotersError};
 
 impl<O: Observer> World<O> {
     /// Gives a host another address, as a new DHCP lease does. Its process continues and is not informed of the change.
@@ -86,6 +87,21 @@ impl<O: Observer> World<O> {
         let local = self.hosts[host.index()].clock_time(self.now());
         self.hosts[host.index()].node.as_mut().expect("the process is not down").hand_over(local, within);
         self.erased().drive(host, Input::Tick).expect("a tick is never refused");
+    }
+
+    /// Declares other voters at a running node; see [`Node::set_voters`](crate::Node::set_voters). After a restart, the
+    /// node has those of its spec again.
+    ///
+    /// # Errors
+    /// If the node refuses the voters.
+    ///
+    /// # Panics
+    /// If the process is down.
+    pub fn set_voters(&mut self, host: HostId, voters: &Voters) -> Result<(), VotersError> {
+        let local = self.hosts[host.index()].clock_time(self.now());
+        self.hosts[host.index()].node.as_mut().expect("the process is not down").set_voters(local, voters)?;
+        self.erased().drive(host, Input::Tick).expect("a tick is never refused");
+        Ok(())
     }
 
     /// Tells the observer that a node's profile has changed, and lets the node announce the change.

@@ -23,6 +23,8 @@ pub struct Answers {
     received: [Latest; NODES],
     /// For each host, its latest datagram that each other one has answered.
     answered: [Latest; NODES],
+    /// For each host, the time at which it has last received a datagram of each other one.
+    heard: [Latest; NODES],
     /// For each datagram, by its checksum: its sender, the time of sending, and all that the sender had received by then.
     sent: HashMap<[u8; 8], (HostId, Instant, Latest)>,
 }
@@ -42,19 +44,32 @@ impl Observer for Answers {
         self.sent.insert(checksum(passing.bytes), (passing.from, passing.at, had));
     }
 
-    fn received(&mut self, _at: Instant, host: HostId, _from: SocketAddr, bytes: &[u8]) {
+    fn received(&mut self, now: Instant, host: HostId, _from: SocketAddr, bytes: &[u8]) {
         let Some((from, at, had)) = self.sent.get(&checksum(bytes)) else { return };
         let (host, from) = (host.index(), from.index());
+        self.heard[host][from] = now;
         self.received[host][from] = self.received[host][from].max(*at);
         self.answered[host][from] = self.answered[host][from].max(had[host]);
     }
 }
 
+impl Answers {
+    /// Returns a bit for each host on the side of `host`: linked to it by datagrams that have arrived since then, in any
+    /// direction and through any others.
+    fn side_of(&self, host: HostId, since: Instant) -> u32 {
+        let (mut side, mut visited) = (1_u32 << host.index(), 0);
+        while side != visited && side != (1 << NODES) - 1 {
+            let a = (side & !visited).trailing_zeros() as usize;
+            visited |= 1 << a;
+            for b in 0..NODES {
+                side |= u32::from(self.heard[a][b] >= since || self.heard[b][a] >= since) << b;
+            }
+        }
+        side
+    }
+}
+
 /// Looks at the cluster after each event, and notes the first violation of each rule.
-///
-/// All five hosts vote. So if two of them hold valid fences, and each was answered by a majority lately, some voter has
-/// answered both. In particular, hosts on two sides of a partition never hold valid fences at the same time once the
-/// partition has lasted for as long as a fence.
 #[derive(Default)]
 pub struct Checker {
     /// The latest deadline that the process of each host has seen. A program may still hold the fence that it had then.
@@ -62,8 +77,11 @@ pub struct Checker {
     read: [usize; NODES],
     /// The number of members whose release has been reported.
     pub releases: u32,
-    /// A valid fence of a host that no majority of the voters has answered lately enough.
+    /// A valid fence of a host that no majority of the voters has answered lately enough. This is a fault only if
+    /// all five hosts have seats.
     pub lonely: Option<String>,
+    /// Valid fences on two sides of a partition that has lasted for as long as a fence.
+    pub split: Option<String>,
     /// A release of a member that still held a valid fence.
     pub early: Option<String>,
 }
@@ -71,8 +89,13 @@ pub struct Checker {
 impl Checker {
     /// Lets some time pass in a cluster whose fences last for `ttl`.
     pub fn run(&mut self, world: &mut Cluster, ttl: Span, span: Span) {
+        self.run_until(world, (ttl, span), |_| false);
+    }
+
+    /// Like [`Checker::run`], but stops as soon as `ends` holds.
+    pub fn run_until(&mut self, world: &mut Cluster, (ttl, span): (Span, Span), ends: impl Fn(&Cluster) -> bool) {
         let end = world.now() + span;
-        while world.now() < end && world.step() {
+        while world.now() < end && !ends(world) && world.step() {
             self.look(world, ttl);
         }
     }
@@ -90,8 +113,17 @@ impl Checker {
         for (host, latest) in world.hosts().zip(&mut self.deadlines) {
             *latest = world.node(host).map_or(*latest, |node| node.fence_deadline().max(*latest));
         }
-        // The clock of the host may lose one part in a hundred.
-        let since = world.now() - (ttl + ttl / 99);
+        // The clock of the host may lose a tenth and 500 ppm.
+        let since = world.now() - ttl * 10_000 / 8_995;
+        let mut valid = world.hosts().filter(|host| self.is_valid(world, *host));
+        let apart = valid.next().and_then(|first| {
+            let side = world.observer.side_of(first, since);
+            Some((first, valid.find(|other| side & (1 << other.index()) == 0)?))
+        });
+        drop(valid);
+        if let Some((a, b)) = apart {
+            self.split.get_or_insert_with(|| format!("{:?}: {} and {}", world.now(), world.name(a), world.name(b)));
+        }
         for host in world.hosts() {
             if !self.is_valid(world, host) {
                 continue;

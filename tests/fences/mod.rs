@@ -1,14 +1,19 @@
 //! Tests that at most one side of a partition holds valid fences, and that no member is released while it holds one.
 //!
 //! The test plays every connected directed graph of five nodes: first all links work, then only those of the graph. All
-//! the time nodes are paused, leave or are started again, datagrams are delayed, and the clocks run at rates that differ by up
-//! to 1 %. These are 9,364 histories in a release build, and every 47th of them in a debug build.
+//! the time nodes are paused, leave or are started again, datagrams are delayed, and the clocks are as fast or
+//! as slow as Linux permits. These are 9,364 histories in a release build, and every 47th of them in a debug build.
+//!
+//! - `changes`: the same graphs while the voters change.
+//! - `resizing`: the procedures of the manual, in which nobody may lose a fence.
 
+mod changes;
 mod checker;
+mod resizing;
 
 use std::sync::Arc;
 
-use bruit::sim::{Bounds, Fate, HostId, Spec};
+use bruit::sim::{Bounds, Build, Fate, HostId, Spec};
 use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
 
 use crate::rules::graphs::{Graph, NODES, shapes};
@@ -16,6 +21,8 @@ use crate::rules::support::small_limits;
 use checker::{Checker, Cluster};
 
 const TTL: Span = Span::secs(3);
+/// The most that Linux lets a clock gain or lose, in parts per million.
+const SLEW_PPM: i32 = 100_500;
 
 fn params(voters: Voters, ttl: Span) -> Arc<Params> {
     let params = Params::new(&Config::new(Profile::Local), &small_limits(8)).expect("consistent");
@@ -42,6 +49,14 @@ fn all_valid(world: &Cluster) -> bool {
         let deadline = world.node(host).map_or(Span::ZERO, |node| node.fence_deadline().since(bruit::Instant::ZERO));
         world.clock(host) < deadline
     })
+}
+
+/// Makes each clock as slow as possible, right, or as fast as possible.
+fn slew_clocks(world: &mut Cluster, hosts: &[HostId]) {
+    for host in hosts {
+        let gains = (world.rng().below(3) as i32 - 1) * SLEW_PPM;
+        world.set_clock_rate(*host, gains);
+    }
 }
 
 /// Starts the node of a host again.
@@ -81,12 +96,9 @@ fn resume(world: &mut Cluster, checker: &mut Checker, host: HostId) {
 /// Plays the history of one graph, and returns the number of releases.
 fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
     let (mut world, hosts) = cluster(seed, |_| Arc::clone(params));
-    for host in &hosts {
-        let gains = world.rng().below(10_001) as i32;
-        world.set_clock_rate(*host, gains);
-    }
+    slew_clocks(&mut world, &hosts);
     let mut checker = Checker::default();
-    checker.run(&mut world, TTL, TTL + Span::secs(1));
+    checker.run(&mut world, TTL, TTL * 2);
     assert!(all_valid(&world), "seed {seed}: a healthy cluster lacks fences");
 
     let mut dice = Rng::from_seed(seed);
@@ -113,8 +125,8 @@ fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
             break;
         }
     }
-    let Checker { releases, lonely, early, .. } = checker;
-    assert_eq!((lonely, early), (None, None), "seed {seed}, graph {:#b}", graph.0);
+    let Checker { releases, lonely, split, early, .. } = checker;
+    assert_eq!((lonely, split, early), (None, None, None), "seed {seed}, graph {:#b}", graph.0);
     assert!(all_valid(&world), "seed {seed}, graph {:#b}: not all nodes have fences again", graph.0);
     releases
 }
@@ -129,28 +141,56 @@ fn one_side_holds_fences() {
     assert!(releases > 0);
 }
 
-/// Isolates the first of five nodes for 20 s, and returns what the checker has found.
-fn isolate(params: impl Fn(usize) -> Arc<Params>, gains_ppm: i32) -> Checker {
+/// Isolates the first of five nodes after some time, and returns what the checker has found in the next 20 s. The
+/// clocks of the other nodes gain as much as Linux permits.
+fn isolate(params: impl Fn(usize) -> Arc<Params>, gains_ppm: i32, after: Span) -> Checker {
     let (mut world, hosts) = cluster(1, params);
-    world.set_clock_rate(hosts[0], gains_ppm);
+    hosts.iter().for_each(|host| world.set_clock_rate(*host, if *host == hosts[0] { gains_ppm } else { SLEW_PPM }));
     let mut checker = Checker::default();
-    checker.run(&mut world, TTL, Span::secs(12));
+    checker.run(&mut world, TTL, after);
     world.network.partition(&[&hosts[..1]]);
     checker.run(&mut world, TTL, Span::secs(20));
     checker
 }
 
 #[test]
+fn the_slowest_clock_ends_its_fence_before_the_release() {
+    for tenths in 120..132 {
+        let found = isolate(|_| params(all_vote(), TTL), -SLEW_PPM, Span::millis(100) * tenths);
+        assert_eq!((found.lonely, found.split, found.early, found.releases), (None, None, None, 4));
+    }
+}
+
+#[test]
+fn votes_of_older_voters_keep_the_margin() {
+    let (mut world, hosts) = cluster(1, |_| params(all_vote(), TTL));
+    let mut checker = Checker::default();
+    for host in &hosts[1..] {
+        world.install(*host, Build::default().with_protocol(3));
+        restart(&mut world, &mut checker, *host);
+        world.set_clock_rate(*host, SLEW_PPM);
+    }
+    world.set_clock_rate(hosts[0], -SLEW_PPM);
+    for tenths in 200..212 {
+        world.network.heal();
+        checker.run(&mut world, TTL, Span::millis(100) * tenths);
+        assert!(all_valid(&world));
+        world.network.partition(&[&hosts[..1]]);
+        checker.run(&mut world, TTL, Span::secs(10));
+    }
+    assert_eq!((checker.split, checker.early), (None, None));
+    assert!(checker.releases >= 12, "{}", checker.releases);
+}
+
+#[test]
 fn the_checker_finds_planted_bugs() {
-    let healthy = isolate(|_| params(all_vote(), TTL), 0);
-    assert_eq!((healthy.lonely, healthy.early, healthy.releases), (None, None, 4));
+    let finds_all = |found: Checker| [found.lonely, found.split, found.early].map(|fault| fault.is_some());
 
     // The clock of the isolated node runs at a third of the right speed, so its fence lasts three times as long.
-    let slow = isolate(|_| params(all_vote(), TTL), -666_667);
-    assert!(slow.lonely.is_some() && slow.early.is_some(), "{:?}, {:?}", slow.lonely, slow.early);
+    assert_eq!(finds_all(isolate(|_| params(all_vote(), TTL), -666_667, Span::secs(12))), [true; 3]);
 
-    // The isolated node takes itself for the only voter.
+    // The isolated node takes itself for the only voter, and never hears of the seats of the others.
     let alone = || Voters::new(1).expect("not 0").with_tag("n", "0");
-    let wrong = isolate(|n| params(if n == 0 { alone() } else { all_vote() }, TTL), 0);
-    assert!(wrong.lonely.is_some() && wrong.early.is_some(), "{:?}, {:?}", wrong.lonely, wrong.early);
+    let wrong = |n| params(if n == 0 { alone() } else { all_vote() }, TTL);
+    assert_eq!(finds_all(isolate(wrong, 0, Span::secs(1))), [true; 3]);
 }

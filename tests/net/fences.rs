@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, Handle, Options};
-use bruit::{Config, Identity, Limits, Name, Notice, Params, Profile, Voters};
+use bruit::{Config, Identity, Limits, Name, Notice, Params, Profile, SeenVoters, Voters, VotersError};
 
 use super::waiting::{PATIENCE, until};
 
@@ -38,6 +38,10 @@ fn survivors_take_over_after_the_release() {
         until("the fence is valid", || node.fence().is_valid());
         assert!(node.fence().remaining() <= TTL);
     }
+    until("all have seats", || {
+        a.set_voters(Voters::new(4).expect("not 0")).expect("there is room");
+        a.seen_voters() == Some(SeenVoters { declared: 3, up: 3, known: 3 })
+    });
     let last = c.fence();
     c.stop();
     for node in [&a, &b] {
@@ -54,4 +58,6 @@ fn nodes_without_fence_settings_hold_none() {
     let a = start("a", None, false);
     until("it is a member", || a.info().phase == bruit::Phase::Joined);
     assert!(!a.fence().is_valid() && a.fence().remaining().is_zero());
+    let refused = a.set_voters(Voters::new(3).expect("not 0"));
+    assert_eq!((refused, a.seen_voters()), (Err(net::SetVotersError::Voters(VotersError::Undeclared)), None));
 }

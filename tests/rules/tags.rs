@@ -73,7 +73,7 @@ fn refused_tags_leave_the_former_ones() {
 }
 
 #[test]
-fn voters_for_fences_change_only_with_a_restart() {
+fn voters_without_seats_change_only_with_a_restart() {
     let voters = Voters::new(1).expect("not 0").with_tag("role", "db");
     let params = params(Profile::Lan, 8).with_fence(voters, core::time::Duration::from_secs(5)).expect("long enough");
     let identity = Identity {

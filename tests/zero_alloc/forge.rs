@@ -6,6 +6,8 @@
 use std::net::SocketAddr;
 
 use bruit::extensions::rumor_start::RawRumorStartRequest;
+use bruit::extensions::seating::{Seating, SeatingSection, Seats};
+use bruit::extensions::seating_vote::RawSeatingVote;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::{
     Binding, Claim, Cookie, Digest, Draft, Header, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature,
@@ -118,7 +120,16 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let request = RawVoteRequest::new(subject, Instant::from_nanos(dice.next_u64() >> dice.below(64)));
         let vote = request.answer(Span::millis(dice.next_u32().into()));
         // If there is no room, the datagram is sent without the section.
-        let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { vote.write(&mut writer) };
+        let _ = match dice.below(4) {
+            0 => request.write(&mut writer),
+            1 => vote.write(&mut writer),
+            2 => RawSeatingVote::new(vote, dice.next_u32()).write(&mut writer),
+            _ => {
+                let (epoch, promised, seats) = (dice.below(4).into(), dice.next_u64(), Seats::from_iter([subject]));
+                let seating = Seating { epoch, is_void: true, seats, promised, proposed: 0, proposal: Seats::new() };
+                SeatingSection::write(&mut writer, &seating, true, true)
+            }
+        };
     }
     if dice.below(8) == 0 {
         let origin = &parties[dice.below(parties.len() as u32) as usize];

@@ -9,6 +9,8 @@
 pub mod loops;
 pub mod padding;
 pub mod rumor_start;
+pub mod seating;
+pub mod seating_vote;
 pub mod state_fetch;
 pub mod state_piece;
 pub mod vote;
@@ -118,6 +120,10 @@ extensions! {
     48 Vote(&'a vote::RawVote) sent as vote::RawVote = "vote",
     /// The number of event loops of the sender. The receiver can send rumors straight to the one that handles them.
     49 Loops(&'a loops::RawLoops) sent as loops::RawLoops = "loops",
+    /// The voters that have a seat, and the state of their agreement on the next seats.
+    58 Seating(seating::SeatingSection<'a>) sent as seating::OwnSeating = "seating",
+    /// A vote that names the seating of the voter.
+    59 SeatingVote(&'a seating_vote::RawSeatingVote) sent as seating_vote::RawSeatingVote = "seating_vote",
     /// Asks how many rumors an origin had published when the sender joined.
     66 RumorStartRequest(&'a rumor_start::RawRumorStartRequest) sent as rumor_start::StartRequest = "rumor_start_request",
     /// The sequence number up to which the rumors of an origin are older than the membership of the receiver.

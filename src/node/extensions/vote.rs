@@ -75,7 +75,7 @@ impl Record for RawVote {
 impl<'a> IncomingExtension<'a> for &'a RawVote {
     fn process(&self, node: &mut Node, sender: Sender) {
         if let Some(fences) = &mut node.fences {
-            fences.on_vote(&mut node.cx, &node.members, sender, self);
+            fences.on_vote(&mut node.cx, &node.members, sender, (self, None));
         }
     }
 }

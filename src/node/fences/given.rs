@@ -3,10 +3,31 @@
 use crate::id::NodeId;
 use crate::time::{Instant, Span};
 
-/// A voter must not contradict its vote until some time after the vote has expired. This additional time is the time
-/// for which the vote counts, divided by this number. So the votes are safe as long as the rates of the two clocks
-/// differ by less than 3 %.
-const MARGIN_PART: u32 = 32;
+/// How much longer a vote binds its voter than it counts. The votes are safe as long as the voter's clock is not faster
+/// than the asker's by more than this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Margin {
+    /// A quarter. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be 22.4 % faster than
+    /// another.
+    Wide,
+    /// One part in 32, the margin of older members.
+    Narrow,
+}
+
+impl Margin {
+    /// Returns for how long a voter must not give the opposite vote, if its vote names the time `span`.
+    pub fn binding_time(self, span: Span) -> Span {
+        match self {
+            Self::Wide => span + span / 4,
+            Self::Narrow => span + span / 32,
+        }
+    }
+
+    /// Returns for how long a vote that names the time `span` may count, so that the wide margin remains.
+    pub fn safe_time(self, span: Span) -> Span {
+        self.binding_time(span).permille(800)
+    }
+}
 
 /// The two votes that a voter can give about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,18 +58,27 @@ pub(super) struct GivenVotes {
     /// No vote is given before this time. An earlier instance of this node may have given votes that still count, and
     /// this one does not know them.
     votes_from: Instant,
-}
-
-/// Returns for how long a voter must not give the opposite vote, if its vote counts for `span`.
-fn binding_time(span: Span) -> Span {
-    span + span / MARGIN_PART
+    /// Until this time, a vote for a release binds this node.
+    releases_until: Instant,
+    margin: Margin,
 }
 
 impl GivenVotes {
     /// Creates an empty list of given votes, for a node that was started at `now`. It has room for votes about `max`
     /// members. `ttl` is the time for which votes count.
-    pub fn new(max: usize, now: Instant, ttl: Span) -> Self {
-        Self { votes: Vec::with_capacity(max), max, votes_from: now + binding_time(ttl) }
+    pub fn new(max: usize, now: Instant, ttl: Span, margin: Margin) -> Self {
+        let votes_from = now + margin.binding_time(ttl);
+        Self { votes: Vec::with_capacity(max), max, votes_from, releases_until: Instant::ZERO, margin }
+    }
+
+    /// Whether all votes of earlier instances of this node have expired.
+    pub fn may_vote(&self, now: Instant) -> bool {
+        now >= self.votes_from
+    }
+
+    /// Whether a vote of this node for a release may still count somewhere.
+    pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
+        now < self.releases_until
     }
 
     pub const fn memory_bytes(max: usize) -> usize {
@@ -58,18 +88,21 @@ impl GivenVotes {
     /// Gives a vote that counts for `span`. Returns `false`, and gives none, if that would contradict a vote that still
     /// binds this node, or if there is no room to remember it.
     pub fn give(&mut self, now: Instant, member: NodeId, vote: Vote, span: Span) -> bool {
-        if now < self.votes_from {
+        if !self.may_vote(now) {
             return false;
         }
         if self.votes.len() == self.max {
             self.votes.retain(|given| now < given.until);
         }
-        let new = GivenVote { member, vote, until: now + binding_time(span) };
+        let new = GivenVote { member, vote, until: now + self.margin.binding_time(span) };
         match self.votes.binary_search_by_key(&member, |given| given.member) {
             Ok(at) if self.votes[at].vote != vote && now < self.votes[at].until => return false,
             Ok(at) => self.votes[at] = new,
             Err(_) if self.votes.len() == self.max => return false,
             Err(at) => self.votes.insert(at, new),
+        }
+        if vote == Vote::Release {
+            self.releases_until = new.until;
         }
         true
     }
@@ -79,7 +112,7 @@ impl GivenVotes {
 mod tests {
     use super::*;
 
-    const TTL: Span = Span::millis(3_200);
+    const TTL: Span = Span::millis(2_640);
 
     fn at(millis: u64) -> Instant {
         Instant::ZERO + Span::millis(millis)
@@ -91,7 +124,7 @@ mod tests {
 
     #[test]
     fn opposite_votes_never_overlap() {
-        let mut given = GivenVotes::new(4, at(100), TTL);
+        let mut given = GivenVotes::new(4, at(100), TTL, Margin::Wide);
         let cases = [
             (3_399, Vote::Fence, false, "an earlier instance may have given the opposite vote"),
             (3_400, Vote::Fence, true, "that vote is over by now"),
@@ -109,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_full_memory_gives_no_votes() {
-        let mut given = GivenVotes::new(2, at(0), TTL);
+        let mut given = GivenVotes::new(2, at(0), TTL, Margin::Wide);
         let now = at(10_000);
         assert_eq!([3, 1, 2].map(|n| given.give(now, member(n), Vote::Fence, TTL)), [true, true, false]);
         assert!(given.give(now, member(3), Vote::Fence, TTL), "a member that it remembers");

@@ -6,41 +6,75 @@
 //! none. A voter never gives two opposite votes that could count at the same time. So the member's fence and its
 //! release cannot both have a majority at any moment. `docs/protocol.md` specifies this, and has the whole argument.
 //!
-//! - `electorate`: finds the voters among the members.
+//! The voters agree on which of them have a *seat*, so that voters can come and go. A node that declares voters but has
+//! no fence takes part in that agreement too, and neither asks for votes nor gives any.
+//!
+//! - `electorate`: finds the voters among the members, and decides what a majority is.
+//! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
 //! - `given`: the votes that this node has given to others.
 //! - `poll`: the votes that this node has received.
+//! - `declaration`: the calls of the embedder.
 
+mod agreement;
+mod choice;
+mod declaration;
 mod electorate;
 mod given;
 mod poll;
+mod seating;
 
 use crate::bounded::SetQueue;
 use crate::config::Params;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
+use crate::node::Phase;
 use crate::node::changes::MembershipChange;
 use crate::node::context::Context;
+use crate::node::extensions::seating::OwnSeating;
+use crate::node::extensions::seating_vote::RawSeatingVote;
 use crate::node::extensions::vote::RawVote;
 use crate::node::extensions::vote_request::RawVoteRequest;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::timers::Timer;
-use crate::node::{Node, Phase};
 use crate::notice::Notice;
 use crate::time::{Instant, Span};
-use electorate::Electorate;
-use given::{GivenVotes, Vote};
-use poll::Poll;
+use agreement::Agreement;
+use electorate::{Electorate, SEATS_VERSION, is_older};
+use given::{GivenVotes, Margin, Vote};
+use poll::{Poll, ReceivedVote};
+pub use seating::{SEATS_MAX, Seating, Seats};
 
 /// The time between two requests to the same voter, in thousandths of the time for which a vote counts. If two requests
 /// in a row are lost, the third one still renews the vote before it expires.
 const REQUEST_INTERVAL_PERMILLE: u64 = 300;
+/// The number of this node's latest seatings that a vote may name. A change of the seats has three steps.
+const DIGESTS_KEPT: usize = 4;
+/// The time from a change of the members until the voters are counted, for each member. So counting takes a bounded
+/// share of the time while thousands of members join.
+const COUNT_DELAY: Span = Span::micros(10);
 
-/// This node's fence, and the fences that members may still hold although they are down.
+/// The voters, this node's fence, and the fences that members may still hold although they are down.
 #[derive(Debug)]
 pub(in crate::node) struct Fences {
-    /// The time for which a vote counts.
-    ttl: Span,
+    /// The time for which a vote counts. `None` if this node has no fence.
+    ttl: Option<Span>,
+    /// Whether this node speaks a protocol version with seats.
+    knows_seats: bool,
+    seating: Seating,
+    /// The digests of the present seating and of those before it.
+    digests: [u32; DIGESTS_KEPT],
+    agreement: Agreement,
+    /// Whether this process has held a fence. It then knows all that a majority knew about the seats after its start.
+    is_informed: bool,
+    /// Whether members have changed since the voters were last counted.
+    is_outdated: bool,
+    /// The time at which the next voters are asked for the fence of this node.
+    poll_at: Instant,
+    /// Whether a vote did not count because it named an unknown seating.
+    has_missed_a_vote: bool,
+    /// No member is released before this time, because it may hold a fence from a former majority.
+    releases_from: Instant,
     electorate: Electorate,
     given_votes: GivenVotes,
     /// The votes for the fence of this node.
@@ -57,57 +91,157 @@ pub(in crate::node) struct Fences {
 }
 
 impl Fences {
-    /// Returns `None` if fences are not configured.
-    pub(in crate::node) fn new(params: &Params, now: Instant) -> Option<Self> {
-        let ttl = params.fence.as_ref()?.ttl;
-        let members = params.limits.members as usize;
-        Some(Self {
+    /// Returns `None` if no voters are declared.
+    pub(in crate::node) fn new(params: &Params, now: Instant) -> Option<Box<Self>> {
+        let (voters, ttl) = (params.voters.as_ref()?, params.fence.as_ref().map(|fence| fence.ttl));
+        let (members, knows_seats) = (Self::members_with_votes(params), params.newest_protocol >= SEATS_VERSION);
+        let margin = if knows_seats { Margin::Wide } else { Margin::Narrow };
+        Some(Box::new(Self {
             ttl,
-            electorate: Electorate::new(members),
-            given_votes: GivenVotes::new(members, now, ttl),
+            knows_seats,
+            seating: Seating::none(),
+            digests: [Seating::none().digest(); DIGESTS_KEPT],
+            agreement: Agreement::default(),
+            is_informed: false,
+            is_outdated: true,
+            poll_at: Instant::ZERO,
+            has_missed_a_vote: false,
+            releases_from: Instant::ZERO,
+            electorate: Electorate::new(voters, params.limits.members as usize),
+            given_votes: GivenVotes::new(members, now, ttl.unwrap_or_default(), margin),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,
             was_valid: false,
             release_poll: Poll::new(members),
             release_subject: None,
             unreleased: SetQueue::new(members),
-        })
+        }))
+    }
+
+    /// Returns the number of members for whose votes this node needs room.
+    const fn members_with_votes(params: &Params) -> usize {
+        if params.fence.is_some() { params.limits.members as usize } else { 0 }
     }
 
     pub(in crate::node) const fn memory_bytes(params: &Params) -> usize {
-        let members = params.limits.members as usize;
-        if params.fence.is_none() {
+        let members = Self::members_with_votes(params);
+        if params.voters.is_none() {
             return 0;
         }
-        Electorate::memory_bytes(members)
+        size_of::<Self>()
+            + Electorate::memory_bytes(params.limits.members as usize)
             + GivenVotes::memory_bytes(members)
             + 2 * Poll::memory_bytes(members)
             + SetQueue::memory_bytes(members)
     }
 
-    /// Begins to ask for votes at the time `at`, because this node has become a member.
+    /// Begins to ask for the seats, and for votes at the time `at`, because this node has become a member.
     pub(in crate::node) fn begin(&mut self, cx: &mut Context, at: Instant) {
-        cx.arm(Timer::Fence, at);
-        cx.arm(Timer::Release, at);
+        (self.poll_at, self.is_outdated) = (at, true);
+        self.agreement.begin(cx);
+        if self.ttl.is_some() {
+            cx.arm(Timer::Release, at);
+        }
     }
 
     /// Handles a change of the membership. Begins to ask the voters about a member that has gone down.
     pub(in crate::node) fn on_change(&mut self, cx: &mut Context, members: &Members, change: MembershipChange) {
-        self.electorate.note_member_change();
-        if let MembershipChange::Down(id) = change {
-            self.await_release(members, id);
-            let now = cx.now;
-            cx.arm_earlier(Timer::Release, now);
+        let now = cx.now;
+        self.is_outdated = true;
+        cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
+        match change {
+            MembershipChange::Down(id) if self.ttl.is_some() => {
+                self.await_release(members, id);
+                cx.arm_earlier(Timer::Release, now);
+            }
+            _ => {}
         }
     }
 
-    /// Emits a notice if the fence of this node has become valid or invalid, and asks the next voters for their votes.
+    /// Counts the voters again if members have changed. Declares the seats void if they can never change again.
+    fn refresh(&mut self, cx: &mut Context, members: &Members) {
+        if !core::mem::take(&mut self.is_outdated) {
+            return;
+        }
+        self.count(cx, members);
+        let Seating { epoch, is_void, seats, .. } = &self.seating;
+        if cx.phase == Phase::Joined && !is_void && !self.electorate.can_agree(members, seats) {
+            let remaining = seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
+            self.adopt(cx, members, Seating::new(*epoch, true, remaining));
+        }
+    }
+
+    /// Counts the voters, and drops the votes of members that are no voters any more.
+    fn count(&mut self, cx: &mut Context, members: &Members) {
+        let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
+        self.electorate.update(members, &self.seating);
+        let (electorate, seating) = (&self.electorate, &self.seating);
+        let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
+        self.own_poll.retain(counts);
+        self.release_poll.retain(counts);
+        if self.seating.is_void && self.electorate.counted() < counted {
+            self.delay_releases(cx);
+        }
+        if cx.phase == Phase::Joined && self.electorate.summary() != summary {
+            self.agreement.hurry(cx);
+        }
+    }
+
+    /// Replaces the seating by one that knows at least as much.
+    fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
+        if seating == self.seating {
+            return;
+        }
+        self.digests.rotate_right(1);
+        self.digests[0] = seating.digest();
+        let former = core::mem::replace(&mut self.seating, seating);
+        if former.rank() != self.seating.rank() {
+            self.electorate.note_seats(members, &former, &self.seating);
+            self.count(cx, members);
+            self.delay_releases(cx);
+            // The new seats may be out of date already.
+            self.is_outdated = true;
+            self.agreement.note_new_seats(cx, self.ttl);
+        }
+    }
+
+    /// Releases no member until all votes have expired that were given before now.
+    fn delay_releases(&mut self, cx: &Context) {
+        self.releases_from = cx.now + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
+    }
+
+    /// Counts the voters, emits a notice if the fence of this node has become valid or invalid, asks the next voters for
+    /// their votes, and looks after the seats.
     pub(in crate::node) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
         let (now, me) = (cx.now, cx.me.id);
+        // No change of the membership says that a zone has become unreachable.
+        let has_far_zones = members.zones.uses_bridges();
+        self.is_outdated |= has_far_zones;
+        self.refresh(cx, members);
         self.notify_if_changed(cx);
-        if cx.phase == Phase::Joined {
-            let wait = self.request_votes(cx, members, Vote::Fence, me);
-            cx.arm_earlier(Timer::Fence, now + wait);
+        if cx.phase != Phase::Joined {
+            return;
+        }
+        let polls = self.ttl.is_some() && now >= self.poll_at;
+        if polls {
+            self.poll_at = now + self.request_votes(cx, members, Vote::Fence, me);
+        }
+        if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
+            self.tend_seats(cx, members);
+        }
+        let count_at = has_far_zones.then(|| now + cx.params.probe_interval / 2);
+        if let Some(at) =
+            [self.ttl.map(|_| self.poll_at), self.agreement.retry_at, count_at].into_iter().flatten().min()
+        {
+            cx.arm_earlier(Timer::Fence, at);
+        }
+    }
+
+    /// Asks the voters again soon if votes did not count, because this node has now heard of their seating.
+    fn repeat_missed_poll(&mut self, cx: &mut Context) {
+        if core::mem::take(&mut self.has_missed_a_vote) {
+            self.poll_at = self.poll_at.min(cx.now + self.request_interval() / 8);
+            cx.arm_earlier(Timer::Fence, self.poll_at);
         }
     }
 
@@ -120,6 +254,11 @@ impl Fences {
             if cx.phase == Phase::Joined && !(self.unreleased.is_empty() && self.release_subject.is_none()) {
                 cx.arm(Timer::Release, now + self.request_interval());
             }
+            return;
+        }
+        self.refresh(cx, members);
+        if now < self.releases_from {
+            cx.arm(Timer::Release, self.releases_from);
             return;
         }
         if self.release_poll.begins_anew() {
@@ -150,13 +289,13 @@ impl Fences {
     }
 
     fn request_interval(&self) -> Span {
-        self.ttl.permille(REQUEST_INTERVAL_PERMILLE)
+        self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
     }
 
     /// Asks the next few voters for a vote about a member. Returns how long to wait before asking the few after them.
     fn request_votes(&mut self, cx: &mut Context, members: &Members, vote: Vote, subject: NodeId) -> Span {
-        let (now, me) = (cx.now, cx.me.id);
-        self.electorate.update(&cx.params, members);
+        let (now, me, ttl) = (cx.now, cx.me.id, self.ttl.unwrap_or_default());
+        let may_vote = self.may_give(now, vote);
         let voters = self.electorate.up();
         let turn = match vote {
             Vote::Fence => self.own_poll.next_voters(voters.len()),
@@ -164,20 +303,30 @@ impl Fences {
         };
         // Shorten each wait by a random part, so that nodes that were started at the same time do not always ask at the
         // same time.
-        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len() as u32;
+        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
+        let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
+        let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
         let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
         let mut votes_itself = false;
         for slot in &voters[turn] {
             if *slot == LOCAL_SLOT {
-                votes_itself = self.given_votes.give(now, subject, vote, self.ttl);
+                votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
             } else {
                 cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
             }
         }
         if votes_itself {
-            self.count_vote(cx, members, (me, subject), now + self.ttl);
+            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
+            self.count_vote(cx, members, subject, vote);
         }
         wait
+    }
+
+    /// Whether the seating permits this kind of vote. A proposal waits for the end of all votes for releases, so none
+    /// are given while there is one, or while one is about to come.
+    fn may_give(&self, now: Instant, vote: Vote) -> bool {
+        let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
+        vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
     }
 
     /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
@@ -189,15 +338,25 @@ impl Fences {
         sender: Sender,
         request: &RawVoteRequest,
     ) {
+        let Some(ttl) = self.ttl else { return };
         let (now, subject) = (cx.now, request.subject());
         // If a request is about its sender, it asks for a vote that the sender may hold a fence. If it is about another
         // member, it asks for a vote that this member holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
+        let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
+        // An older member would count the vote of a voter that still waits for a seat.
+        let misleads =
+            asker_is_older && !self.seating.is_void && !self.seating.has(cx.me.id) && !self.seating.seats.is_full();
         let may_vote = sender.slot.is_some() && cx.phase == Phase::Joined && is_up == (vote == Vote::Fence);
-        if may_vote && self.given_votes.give(now, subject, vote, self.ttl) {
+        if may_vote && !misleads && self.may_give(now, vote) && self.given_votes.give(now, subject, vote, ttl) {
             cx.counters.votes_given += 1;
-            if let Err(reason) = cx.answer(sender, request.answer(self.ttl).into()) {
+            let answer = if self.knows_seats && self.is_informed && !asker_is_older {
+                RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
+            } else {
+                request.answer(ttl).into()
+            };
+            if let Err(reason) = cx.answer(sender, answer) {
                 cx.counters.count_drop(reason);
             }
         } else {
@@ -206,26 +365,51 @@ impl Fences {
     }
 
     /// Counts a vote that a voter has sent. The time for which the vote counts began when this node sent the request.
-    pub(in crate::node) fn on_vote(&mut self, cx: &mut Context, members: &Members, sender: Sender, vote: &RawVote) {
-        self.electorate.update(&cx.params, members);
-        let is_voter = sender.slot.is_some_and(|slot| self.electorate.up().contains(&slot));
-        if is_voter && vote.sent() <= cx.now {
-            let until = vote.sent() + vote.span().min(self.ttl);
-            self.count_vote(cx, members, (sender.id, vote.subject()), until);
+    /// `digest` is that of the voter's seating, if the vote names one.
+    pub(in crate::node) fn on_vote(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        (vote, digest): (&RawVote, Option<u32>),
+    ) {
+        let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
+        self.refresh(cx, members);
+        if !self.electorate.up().contains(&slot) || vote.sent() > cx.now {
+            return;
         }
+        if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
+            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
+            // The voter may know of seats among which this node has no majority.
+            if !self.digests.contains(&digest) {
+                self.has_missed_a_vote = true;
+                return;
+            }
+        }
+        let is_older = self.knows_seats && is_older(members.table.get(slot));
+        let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
+        // An older voter never accepts a proposal, so it cannot have forgotten one.
+        let is_informed = is_older || digest.is_some();
+        let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
+        self.count_vote(cx, members, vote.subject(), received);
     }
 
-    /// Counts a vote, which expires at the time `until`. If this makes a majority, extends the fence of this node, or
-    /// reports that the member `subject` holds no fence any more.
-    fn count_vote(&mut self, cx: &mut Context, members: &Members, (voter, subject): (NodeId, NodeId), until: Instant) {
-        let (now, majority) = (cx.now, self.electorate.majority());
+    /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
+    /// holds no fence any more.
+    fn count_vote(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
+        let now = cx.now;
         if subject == cx.me.id {
-            self.own_poll.count_vote(voter, until);
-            self.valid_until = self.valid_until.max(self.own_poll.majority_until(majority));
+            let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
+            if is_first && cx.phase == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
+                self.agreement.hurry(cx);
+            }
+            self.own_poll.count_vote(vote);
+            self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
+            self.is_informed |= self.is_valid(cx);
             self.notify_if_changed(cx);
         } else if self.release_subject == Some(subject) {
-            self.release_poll.count_vote(voter, until);
-            if self.release_poll.majority_until(majority) > now {
+            self.release_poll.count_vote(vote);
+            if now >= self.releases_from && self.electorate.majority_until(&self.seating, &self.release_poll) > now {
                 self.release_subject = None;
                 self.release_poll.clear();
                 cx.arm(Timer::Release, now);
@@ -252,31 +436,5 @@ impl Fences {
             self.was_valid = valid;
             cx.notify(Notice::Fence { valid });
         }
-    }
-}
-
-impl Node {
-    /// Returns how many voters this node saw when it last counted them. `None` if it is no member, or has no fence and so
-    /// does not know the voters.
-    #[cfg(all(feature = "net", feature = "tracing"))]
-    pub(crate) fn seen_voters(&self) -> Option<crate::voters::SeenVoters> {
-        self.fences.as_ref().filter(|_| self.cx.phase == Phase::Joined)?.electorate.seen()
-    }
-
-    /// Returns the time until which the fence of this node is valid, by the clock of `now`. The fence is not valid if
-    /// this time has passed, or if the node has no fence (see [`Params::with_fence`](crate::Params::with_fence)).
-    ///
-    /// As long as the fence is valid, a majority of the voters has answered requests that this node sent less than the
-    /// configured time ago. Compare the deadline with your clock before each step that only one side of a partition may
-    /// take.
-    ///
-    /// Fences need a clock that includes the time for which the machine was suspended, such as `CLOCK_BOOTTIME` on
-    /// Linux. Hand in each datagram with a time that you have read after receiving it. If you read the time first, and
-    /// the machine is paused before the datagram is received, this node may vote too early that other members hold no
-    /// fence.
-    #[must_use]
-    pub fn fence_deadline(&self) -> Instant {
-        let fences = self.fences.as_ref().filter(|_| self.cx.phase == Phase::Joined);
-        fences.map_or(Instant::ZERO, |fences| fences.valid_until)
     }
 }

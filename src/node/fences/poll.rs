@@ -8,11 +8,21 @@ use crate::time::Instant;
 /// The maximum number of voters that are asked at the same moment.
 const AT_ONCE: usize = 32;
 
+/// The latest vote of one voter.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReceivedVote {
+    pub voter: NodeId,
+    /// The time until which the vote counts.
+    pub until: Instant,
+    /// Whether the voter is known to have accepted no seats that this node does not know.
+    pub is_informed: bool,
+}
+
 /// The votes about one member that this node has received.
 #[derive(Debug)]
 pub(super) struct Poll {
-    /// For each voter that has voted, the time until which its vote counts. The votes that count longest come first.
-    votes: Vec<(Instant, NodeId)>,
+    /// The votes that count longest come first.
+    votes: Vec<ReceivedVote>,
     max: usize,
     /// The index of the next voter to ask. It is 0 when all of them have been asked, or none yet.
     next: usize,
@@ -24,7 +34,7 @@ impl Poll {
     }
 
     pub const fn memory_bytes(max: usize) -> usize {
-        max * size_of::<(Instant, NodeId)>()
+        max * size_of::<ReceivedVote>()
     }
 
     /// Forgets all votes, for a poll about another member.
@@ -47,23 +57,45 @@ impl Poll {
         from..to
     }
 
-    /// Counts a vote until the time `until`. If the voter has voted before, only the vote that counts longer is kept.
-    /// If the list is full, the new vote replaces the one that ends first.
-    pub fn count_vote(&mut self, voter: NodeId, until: Instant) {
-        match self.votes.iter().position(|(_, other)| *other == voter) {
-            Some(at) if self.votes[at].0 >= until => return,
+    /// Counts a vote. If the voter has voted before, only the vote that counts longer is kept. If the list is full, the
+    /// new vote replaces the one that ends first.
+    pub fn count_vote(&mut self, vote: ReceivedVote) {
+        match self.votes.iter().position(|other| other.voter == vote.voter) {
+            Some(at) if self.votes[at].until >= vote.until => return,
             Some(at) => drop(self.votes.remove(at)),
             None if self.votes.len() == self.max => drop(self.votes.pop()),
             None => {}
         }
-        let at = self.votes.partition_point(|(other, _)| *other > until);
-        self.votes.insert(at, (until, voter));
+        let at = self.votes.partition_point(|other| other.until > vote.until);
+        self.votes.insert(at, vote);
     }
 
-    /// Returns the time until which the votes of at least `majority` voters count. Zero if fewer have voted.
-    pub fn majority_until(&self, majority: u32) -> Instant {
-        let last = (majority as usize).checked_sub(1).and_then(|last| self.votes.get(last));
-        last.map_or(Instant::ZERO, |(until, _)| *until)
+    /// Drops the votes of all voters for which `counts` is false.
+    pub fn retain(&mut self, counts: impl Fn(NodeId) -> bool) {
+        self.votes.retain(|vote| counts(vote.voter));
+    }
+
+    /// Whether a vote of this voter counts at the time `now`.
+    pub fn has_vote(&self, voter: NodeId, now: Instant) -> bool {
+        self.votes.iter().any(|vote| vote.voter == voter && now < vote.until)
+    }
+
+    /// Whether an informed vote of this voter counts at the time `now`.
+    pub fn has_informed_vote(&self, voter: NodeId, now: Instant) -> bool {
+        self.votes.iter().any(|vote| vote.voter == voter && now < vote.until && vote.is_informed)
+    }
+
+    /// Returns the time until which the votes of at least `count` voters count. Zero if fewer have voted.
+    pub fn until(&self, count: usize) -> Instant {
+        count.checked_sub(1).and_then(|last| self.votes.get(last)).map_or(Instant::ZERO, |vote| vote.until)
+    }
+
+    /// Like [`Poll::until`], but only for the votes of `voters`, which are in ascending order.
+    pub fn until_among(&self, voters: &[NodeId], count: usize, only_informed: bool) -> Instant {
+        let counts =
+            |vote: &&ReceivedVote| (vote.is_informed || !only_informed) && voters.binary_search(&vote.voter).is_ok();
+        let last = count.checked_sub(1).and_then(|last| self.votes.iter().filter(counts).nth(last));
+        last.map_or(Instant::ZERO, |vote| vote.until)
     }
 }
 
@@ -75,8 +107,9 @@ mod tests {
     fn the_last_of_a_majority_decides() {
         let mut poll = Poll::new(3);
         let mut count = |voter, until| {
-            poll.count_vote(NodeId::from_u64(voter), Instant::from_nanos(until));
-            [1, 2, 3].map(|majority| poll.majority_until(majority).as_nanos())
+            let (voter, until) = (NodeId::from_u64(voter), Instant::from_nanos(until));
+            poll.count_vote(ReceivedVote { voter, until, is_informed: true });
+            [1, 2, 3].map(|majority| poll.until(majority).as_nanos())
         };
         assert_eq!(count(1, 50), [50, 0, 0]);
         assert_eq!(count(1, 40), [50, 0, 0], "a late answer to an earlier request");

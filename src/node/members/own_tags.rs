@@ -1,6 +1,6 @@
 //! Lets the embedder change the tags of this node while it runs.
 
-use crate::membership::{LOCAL_SLOT, TagKey, Tags, TagsError, encode_tags};
+use crate::membership::{LOCAL_SLOT, TagKey, TagsError, encode_tags};
 use crate::node::{Node, Phase};
 use crate::notice::Notice;
 use crate::time::Instant;
@@ -15,7 +15,8 @@ impl Node {
     ///
     /// # Errors
     /// If a tag is too long or contains a control character, if there is no room for all tags, or if the node has a
-    /// [fence](crate::Params::with_fence) and would become a voter or stop being one.
+    /// [fence](crate::Params::with_fence) and would become a voter or stop being one while the voters have no
+    /// [seats](Node::seated_voters).
     pub fn set_tags<'a>(
         &mut self,
         now: Instant,
@@ -47,22 +48,16 @@ impl Node {
         if self.cx.phase == Phase::Joined {
             self.announce_next_generation();
         }
+        self.count_voters();
         self.cx.notify(Notice::TagsChanged);
         Ok(())
     }
 
-    /// Refuses new tags that would make this node a voter for fences, or would make it stop being a voter.
-    ///
-    /// The votes of a former voter may still count for a while, and those of a new voter would count at once. So more
-    /// votes could count at the same time than the configured number of voters. This cannot happen after a restart,
-    /// because a voter first waits until the votes of its earlier instance have expired.
+    /// Refuses new tags that would make this node a voter for fences, or stop being one, while that is not safe.
     fn check_voter(&self, former: &[u8], new: &[u8]) -> Result<(), TagsError> {
-        let Some(fence) = self.cx.params.fence.as_ref().filter(|_| self.cx.phase != Phase::Idle) else { return Ok(()) };
-        match fence.voters.tag_key() {
-            Some(key) if fence.voters.include(Tags::new(former)) != fence.voters.include(Tags::new(new)) => {
-                Err(TagsError::Voter { tag: TagKey::new(key) })
-            }
-            Some(_) | None => Ok(()),
+        match self.fences.as_ref().and_then(|fences| fences.forbidding_tag(self.cx.phase, former, new)) {
+            Some(key) => Err(TagsError::Voter { tag: TagKey::new(key) }),
+            None => Ok(()),
         }
     }
 }

@@ -149,9 +149,10 @@ impl Settings {
         if let Ok(links) = self.zones.links() {
             params = params.with_zone_links(links)?;
         }
-        match self.voters().zip(self.fence_ttl) {
-            Some((voters, ttl)) => params.with_fence(voters, ttl),
-            None => Ok(params),
+        match (self.voters(), self.fence_ttl) {
+            (Some(voters), Some(ttl)) => params.with_fence(voters, ttl),
+            (Some(voters), None) => Ok(params.with_voters(voters)),
+            (None, _) => Ok(params),
         }
     }
 }

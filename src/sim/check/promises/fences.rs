@@ -82,11 +82,11 @@ impl Fences {
 }
 
 fn is_voter(node: &Node) -> bool {
-    node.params().fence.as_ref().is_some_and(|fence| fence.voters.include(node.me().tags()))
+    node.params().voters.as_ref().is_some_and(|voters| voters.include(node.me().tags()))
 }
 
 fn declared_voters(node: &Node) -> Option<u32> {
-    node.params().fence.as_ref().map(|fence| fence.voters.count())
+    node.params().voters.as_ref().map(crate::Voters::count)
 }
 
 /// Checks that for any two valid fences there is a host with which both holders could recently exchange datagrams.

@@ -151,7 +151,7 @@ fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
 /// Returns the answer to the command `bruit info`, which describes this agent.
 pub fn info(shared: &Shared) -> Info {
     let info = shared.handle.info();
-    let (standing, voters) = standing::described(shared.standings.seen(&shared.handle));
+    let (standing, voters) = standing::described(shared.standings.seen(&shared.handle), shared.standings.declared());
     Info {
         schema: 1,
         name: info.name.to_string(),

@@ -474,7 +474,7 @@ fn hear(shared: &Shared, log: &Log) {
         shared.partitions.report(shared, log);
         if count_at.is_some_and(|at| at <= Instant::now()) {
             shared.standings.report(&shared.handle, &shared.subscribers, log);
-            count_at = shared.standings.count_again(&shared.handle);
+            count_at = shared.standings.count_again();
         }
         let Some(event) = event else {
             if shared.ended.load(Ordering::Relaxed) {
@@ -496,7 +496,7 @@ fn hear(shared: &Shared, log: &Log) {
             let (level, sentence) = event::sentence(&event);
             log.event(level, event.name(), event::fields(&event), &sentence);
         }
-        count_at = count_at.or_else(|| shared.standings.count_after(&event));
+        count_at = count_at.into_iter().chain(shared.standings.count_after(&event)).min();
         if let Event::Up(member) = &event {
             shared.families.note_up(member.addr, &shared.handle, log);
         }

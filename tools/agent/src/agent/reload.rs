@@ -23,6 +23,8 @@ const RELOADABLE: [&str; 6] = ["join", "tags", "log_format", "leave_timeout", "l
 const LABELS: [&str; 2] = ["cluster", "accept_cluster"];
 /// The configuration keys that only an agent with a key file can change without a restart.
 const WITH_KEYS: [&str; 3] = ["key_file", "accept_unsealed", "send_unsealed"];
+/// The configuration keys that only an agent with voters can change without a restart.
+const WITH_VOTERS: [&str; 2] = ["voters", "voter_tag"];
 
 /// Reads the configuration (arguments, environment and file) and the key file again, and applies the settings that can
 /// change.
@@ -36,15 +38,18 @@ pub fn reload(agent: &mut Agent) {
         Ok(changed) => changed,
         Err(why) => return agent.log.say(Level::Error, &format!("the configuration is not reloaded: {why}")),
     };
+    let voters = agent.settings.voters.and(settings.voters());
     let changed = KEYS.iter().filter(|key| (key.show)(&agent.settings) != (key.show)(&settings));
     let (mut taken, refused): (Vec<&str>, Vec<&str>) = changed
         .map(|key| key.path)
-        .partition(|path| RELOADABLE.contains(path) || LABELS.contains(path) || had_keys && WITH_KEYS.contains(path));
+        .partition(|path| RELOADABLE.contains(path) || LABELS.contains(path) || had_keys && WITH_KEYS.contains(path) || voters.is_some() && WITH_VOTERS.contains(path));
     let labels_taken = reload_labels(agent, &settings);
     if let Err(why) = &labels_taken {
         taken.retain(|path| !LABELS.contains(path));
         agent.log.say(Level::Error, &format!("the label is not changed: {why}"));
     }
+    let voters_taken = voters.is_none() || reload_voters(agent, &settings);
+    taken.retain(|path| voters_taken || !WITH_VOTERS.contains(path));
     let tags_taken = tags::follow(&agent.shared, &agent.settings.tags, &settings.tags);
     match &tags_taken {
         Ok(()) => agent.settings.tags.clone_from(&settings.tags),
@@ -69,7 +74,7 @@ pub fn reload(agent: &mut Agent) {
     agent.log.set_format(settings.log_format);
 
     match (&taken[..], &refused[..]) {
-        ([], []) if tags_taken.is_err() || labels_taken.is_err() || keys_changed => {}
+        ([], []) if tags_taken.is_err() || labels_taken.is_err() || !voters_taken || keys_changed => {}
         ([], []) => agent.log.say(Level::Info, "reloaded; nothing has changed"),
         (taken, []) => agent.log.say(Level::Info, &format!("reloaded: {}", taken.join(", "))),
         ([], refused) => agent.log.say(Level::Warn, &needs_restart(refused)),
@@ -133,6 +138,21 @@ fn reload_labels(agent: &mut Agent, new: &Settings) -> Result<(), String> {
     old.accept_cluster.clone_from(&new.accept_cluster);
     agent.shared.accept_cluster.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&new.accept_cluster);
     Ok(())
+}
+
+/// Passes the number and the tag of the voters to the node. Returns `false` if the node has kept other ones.
+fn reload_voters(agent: &mut Agent, settings: &Settings) -> bool {
+    let shared = &agent.shared;
+    let Some(voters) = settings.voters().filter(|_| settings.voters() != agent.settings.voters()) else { return true };
+    if let Err(failure) = shared.standings.declare(&shared.handle, voters) {
+        agent.log.say(Level::Error, &format!("the voters are not changed: {failure}"));
+        return false;
+    }
+    agent.settings.voters = settings.voters;
+    agent.settings.voter_tag.clone_from(&settings.voter_tag);
+    shared.examiner.note_settings(&agent.settings);
+    shared.standings.report(&shared.handle, &shared.subscribers, &agent.log);
+    true
 }
 
 /// Reads the key file again, and passes the keys to the node. Returns whether the keys have changed.

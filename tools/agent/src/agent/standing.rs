@@ -1,17 +1,18 @@
 //! Tells clients and the log whether this agent sees a majority of the voters that its configuration declares.
 
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bruit::net::{Handle, Member, Surveyed};
+use bruit::net::{Handle, Member, SetVotersError, Surveyed};
 use bruit::wire::State;
 use bruit::{Event, NodeId, SeenVoters, Standing, Voters};
 use bruit_config::{MinorityWrites, Settings};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
+use super::answers;
 use super::log::Log;
 use super::subscribers::{Subscribers, document};
 use crate::event::Level;
@@ -20,22 +21,18 @@ use crate::view;
 /// The time between a change of the membership and the next count of the voters. Several changes that come together
 /// cause only one count.
 const COUNT_AFTER: Duration = Duration::from_millis(50);
-/// The time between two counts while members are suspected.
+/// The time between two counts. No event reports that the agent is cut off, or that the voters have other seats.
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 
 /// The voters that the configuration declares, and whether this agent saw a majority of them when it last reported
 /// that.
 #[derive(Debug)]
 pub struct Standings {
-    voters: Option<Voters>,
+    voters: Mutex<Option<Voters>>,
     minority_writes: MinorityWrites,
     /// If this agent has heard from no member for this time, and suspects all of them, it counts as cut off.
     cut_off_after: Duration,
     reported: Mutex<Option<Standing>>,
-    /// The highest number of voters that were up at the same time. At least this many voters count as known, even after
-    /// the node has forgotten dead ones. Otherwise, if more voters run than were declared, both sides of a long
-    /// partition could see a majority.
-    most: AtomicU32,
     has_warned: AtomicBool,
 }
 
@@ -50,34 +47,52 @@ impl Standings {
     /// Reads from the settings how many members vote, and which.
     pub fn new(settings: &Settings) -> Self {
         Self {
-            voters: settings.voters(),
+            voters: Mutex::new(settings.voters()),
             minority_writes: settings.minority_writes,
             cut_off_after: settings.protocol.pause_to_forgive + 2 * settings.protocol.probe_interval,
             reported: Mutex::new(None),
-            most: AtomicU32::new(0),
             has_warned: AtomicBool::new(false),
         }
     }
 
-    /// Counts the voters that this agent sees. Returns `None` if its configuration declares no voters.
+    fn voters(&self) -> Option<Voters> {
+        self.voters.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the number of voters that the configuration declares, or 0.
+    pub fn declared(&self) -> u32 {
+        self.voters().map_or(0, |voters| voters.count())
+    }
+
+    /// Gives the node other voters.
+    pub fn declare(&self, handle: &Handle, voters: Voters) -> Result<(), Failure> {
+        handle.set_voters(voters.clone()).map_err(|error| match error {
+            SetVotersError::Command(error) => answers::refused(error),
+            error => Failure::new(Code::Failed, error),
+        })?;
+        *self.voters.lock().unwrap_or_else(PoisonError::into_inner) = Some(voters);
+        self.has_warned.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns the node's count of the voters, or `None` if the configuration declares none. An agent that is cut off
+    /// sees only itself.
     pub fn seen(&self, handle: &Handle) -> Option<SeenVoters> {
-        let voters = self.voters.as_ref()?;
-        let (members, unreachable) = (handle.members(), unreachable_zones(handle));
-        let is_cut_off = self.is_cut_off(handle, &members, &unreachable);
-        let state = |member: &Member| match member.state {
-            // The voters of a zone that cannot be reached may be on the other side of a partition.
-            _ if unreachable.contains(&member.zone) => State::Dead,
-            State::Suspect if is_cut_off => State::Dead,
-            state => state,
-        };
-        let seen = voters.seen(members.iter().map(|member| (state(member), tags(&member.tags))));
-        let most = self.most.fetch_max(seen.up, Ordering::Relaxed);
-        Some(SeenVoters { known: seen.known.max(most), ..seen })
+        let (seen, voters, members) = (handle.seen_voters()?, self.voters()?, handle.members());
+        if !self.is_cut_off(handle, &members) {
+            return Some(seen);
+        }
+        let votes = members.iter().any(|member| member.is_self && voters.include(tags(&member.tags)));
+        Some(SeenVoters { up: seen.up.min(votes.into()), ..seen })
     }
 
     /// Returns whether this agent seems to be cut off from all other members. Such an agent takes much longer than
     /// others to declare a member dead, because nobody confirms its suspicions.
-    fn is_cut_off(&self, handle: &Handle, members: &[Member], unreachable: &HashSet<String>) -> bool {
+    fn is_cut_off(&self, handle: &Handle, members: &[Member]) -> bool {
+        if !members.iter().any(|member| member.state == State::Suspect) {
+            return false;
+        }
+        let unreachable = unreachable_zones(handle);
         let is_other = |member: &&Member| !member.is_self && !unreachable.contains(&member.zone);
         let mut others = members.iter().filter(is_other).filter(|member| member.state.is_up()).peekable();
         others.peek().is_some()
@@ -87,7 +102,7 @@ impl Standings {
 
     /// Returns the voters that this agent sees, or `None` if its configuration declares no voters.
     pub fn electorate(&self, handle: &Handle) -> Option<Electorate> {
-        let voters = self.voters.as_ref()?;
+        let voters = self.voters()?;
         let members = handle.members();
         let ids = members.iter().filter(|member| voters.include(tags(&member.tags))).map(|member| member.id).collect();
         Some(Electorate { declared: voters.count(), ids })
@@ -106,27 +121,23 @@ impl Standings {
                 | Event::Forgotten(_)
                 | Event::Resync { .. }
         );
-        (is_change && self.voters.is_some()).then(|| Instant::now() + COUNT_AFTER)
+        (is_change && self.declared() > 0).then(|| Instant::now() + COUNT_AFTER)
     }
 
-    /// Returns when to count the voters again after a count. While members are suspected, the agent may find out that it
-    /// is cut off, and no event reports that.
-    pub fn count_again(&self, handle: &Handle) -> Option<Instant> {
-        let has_suspects = || handle.members().iter().any(|member| member.state == State::Suspect);
-        (self.voters.is_some() && has_suspects()).then(|| Instant::now() + COUNT_EVERY)
+    /// Returns when to count the voters again after a count.
+    pub fn count_again(&self) -> Option<Instant> {
+        (self.declared() > 0).then(|| Instant::now() + COUNT_EVERY)
     }
 
     /// Counts the voters. If the agent has gained or lost sight of the majority, reports this to subscribers and in the
     /// log.
     pub fn report(&self, handle: &Handle, subscribers: &Subscribers, log: &Log) {
         let Some(seen) = self.seen(handle) else { return };
-        let standing = seen.standing();
-        if seen.up > seen.declared && !self.has_warned.swap(true, Ordering::Relaxed) {
-            let (up, declared) = (output::count(seen.up as usize, "voter"), seen.declared);
-            log.say(
-                Level::Warn,
-                &format!("{up} are up, but only {declared} are declared; raise voters at every agent"),
-            );
+        let (standing, declared) = (seen.standing(), self.declared());
+        if seen.up > declared && !self.has_warned.swap(true, Ordering::Relaxed) {
+            let up = output::count(seen.up as usize, "voter");
+            let advice = "unless some are about to leave, raise voters at every agent";
+            log.say(Level::Warn, &format!("{up} are up, but only {declared} are declared; {advice}"));
         }
         let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
         if reported.replace(standing) == Some(standing) {
@@ -137,7 +148,7 @@ impl Standings {
                 ("standing", standing.name().into()),
                 ("voters_up", seen.up.into()),
                 ("voters_known", seen.known.into()),
-                ("voters", seen.declared.into()),
+                ("voters", declared.into()),
             ]
         };
         subscribers.tell(1, || document("standing", fields()));
@@ -183,10 +194,10 @@ pub fn unreachable_zones(handle: &Handle) -> HashSet<String> {
 }
 
 /// Returns whether the agent sees a majority of the voters, and how many it sees, in the form that the JSON documents
-/// have.
-pub fn described(seen: Option<SeenVoters>) -> (String, Option<view::Voters>) {
+/// have. `declared` is the number in the configuration.
+pub fn described(seen: Option<SeenVoters>, declared: u32) -> (String, Option<view::Voters>) {
     let standing = seen.map_or(Standing::Undeclared, |seen| seen.standing());
-    let voters = seen.map(|seen| view::Voters { up: seen.up, known: seen.known, declared: seen.declared });
+    let voters = seen.map(|seen| view::Voters { up: seen.up, known: seen.known, declared });
     (standing.name().to_owned(), voters)
 }
 

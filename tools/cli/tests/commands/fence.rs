@@ -40,3 +40,31 @@ fn fences_end_with_contact_to_the_majority() {
     let waited = c.ask(&["wait", "--fence", "--timeout", "100ms"]);
     assert!(waited.code == 4 && waited.stderr.contains("the fence of c is not valid after 100ms"), "{waited:?}");
 }
+
+#[test]
+fn running_agents_change_their_voters() {
+    let dir = scratch("voters");
+    let file = dir.join("all.toml");
+    let declare = |voters: u32| {
+        let text = format!("voters = {voters}\nvoter_tag = \"votes=yes\"\nfence_ttl = \"2s\"\n");
+        std::fs::write(&file, text).expect("a file");
+    };
+    declare(1);
+    let config = ["--config", file.to_str().expect("a path")];
+    let a = Agent::start_with(&dir, "a", &[], &[&config[..], &["--tag", "votes=yes"]].concat());
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &config);
+    b.wait(&["--fence"]);
+    let voters = || b.ask(&["info", "--json"]).json()["voters"].clone();
+
+    until("there are seats, so b may become a voter", || b.ask(&["tags", "--set", "votes=yes"]).code == 0);
+    until("both have seats", || voters() == json!({"up": 2, "known": 2, "declared": 1}));
+    assert_eq!(a.ask(&["tags", "--unset", "votes"]).code, 0);
+    until("a has given up its seat", || voters() == json!({"up": 1, "known": 1, "declared": 1}));
+
+    declare(3);
+    [&a, &b].iter().for_each(|agent| agent.signal("HUP"));
+    until("the number is reloaded", || voters()["declared"] == 3);
+    until("doctor finds the same settings", || !b.ask(&["doctor"]).stdout.contains("voters is"));
+    a.signal("KILL");
+    b.wait(&["--standing", "majority", "--fence"]);
+}

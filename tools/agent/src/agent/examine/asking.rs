@@ -54,7 +54,7 @@ impl<'a> Asking<'a> {
         let examiner = &self.shared.examiner;
         let nonce = fresh_boot().map_err(|error| Failure::new(Code::Failed, error))?.as_u64();
         let turn_ms = u32::try_from(examiner.turn.as_millis()).unwrap_or(u32::MAX);
-        let question = Question::new(nonce, examiner.reply.settings, turn_ms, self.ids());
+        let question = Question::new(nonce, examiner.own().reply.settings, turn_ms, self.ids());
         let sample: BTreeSet<NodeId> = self.ids().filter(|id| question.turn(*id) == 0).collect();
         // Replies to earlier questions can make an agent skip its own reply. So collect them now, before they expire.
         let mut replied = Replies::before_question(replies(&self.shared.handle));
@@ -99,8 +99,9 @@ impl<'a> Asking<'a> {
         let all: Vec<u64> = replied.values().map(|reply| reply.settings).collect();
         let is_sampled = sample.len() < self.others.len();
         let more_may_differ = is_sampled && alike.keys().any(|settings| question.has_enough(*settings, &all));
-        let compare =
-            |(reply, members): (&Reply, Vec<String>)| reply.compare(members, &examiner.compared, self.shared.profile);
+        let compare = |(reply, members): (&Reply, Vec<String>)| {
+            reply.compare(members, &examiner.own().compared, self.shared.profile)
+        };
         let mut groups: Vec<_> = alike.into_values().map(compare).collect();
         groups.sort_by(|a, b| a.members.cmp(&b.members));
         Comparison {

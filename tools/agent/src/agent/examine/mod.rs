@@ -10,7 +10,7 @@ mod long_value;
 mod replying;
 mod routes;
 
-use std::sync::{Mutex, TryLockError};
+use std::sync::{Arc, Mutex, PoisonError, TryLockError};
 use std::time::Duration;
 
 use bruit::Phase;
@@ -44,8 +44,7 @@ const LONG_BYTES: usize = 1_024;
 /// The data with which this agent examines the cluster, and replies to others that do.
 #[derive(Debug)]
 pub struct Examiner {
-    compared: Compared,
-    reply: Reply,
+    own: Mutex<Arc<OwnSettings>>,
     max_datagram: u32,
     long_bytes: usize,
     patience: Duration,
@@ -55,14 +54,36 @@ pub struct Examiner {
     replying: Replying,
 }
 
-impl Examiner {
-    /// Notes the settings. None of those that are compared can change while the agent runs.
-    pub fn new(settings: &Settings) -> Self {
+/// The settings of this agent that are compared with those of others.
+#[derive(Debug)]
+struct OwnSettings {
+    compared: Compared,
+    reply: Reply,
+}
+
+impl OwnSettings {
+    fn new(settings: &Settings) -> Arc<Self> {
         let (compared, value_max) = (bruit_config::compared(settings), settings.limits.state_value as usize);
+        Arc::new(Self { reply: Reply::new(&compared, settings.profile, REPLY_MAX.min(value_max)), compared })
+    }
+}
+
+impl Examiner {
+    /// Notes the settings again, after a reload has changed some that are compared.
+    pub fn note_settings(&self, settings: &Settings) {
+        *self.own.lock().unwrap_or_else(PoisonError::into_inner) = OwnSettings::new(settings);
+    }
+
+    fn own(&self) -> Arc<OwnSettings> {
+        Arc::clone(&self.own.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Notes the settings.
+    pub fn new(settings: &Settings) -> Self {
+        let value_max = settings.limits.state_value as usize;
         let round = settings.protocol.gossip_interval;
         Self {
-            reply: Reply::new(&compared, settings.profile, REPLY_MAX.min(value_max)),
-            compared,
+            own: Mutex::new(OwnSettings::new(settings)),
             max_datagram: settings.protocol.max_datagram,
             long_bytes: LONG_BYTES.min(value_max),
             patience: PATIENCE.max(round * PATIENCE_ROUNDS),

@@ -94,7 +94,7 @@ pub fn on_question(shared: &Arc<Shared>, owner: NodeId) {
     if turn == 0 {
         replying.forget(owner);
         reply(shared);
-    } else if question.settings == shared.examiner.reply.settings {
+    } else if question.settings == shared.examiner.own().reply.settings {
         replying.forget(owner);
     } else {
         let due = Instant::now() + (Duration::from_millis(question.turn_ms.into()) * turn).min(WAIT_MAX);
@@ -107,7 +107,7 @@ pub fn on_question(shared: &Arc<Shared>, owner: NodeId) {
 fn reply_in_turns(shared: &Shared) {
     while let Some(question) = shared.examiner.replying.next_turn() {
         let replied: Vec<u64> = replies(&shared.handle).values().map(|reply| reply.settings).collect();
-        if !question.has_enough(shared.examiner.reply.settings, &replied) {
+        if !question.has_enough(shared.examiner.own().reply.settings, &replied) {
             reply(shared);
         }
     }
@@ -120,7 +120,7 @@ fn reply(shared: &Shared) {
         return;
     }
     // If the write fails, the asker reports that this agent has not answered.
-    if load::write(&shared.handle, REPLY_KEY, output::json(&examiner.reply).as_bytes(), TTL).is_ok() {
+    if load::write(&shared.handle, REPLY_KEY, output::json(&examiner.own().reply).as_bytes(), TTL).is_ok() {
         *replied_at = Some(Instant::now());
     }
 }

@@ -30,7 +30,7 @@ const JOINED_HELP: &str = "Whether the agent is a member of a cluster.";
 pub fn metrics(shared: &Shared) -> Result<String, fmt::Error> {
     let snapshot = Snapshot::new(shared);
     let fence = shared.has_fence.then(|| shared.handle.fence().remaining().as_secs_f64());
-    encoded(Box::new(Scrape { snapshot, fence }))
+    encoded(Box::new(Scrape { snapshot, fence, declared: shared.standings.declared() }))
 }
 
 /// Returns the metrics of an agent whose node has not started.
@@ -68,6 +68,8 @@ struct Scrape {
     /// The seconds for which the node's fence is still valid, or `None` if the node has no fence. A fence is valid
     /// while a majority of the voters answers the node.
     fence: Option<f64>,
+    /// The number of voters that the configuration declares.
+    declared: u32,
 }
 
 impl Collector for Scrape {
@@ -115,7 +117,7 @@ impl Scrape {
             let majority = u64::from(seen.standing() == Standing::Majority);
             out.gauge("bruit_majority", "Whether the agent sees a majority of the voters.", None, majority)?;
             out.gauge("bruit_voters_up", "Voters that are up.", None, u64::from(seen.up))?;
-            out.gauge("bruit_voters_declared", "The declared number of voters.", None, u64::from(seen.declared))?;
+            out.gauge("bruit_voters_declared", "The declared number of voters.", None, u64::from(self.declared))?;
         }
         if let Some(remaining) = self.fence {
             let help = "The time until the fence ends, unless voters answer again. 0 if it is not valid.";

@@ -119,7 +119,7 @@ fn summary(status: &Status) -> String {
 
 fn about(shared: &Shared, snapshot: &Snapshot) -> About {
     let info = &snapshot.info;
-    let (standing, voters) = standing::described(snapshot.voters);
+    let (standing, voters) = standing::described(snapshot.voters, shared.standings.declared());
     About {
         name: info.name.to_string(),
         cluster: info.cluster.clone(),
