@@ -4,6 +4,8 @@
 //! The bytes of the fuzzer are a script. They decide which datagrams reach the node, how time passes, what the operator
 //! does, and whether peers answer the datagrams of the node. [`Stage::check`] checks the invariants after each step.
 
+mod voters;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -44,6 +46,9 @@ pub fn run(input: &[u8], sealed: bool) -> (Counters, SealDrops) {
     let mut stage = Stage::new(u.arbitrary().unwrap_or_default(), sealed);
     // A script that runs out of bytes has ended. This is not a failure.
     let _ended = script(&mut stage, &mut u);
+    if !sealed {
+        let _ended = voters::script(&mut Unstructured::new(input));
+    }
     (stage.node.counters().clone(), stage.node.seal_drops())
 }
 

@@ -54,6 +54,8 @@ pub(super) struct Agreement {
     pub shrinks_at: Option<Instant>,
     /// The time from which members without the tag of the voters lose their seats.
     retires_from: Instant,
+    /// The time from which this node may begin another ballot, so that leaders that disagree send little.
+    leads_from: Instant,
     questions_left: u32,
     /// The time of the next try, and the wait that has led to it.
     pub retry_at: Option<Instant>,
@@ -100,7 +102,9 @@ impl Fences {
         self.agreement.unsettled_since = is_unsettled.then_some(since);
         let patience = cx.params.probe_interval * PATIENCE_INTERVALS;
         let may_step_in = now >= since + patience && self.is_change_urgent(cx, members, wanted.as_ref());
-        if self.agreement.ballot.is_none() && is_unsettled && self.may_lead(cx, members, may_step_in) {
+        let is_idle = self.agreement.ballot.is_none() && now >= self.agreement.leads_from;
+        if is_idle && is_unsettled && self.may_lead(cx, members, may_step_in) {
+            self.agreement.leads_from = now + cx.params.gossip_interval;
             // The random half keeps the ballots of different processes apart.
             let number = (self.seating.promised | u64::from(u32::MAX)).saturating_add(1) | u64::from(cx.rng.next_u32());
             let until = now + self.ttl.unwrap_or(patience);
@@ -125,7 +129,8 @@ impl Fences {
             self.agreement.wait = (self.agreement.wait * 2).max(cx.params.gossip_interval).min(longest);
             self.agreement.retry_at = Some(now + self.agreement.wait);
         } else {
-            let due = self.agreement.shrinks_at.into_iter().chain([self.agreement.retires_from]);
+            let due =
+                self.agreement.shrinks_at.into_iter().chain([self.agreement.retires_from, self.agreement.leads_from]);
             self.agreement.retry_at = due.filter(|at| now < *at).min();
         }
         self.advance_ballot(cx, members);
@@ -228,8 +233,7 @@ impl Fences {
         let comes_first = |slot: &u32| {
             let member = members.table.get(*slot);
             let answers = self.ttl.is_none() || self.own_poll.has_informed_vote(member.id, cx.now);
-            let is_there = answers && !is_older(member) && !members.is_unreachable(*slot);
-            member.id < cx.me.id && is_there && self.is_decider(members, *slot)
+            member.id < cx.me.id && answers && !is_older(member) && self.is_decider(members, *slot)
         };
         is_able
             && self.is_decider(members, LOCAL_SLOT)
@@ -279,15 +283,15 @@ impl Fences {
         let Some(slot) = members.table.find(id) else {
             return if self.electorate.is_gone(id) { Fitness::Left } else { Fitness::Down };
         };
-        match members.table.get(slot).state {
+        let is_voter = self.electorate.is_voter(members, slot);
+        match members.shown_state(slot) {
             State::Left => Fitness::Left,
             State::Dead => Fitness::Down,
-            State::Alive | State::Suspect if members.is_unreachable(slot) => Fitness::Down,
+            State::Alive | State::Suspect if !is_voter && cx.now < self.agreement.retires_from => Fitness::Votes,
             State::Alive | State::Suspect if self.ttl.is_some() && !self.own_poll.has_vote(id, cx.now) => {
                 Fitness::Silent
             }
-            State::Alive | State::Suspect if self.electorate.is_voter(members, slot) => Fitness::Votes,
-            State::Alive | State::Suspect if cx.now < self.agreement.retires_from => Fitness::Votes,
+            State::Alive | State::Suspect if is_voter => Fitness::Votes,
             State::Alive | State::Suspect => Fitness::Retiring,
         }
     }
@@ -306,9 +310,8 @@ impl Fences {
     }
 
     fn ask_a_voter(&self, cx: &mut Context, members: &Members) {
-        let reachable = || self.peers(members).filter(|slot| !members.is_unreachable(*slot));
-        let nth = cx.rng.below(reachable().count().max(1) as u32);
-        if let Some(slot) = reachable().nth(nth as usize) {
+        let nth = cx.rng.below(self.peers(members).count().max(1) as u32);
+        if let Some(slot) = self.peers(members).nth(nth as usize) {
             cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
         }
     }

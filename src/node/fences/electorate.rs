@@ -147,7 +147,7 @@ impl Electorate {
     /// Counts the voters again.
     pub fn update(&mut self, members: &Members, seating: &Seating) {
         let table = &members.table;
-        let is_reachable = |slot: u32| table.get(slot).state.is_up() && !members.is_unreachable(slot);
+        let is_up = |slot: u32| members.shown_state(slot).is_up();
         for voter in &mut self.remembered {
             if let Some(slot) = table.find(voter.id) {
                 let has_retired = seating.is_void && !self.declared.includes(table.texts(slot).2);
@@ -157,7 +157,7 @@ impl Electorate {
         let (mut known, mut up) = (0, 0);
         for slot in self.voters(members) {
             known += usize::from(table.get(slot).state != State::Left);
-            up += usize::from(is_reachable(slot));
+            up += usize::from(is_up(slot));
         }
 
         // Seats outlast the tag only to bridge the time until other voters have them.
@@ -165,22 +165,20 @@ impl Electorate {
         self.counts_retiring = up >= majority_of(declared.min(seats));
         self.up.clear();
         for slot in table.slots() {
-            if table.get(slot).state.is_up() && self.counts(members, seating, slot) {
+            if is_up(slot) && self.counts(members, seating, slot) {
                 self.up.push(slot);
             }
         }
 
         let mut remaining = self.remembered.iter().filter(|voter| !voter.is_gone).count();
         if seating.is_void && up >= remaining {
-            let present = self.up.iter().filter(|slot| is_reachable(**slot));
             self.remembered.clear();
-            self.remembered.extend(present.map(|slot| Remembered { id: table.get(*slot).id, is_gone: false }));
+            self.remembered.extend(self.up.iter().map(|slot| Remembered { id: table.get(*slot).id, is_gone: false }));
             remaining = up;
         }
         known = known.max(remaining);
         (self.counted, self.reachable) = (known.max(declared), up);
 
-        let seated = || self.up.iter().copied().filter(|slot| seating.has(table.get(*slot).id));
         let holders = seating.seats.iter().filter_map(|id| table.find(*id)).map(|slot| table.get(slot));
         // An older member ignores seats, so it may belong to any majority of the declared voters.
         let has_older_seat = holders.filter(|member| member.state != State::Left).any(is_older);
@@ -188,7 +186,7 @@ impl Electorate {
             (declared, up, known)
         } else {
             let declared = if has_older_seat { declared } else { declared.min(seats) };
-            let up = seated().filter(|slot| is_reachable(*slot)).count();
+            let up = self.up.iter().filter(|slot| seating.has(table.get(**slot).id)).count();
             (declared, up, if seats > declared { seats } else { remaining })
         };
         self.seen = SeenVoters { declared: declared as u32, up: up as u32, known: known as u32 };

@@ -214,9 +214,6 @@ impl Fences {
     /// their votes, and looks after the seats.
     pub(in crate::node) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
         let (now, me) = (cx.now, cx.me.id);
-        // No change of the membership says that a zone has become unreachable.
-        let has_far_zones = members.zones.uses_bridges();
-        self.is_outdated |= has_far_zones;
         self.refresh(cx, members);
         self.notify_if_changed(cx);
         if cx.phase != Phase::Joined {
@@ -229,10 +226,7 @@ impl Fences {
         if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
             self.tend_seats(cx, members);
         }
-        let count_at = has_far_zones.then(|| now + cx.params.probe_interval / 2);
-        if let Some(at) =
-            [self.ttl.map(|_| self.poll_at), self.agreement.retry_at, count_at].into_iter().flatten().min()
-        {
+        if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.agreement.retry_at).min() {
             cx.arm_earlier(Timer::Fence, at);
         }
     }

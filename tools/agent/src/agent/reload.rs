@@ -40,9 +40,12 @@ pub fn reload(agent: &mut Agent) {
     };
     let voters = agent.settings.voters.and(settings.voters());
     let changed = KEYS.iter().filter(|key| (key.show)(&agent.settings) != (key.show)(&settings));
-    let (mut taken, refused): (Vec<&str>, Vec<&str>) = changed
-        .map(|key| key.path)
-        .partition(|path| RELOADABLE.contains(path) || LABELS.contains(path) || had_keys && WITH_KEYS.contains(path) || voters.is_some() && WITH_VOTERS.contains(path));
+    let (mut taken, refused): (Vec<&str>, Vec<&str>) = changed.map(|key| key.path).partition(|path| {
+        RELOADABLE.contains(path)
+            || LABELS.contains(path)
+            || had_keys && WITH_KEYS.contains(path)
+            || voters.is_some() && WITH_VOTERS.contains(path)
+    });
     let labels_taken = reload_labels(agent, &settings);
     if let Err(why) = &labels_taken {
         taken.retain(|path| !LABELS.contains(path));

@@ -89,12 +89,7 @@ impl Standings {
     /// Returns whether this agent seems to be cut off from all other members. Such an agent takes much longer than
     /// others to declare a member dead, because nobody confirms its suspicions.
     fn is_cut_off(&self, handle: &Handle, members: &[Member]) -> bool {
-        if !members.iter().any(|member| member.state == State::Suspect) {
-            return false;
-        }
-        let unreachable = unreachable_zones(handle);
-        let is_other = |member: &&Member| !member.is_self && !unreachable.contains(&member.zone);
-        let mut others = members.iter().filter(is_other).filter(|member| member.state.is_up()).peekable();
+        let mut others = members.iter().filter(|member| !member.is_self && member.state.is_up()).peekable();
         others.peek().is_some()
             && others.all(|member| member.state == State::Suspect)
             && handle.last_heard().iter().all(|(_, since)| *since > self.cut_off_after)
@@ -185,12 +180,6 @@ impl Electorate {
         let held = voters().filter(|(_, progress)| progress.is_some_and(|p| holds(p.complete))).count();
         (held as u32, self.declared.max(voters().count() as u32))
     }
-}
-
-/// Returns the names of the zones that cannot be reached.
-pub fn unreachable_zones(handle: &Handle) -> HashSet<String> {
-    let zones = handle.zones().unwrap_or_default();
-    zones.into_iter().filter(|zone| zone.unreachable_for.is_some()).map(|zone| zone.name).collect()
 }
 
 /// Returns whether the agent sees a majority of the voters, and how many it sees, in the form that the JSON documents
