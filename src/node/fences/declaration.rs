@@ -39,7 +39,7 @@ impl Node {
     /// declared voters, [`SeenVoters::declared`] is the number of seats.
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
-        self.fences.as_ref().map(|fences| fences.electorate.seen())
+        self.fences.as_ref().map(|fences| fences.former_count.map_or(fences.electorate.seen(), |(seen, _)| seen))
     }
 
     /// Returns the voters that have a seat, as far as this node knows. A fence needs the votes of more than half of

@@ -39,6 +39,7 @@ use crate::node::receive::Sender;
 use crate::node::timers::Timer;
 use crate::notice::Notice;
 use crate::time::{Instant, Span};
+use crate::voters::{SeenVoters, Standing};
 use agreement::Agreement;
 use electorate::{Electorate, SEATS_VERSION, is_older};
 use given::{GivenVotes, Margin, Vote};
@@ -50,6 +51,8 @@ pub use seating::{SEATS_MAX, Seating, Seats};
 const REQUEST_INTERVAL_PERMILLE: u64 = 300;
 /// The number of this node's latest seatings that a vote may name. A change of the seats has three steps.
 const DIGESTS_KEPT: usize = 4;
+/// The probe intervals in which a node hears of the holders of new seats.
+const NEWS_INTERVALS: u32 = 4;
 /// The time from a change of the members until the voters are counted, for each member. So counting takes a bounded
 /// share of the time while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
@@ -73,6 +76,9 @@ pub(in crate::node) struct Fences {
     poll_at: Instant,
     /// Whether a vote did not count because it named an unknown seating.
     has_missed_a_vote: bool,
+    /// The count under the former seats, and the time until which it is shown. The node may hear of new seats before it
+    /// hears of their holders.
+    former_count: Option<(SeenVoters, Instant)>,
     /// No member is released before this time, because it may hold a fence from a former majority.
     releases_from: Instant,
     electorate: Electorate,
@@ -106,6 +112,7 @@ impl Fences {
             is_outdated: true,
             poll_at: Instant::ZERO,
             has_missed_a_vote: false,
+            former_count: None,
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
             given_votes: GivenVotes::new(members, now, ttl.unwrap_or_default(), margin),
@@ -149,12 +156,12 @@ impl Fences {
         let now = cx.now;
         self.is_outdated = true;
         cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
-        match change {
-            MembershipChange::Down(id) if self.ttl.is_some() => {
+        if let MembershipChange::Down(id) = change {
+            self.former_count = None;
+            if self.ttl.is_some() {
                 self.await_release(members, id);
                 cx.arm_earlier(Timer::Release, now);
             }
-            _ => {}
         }
     }
 
@@ -196,8 +203,13 @@ impl Fences {
         self.digests[0] = seating.digest();
         let former = core::mem::replace(&mut self.seating, seating);
         if former.rank() != self.seating.rank() {
+            let seen = self.electorate.seen();
             self.electorate.note_seats(members, &former, &self.seating);
             self.count(cx, members);
+            let standings = [seen, self.electorate.seen()].map(|seen| seen.standing());
+            if !former.is_void && !self.seating.is_void && standings == [Standing::Majority, Standing::Minority] {
+                self.former_count = Some((seen, cx.now + cx.params.probe_interval * NEWS_INTERVALS));
+            }
             self.delay_releases(cx);
             // The new seats may be out of date already.
             self.is_outdated = true;
@@ -216,6 +228,11 @@ impl Fences {
         let (now, me) = (cx.now, cx.me.id);
         self.refresh(cx, members);
         self.notify_if_changed(cx);
+        self.former_count
+            .take_if(|(_, until)| now >= *until || self.electorate.seen().standing() == Standing::Majority);
+        if let Some((_, until)) = self.former_count {
+            cx.arm_earlier(Timer::Fence, until);
+        }
         if cx.phase != Phase::Joined {
             return;
         }
