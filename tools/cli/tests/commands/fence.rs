@@ -64,7 +64,7 @@ fn running_agents_change_their_voters() {
     declare(3);
     [&a, &b].iter().for_each(|agent| agent.signal("HUP"));
     until("the number is reloaded", || voters()["declared"] == 3);
-    until("doctor finds the same settings", || !b.ask(&["doctor"]).stdout.contains("voters is"));
+    until("doctor finds the same settings", || !b.ask(&["doctor"]).stdout.contains(" there and "));
     a.signal("KILL");
     b.wait(&["--standing", "majority", "--fence"]);
 }
