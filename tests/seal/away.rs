@@ -101,13 +101,16 @@ fn a_member_returns_to_a_key_that_the_others_have_chosen_again() {
 }
 
 #[test]
-fn a_founder_that_restarts_with_the_old_key_comes_back() {
-    let (mut world, hosts) = cluster(10, sealing(&[0, 1]), false);
-    world.crash(hosts[0], Death::Silent);
-    hosts[1..].iter().for_each(|host| world.set_sealing(*host, sealing(&[1])));
-    world.run_for(Span::secs(40));
-    world.restart(hosts[0], None, &[]).expect("a good spec");
-    check_return(&mut world, &hosts[..1], 1, "it knows no member");
+fn members_that_restart_with_the_old_key_come_back() {
+    for seeds in [0, 2] {
+        let (mut world, hosts) = cluster(10, sealing(&[0, 1]), false);
+        world.crash(hosts[0], Death::Silent);
+        hosts[1..].iter().for_each(|host| world.set_sealing(*host, sealing(&[1])));
+        world.run_for(Span::secs(40));
+        let seeds: Vec<_> = hosts[1..][..seeds].iter().map(|host| world.addr(*host)).collect();
+        world.restart(hosts[0], None, &seeds).expect("a good spec");
+        check_return(&mut world, &hosts[..1], 1, &format!("with the seeds {seeds:?}"));
+    }
 }
 
 fn missing_keys(world: &World) -> Vec<Option<bruit::seal::KeyId>> {

@@ -440,6 +440,7 @@ impl Node {
             return;
         }
         self.members.report_silent_seeds(&mut self.cx);
+        self.try_other_key();
         for index in 0..self.cx.params.limits.seeds as usize {
             // An address that is only known because a hello came from it gets no second hello before it has answered
             // the first. So a forged hello cannot make this node send many.

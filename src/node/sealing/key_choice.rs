@@ -71,14 +71,15 @@ impl KeyChoice {
 impl Node {
     /// Whether this event loop chooses the key now.
     fn chooses_key(&self) -> bool {
-        self.cx.phase == Phase::Joined && !self.cx.division.only_rumors
+        matches!(self.cx.phase, Phase::Joining | Phase::Joined) && !self.cx.division.only_rumors
     }
 
     /// Asks the sender of an authentic datagram with another key whether it accepts this node's key. It does during an
     /// orderly change of keys. Returns an error if the datagram must get no other answer.
     #[cold]
     pub(super) fn on_other_key(&mut self, sender: &Sender, sections: Sections<'_>) -> Result<(), DropReason> {
-        let (now, chooses) = (self.cx.now, self.chooses_key());
+        // A joining node sends hellos anyway.
+        let (now, chooses) = (self.cx.now, self.chooses_key() && self.cx.phase == Phase::Joined);
         let Some(sealer) = self.cx.sealer.as_mut().filter(|_| chooses) else { return Ok(()) };
         let choice = &mut sealer.choice;
         if choice.asked.is_some_and(|(_, _, at)| now.since(at) < ASK_EVERY) {
@@ -124,8 +125,8 @@ impl Node {
         }
     }
 
-    /// Tries the key of the last refusal. This is called in each probe interval, so forged refusals cause no more traffic
-    /// than a probe.
+    /// Tries the key of the last refusal. This is called in each probe interval and with each round of hellos, so forged
+    /// refusals cause little traffic.
     #[inline]
     pub(in crate::node) fn try_other_key(&mut self) {
         let Some(sealer) = &mut self.cx.sealer else { return };
@@ -144,6 +145,10 @@ impl Node {
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
         let was_tried = sealer.choice.tried.is_some_and(|(tried, _)| tried == key);
         if !chooses || !was_tried || present == Some(key) || cookie.status == SeedStatus::Joining {
+            return;
+        }
+        // A node that has never been a member has missed nothing. Its settings are wrong, and the operator is told so.
+        if self.cx.phase == Phase::Joining && cookie.held.is_none() {
             return;
         }
         let is_outnumbered =
@@ -173,6 +178,7 @@ impl Node {
     ///
     /// A member that has missed a change of keys finds that the others refuse its datagrams. If it has the key with
     /// which they seal, it adopts that key, and reports [`Notice::KeyAdopted`]. The next [`Node::set_sealing`] ends this.
+    /// A joining node does so only if the others remember a member with its name.
     #[must_use]
     pub fn adopted_key(&self) -> Option<KeyId> {
         self.cx.sealer.as_ref().and_then(|sealer| sealer.choice.adopted)
