@@ -40,8 +40,8 @@ fn keep_changing(world: &mut Cluster, seconds: u32, mut change: impl FnMut(&mut 
 fn a_missed_write_is_repaired_while_others_write() {
     for (seed, zones) in (0..).zip([["", ""], ["a", "b"], ["", ""], ["a", "b"]]) {
         let (mut world, hosts) = halves(seed, zones);
-        let change =
-            |world: &mut Cluster, text: &str| write(world, hosts[1], own("busy", text)).expect("there is room");
+        // Each write has a key of its own. A key that is overwritten before it settles would not change the fingerprint.
+        let change = |world: &mut Cluster, text: &str| write(world, hosts[1], own(text, "")).expect("there is room");
         keep_changing(&mut world, 2, change);
         hide(&mut world, &hosts[4..], |section| matches!(section, Section::StatePage(_)));
         write(&mut world, hosts[0], own("k", "v")).expect("there is room");
