@@ -2,7 +2,8 @@
 //!
 //! A joiner that has copied all state is ready at once. If its copy may be incomplete, it is ready when a member has the
 //! same fingerprint. A founder cannot know whether its cluster exists already, so it first waits until its former
-//! members would have greeted it (`members/reconnect.rs`). Every wait has a limit.
+//! members would have greeted it (`members/reconnect.rs`). A joiner that finds no state at a seed that has only just
+//! started waits too, since that seed may be such a founder. Every wait has a limit.
 
 use crate::id::NodeId;
 use crate::node::receive::Sender;
@@ -31,6 +32,8 @@ pub(super) struct Readiness {
     /// A member that should hold the state: the one from which this node has copied it, or one that has run for longer
     /// than this founder. Any other member may have joined through this node, and lack the same entries.
     pub witness: Option<NodeId>,
+    /// The time until which the seed of this node would wait, if it were a founder.
+    seed_waits_until: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,8 +41,9 @@ enum Stage {
     /// The node has never been a member.
     #[default]
     Outside,
-    /// The node has founded a cluster at the time `at`, and waits for former members up to the time `until`.
-    Founded { at: Instant, until: Instant },
+    /// The node has founded a cluster, or joined a new one, at the time `at`. It waits for former members up to the time
+    /// `until`. `is_sought` is set if a stranger has been looking for a node at its address.
+    Founded { at: Instant, until: Instant, is_sought: bool },
     /// The node has compared its state with that of members from the time `since` on. `entries` is the number of entries
     /// that it has received, and `progress_at` the time at which that number last grew.
     CatchingUp { since: Instant, entries: u64, progress_at: Instant },
@@ -51,7 +55,7 @@ impl Node {
     /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the next
     /// member only then.
     ///
-    /// A node that has joined through a seed is usually ready as soon as it is a member. A node that has founded a
+    /// A node that has joined through a seed is usually ready as soon as it is a member and its seed is ready. A node that has founded a
     /// cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s, in which the members
     /// of an earlier instance would have found it. It can publish and write before that. If the state does not fit or no
     /// member supplies it, the node becomes ready without it, and reports [`Notice::StateIncomplete`]. A node that
@@ -65,9 +69,12 @@ impl Node {
     pub(super) fn begin_getting_ready(&mut self) {
         let now = self.cx.now;
         self.states.end_peer_check();
-        if self.readiness.witness.is_none() {
-            let until = now + self.founder_wait();
-            self.readiness.stage = Stage::Founded { at: now, until };
+        let until = match self.readiness.witness {
+            None => Some(now + self.founder_wait()),
+            Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && self.states.store.len() == 0),
+        };
+        if let Some(until) = until {
+            self.readiness.stage = Stage::Founded { at: now, until, is_sought: false };
             self.cx.arm(Timer::StateCheck, until);
         } else if self.states.is_copy_complete {
             self.readiness.stage = Stage::Ready;
@@ -75,6 +82,12 @@ impl Node {
             // Equal fingerprints prove nothing before they include everything that was written until now.
             self.catch_up_from(now + self.members.settle_time());
         }
+    }
+
+    /// Notes for how long the seed has been running through which this node joins.
+    pub(super) fn note_uptime_of_seed(&mut self, uptime_ms: u64) {
+        let left = self.founder_wait().as_millis().saturating_sub(uptime_ms);
+        self.readiness.seed_waits_until = Some(self.cx.now + Span::millis(left));
     }
 
     fn founder_wait(&self) -> Span {
@@ -90,21 +103,21 @@ impl Node {
     #[cold]
     pub(super) fn note_being_sought(&mut self) {
         let (now, wait) = (self.cx.now, self.founder_wait());
-        if let Stage::Founded { at, until } = &mut self.readiness.stage {
-            *until = (now + wait).min(*at + wait * FOUNDER_WAITS_MAX);
+        if let Stage::Founded { at, until, is_sought } = &mut self.readiness.stage {
+            (*until, *is_sought) = ((now + wait).min(*at + wait * FOUNDER_WAITS_MAX), true);
         }
     }
 
     /// Notes a hello. If it comes from a member of a cluster that is older than this founder, that may be its own.
     pub(super) fn note_greeting(&mut self, sender: Sender, hello: &Hello) {
         if hello.joined && sender.slot.is_none() && hello.uptime_ms > self.cx.uptime().as_millis() {
-            self.note_being_sought();
             self.note_witness(sender.id);
         }
     }
 
     /// Notes a member of another part of the cluster, unless this founder has a witness that is a member already.
     pub(super) fn note_witness(&mut self, id: NodeId) {
+        self.note_being_sought();
         if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
             self.readiness.witness = Some(id);
         }
@@ -126,7 +139,11 @@ impl Node {
             Stage::Founded { until: due, .. } | Stage::CatchingUp { since: due, .. } if now < due => {
                 self.cx.arm(Timer::StateCheck, due);
             }
-            Stage::Founded { .. } if self.members.table.len() == 1 => self.readiness.stage = Stage::Ready,
+            Stage::Founded { is_sought, .. }
+                if self.members.table.len() == 1 || !is_sought && !self.members.join.cluster_has_state =>
+            {
+                self.readiness.stage = Stage::Ready;
+            }
             Stage::Founded { .. } => self.catch_up_from(now),
             Stage::CatchingUp { since, entries, progress_at } => {
                 let received = self.cx.counters.state_new;

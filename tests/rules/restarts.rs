@@ -130,6 +130,20 @@ fn a_first_node_is_found_although_it_is_no_seed() {
 }
 
 #[test]
+fn a_node_that_joins_an_empty_founder_waits_for_the_keys_too() {
+    let mut world = World::new(1);
+    let (hosts, first) = cluster(&mut world, 2, (false, false));
+    write(&mut world, hosts[0], [0], 10);
+    spread(&mut world, 1);
+    stop(&mut world, hosts[0], true);
+    world.run_for(Span::secs(60));
+    world.restart(hosts[0], None, &[]).expect("it starts");
+    let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+    until_ready(&mut world, joiner, Span::secs(10));
+    assert_eq!(held(&world, joiner, 1), 1);
+}
+
+#[test]
 fn a_lone_founder_writes_at_once_and_is_ready_after_3_s() {
     let mut world = World::new(1);
     let (hosts, _) = cluster(&mut world, 1, (false, false));

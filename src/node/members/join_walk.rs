@@ -158,6 +158,8 @@ impl Node {
         let mut walk = MemberListWalk::new(peer, cookie.nonce, cookie.cookie);
         if self.cx.phase == Phase::Joined {
             walk.pages = PAGES_AT_ONCE;
+        } else {
+            self.note_uptime_of_seed(cookie.uptime_ms);
         }
         walk.note_request();
         self.members.request_pages(&mut self.cx, walk);
