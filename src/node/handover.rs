@@ -22,7 +22,7 @@ const HOLDERS_MAX: usize = 3;
 pub enum Handover {
     /// The handover is in progress.
     Running,
-    /// Another member holds all keys that this node holds, or this node holds none.
+    /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
     Done,
     /// No other member has confirmed in time that it holds the keys. They may end with this node.
     Failed,
@@ -59,15 +59,17 @@ impl Node {
     /// Begins to make sure that other members hold all keys that this node holds. Call this before [`Input::Leave`], or
     /// before the node ends without leaving, and drive the node while [`Node::handover`] returns [`Handover::Running`].
     ///
-    /// This takes no time if the node holds no keys, and usually two round trips otherwise. It takes at most the time
+    /// This takes no time if the node holds no shared or durable keys, and usually two round trips otherwise. It takes at most the time
     /// `within`, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s while nobody answers. The node stays a
     /// member.
     ///
     /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {
         self.cx.now = now;
-        // A joining node holds only copies of what members hold.
-        let has_keys = self.cx.phase == Phase::Joined && self.states.store.len() > 0;
+        // A joining node holds only copies of what members hold, and ephemeral entries end with their owners anyway.
+        let store = &self.states.store;
+        let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
+        let has_keys = self.cx.phase == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
         let status = if has_keys { Handover::Running } else { Handover::Done };
         let holders = ArrayVec::new();
         self.handing = Some(Handing { status, began_at: now, until: now + within, heard_at: now, holders });

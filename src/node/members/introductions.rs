@@ -21,6 +21,11 @@ const PREDECESSORS_MAX: usize = 4;
 pub(in crate::node) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
 
 impl Predecessors {
+    /// Whether an instance with this short boot id had this node's name.
+    pub(in crate::node) fn contains(&self, boot: u16) -> bool {
+        self.0.contains(&boot)
+    }
+
     /// Notes an instance that a member holds under this node's name.
     pub(in crate::node) fn note(&mut self, cx: &Context, boot: u16) {
         if boot != cx.me.boot.short() && !self.0.contains(&boot) {
@@ -90,8 +95,8 @@ impl Members {
     ///
     /// When all nodes restart at once, each of them only knows the former instances of the others. Without this answer,
     /// no update would reach any of them. If this node knows the sender's present instance, it pings the sender.
-    /// If the datagram is for a predecessor of this node, it sends an introduction, provided that this is not longer
-    /// than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
+    /// If it knows the sender's name, or the datagram is for a predecessor of this node, it sends an introduction, provided
+    /// that this is not longer than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
     /// asked who it is, which makes it look for its member if that has this node's name.
     #[cold]
     pub(in crate::node) fn answer_for_other_instance(
@@ -105,7 +110,9 @@ impl Members {
             return;
         }
         let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
-        if known.is_none() && !header.receiver.is_some_and(|boot| self.join.predecessors.0.contains(&boot)) {
+        if self.table.find(header.sender).is_none()
+            && !header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot))
+        {
             self.send_whois(cx, from, datagram);
             return;
         }

@@ -1,7 +1,7 @@
 //! Keeps clusters with the same label apart when a node of one gets the address of a lost member of the other.
 //!
 //! Only a seed may lead to strangers. At any other address, a node must show that it has belonged to this cluster: it
-//! knows this instance of this node, or this node knows its instance. If neither does, it may be the *successor* of the
+//! knows this instance of this node or its predecessor, or this node knows its instance. If neither does, it may be the *successor* of the
 //! lost member: a new instance with its name at its address. A successor counts if it is alone, or if its generation is
 //! above that of the lost member, which shows that it has joined through a member that remembered it.
 
@@ -71,10 +71,8 @@ impl Members {
                 self.verify_successor(cx, sender, sections);
                 true
             }
-            // Earlier builds answer a datagram for any other instance with their profile.
             Section::Profiles(profiles) if !is_bound => {
-                self.join.successors.foreign.contains(&sender.id)
-                    || profiles.into_iter().any(|own| self.is_address_of_other(sender.id, [sender.addr, own.addr]))
+                profiles.into_iter().any(|own| self.refuses_introduction(cx, sender.id, own.addr))
             }
             _ => false,
         })
@@ -82,7 +80,8 @@ impl Members {
 
     /// Whether a cookie comes from a node that this one was told to join, or that has belonged to its cluster.
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
-        let knows_this_node = cookie.held.is_some_and(|held| held.boot == cx.me.boot);
+        let is_this_node = |boot: BootId| boot == cx.me.boot || self.join.predecessors.contains(boot.short());
+        let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
         if knows_this_node || self.forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot) {
             return true;
         }
@@ -140,9 +139,12 @@ impl Members {
         held.or_else(|| self.forgotten.get(id).map(|entry| (entry.floor, entry.addr)))
     }
 
-    /// Whether the table has one of these addresses for a member other than `id`, and none of them for `id` itself.
-    fn is_address_of_other(&self, id: NodeId, addrs: [SocketAddr; 2]) -> bool {
-        let has_one = |slot: u32| addrs.contains(&self.table.addr(slot));
-        !self.table.find(id).is_some_and(has_one) && self.table.slots().any(has_one)
+    /// Whether the table has another instance at the address at which the node `id` introduces itself. The introduction
+    /// then answers a datagram for that instance, and shows nothing. If the two have the same name, a cookie decides.
+    fn refuses_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) -> bool {
+        if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT && self.table.addr(*slot) == addr) {
+            self.greet_successor(cx, slot);
+        }
+        self.table.slots().any(|slot| self.table.addr(slot) == addr)
     }
 }
