@@ -8,6 +8,7 @@ use bruit::plan::{Demand, Detect, Detection, Fixed, Ground, Milestone, Mode, Mod
 use bruit::sim::experiment::Base;
 use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::wire::State;
+use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER};
 use bruit::{Config, Counters, Limits, Params, Profile, Span};
 
 const MEMBERS: u32 = 24;
@@ -82,13 +83,21 @@ fn departure_cost_matches_the_plan() {
         let scenario = Scenario { nodes, mode: Mode::Push, fanout, loss: 0.0, dead: 0.0 };
         let model = Model::try_from(scenario).expect("makes sense");
         let planned = Rates::of(&model, &Detection::of(watch).expect("makes sense"), interval, 24, 0.0);
-        let before = world.tally();
+        let others = || hosts.iter().filter(|host| **host != hosts[7]);
+        let hellos = |world: &World| -> u64 {
+            others().filter_map(|host| world.node(*host)).map(|node| node.counters().sent(Kind::Hello)).sum()
+        };
+        let (before, hellos_before) = (world.tally(), hellos(&world));
         world.leave(hosts[7]).expect("a member leaves");
         world.run_for(WATCHED);
         let after = world.tally();
         let beyond = |sent: u64, quiet: f64| sent as f64 / f64::from(nodes - 1) - quiet * 20.0;
-        let datagrams = beyond(after.sent - before.sent, planned.quiet.datagrams);
-        let bytes = beyond(after.bytes - before.bytes, planned.quiet.bytes);
+        // The plan covers the update. The greetings to the address that was left do not depend on the cluster's size.
+        let greetings = hellos(&world) - hellos_before;
+        assert!((100..220).contains(&greetings), "{nodes} nodes, seed 31: {greetings} greetings");
+        let greeting_bytes = greetings * (OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawHello>()) as u64;
+        let datagrams = beyond(after.sent - before.sent - greetings, planned.quiet.datagrams);
+        let bytes = beyond(after.bytes - before.bytes - greeting_bytes, planned.quiet.bytes);
         for (measured, planned) in [(datagrams, planned.piece.datagrams), (bytes, planned.piece.bytes)] {
             assert!((measured / planned - 1.0).abs() < 0.08, "{nodes} nodes, seed 31: {measured}, planned {planned}");
         }
