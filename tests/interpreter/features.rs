@@ -3,7 +3,7 @@
 use bruit::seal::Sealing;
 use bruit::sim::Build;
 use bruit::sim::check::Checks;
-use bruit::sim::swarm::{Load, Stage, numbered_keys};
+use bruit::sim::swarm::{Load, Stage, numbered_keys, tagged_voters};
 use bruit::{ConfigError, Params, Span, Voters, ZoneLinks};
 
 use super::{Interpreter, Printed, after, class_named, number, span};
@@ -41,6 +41,7 @@ impl Interpreter {
             ("check", ["promises"]) => self.stage().check_promises(),
             ("down-after", [time]) => self.features.down_after = Some(span(time)?),
             ("fence", [count, ttl]) => self.features.fence = Some((voters(count)?, span(ttl)?)),
+            ("voters", [count]) => self.stage().declare_voters(&voters(count)?),
             ("keyfile", [keys]) => self.features.keys = Some(sealing(keys)?),
             ("keyfile", [keys, _]) => {
                 let host = self.host(rest, 1)?;
@@ -56,6 +57,11 @@ impl Interpreter {
         let host = self.host(rest, 0)?;
         match (verb, &rest[1..]) {
             ("install", options) => self.world().install(host, build(options)?),
+            ("hand-over", [within]) => self.world().hand_over(host, span(within)?),
+            ("remove-zone", [zone]) => {
+                let refusal = self.world().remove_zone(host, zone).err();
+                return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
+            }
             ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
             ("traffic", [kind, class, every, count]) => {
                 let load = match *kind {
@@ -80,7 +86,7 @@ pub fn build(words: &[&str]) -> Result<Build, String> {
 }
 
 fn voters(count: &str) -> Result<Voters, String> {
-    Ok(Voters::new(number(count)?).ok_or("there must be a voter")?.with_tag("role", "voter"))
+    Ok(tagged_voters(number(count)?).ok_or("there must be a voter")?)
 }
 
 fn sealing(list: &str) -> Result<Sealing, String> {

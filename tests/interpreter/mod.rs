@@ -10,6 +10,7 @@
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
 //! install A [loops N] [protocol VERSION] (for its next start)   keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
+//! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
@@ -41,7 +42,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bruit::sim::check::{Checks, disquiet};
-use bruit::sim::swarm::{JUNK_FROM, Stage, junk, value_within};
+use bruit::sim::swarm::{JUNK_FROM, Stage, VOTER_TAG, junk, value_within};
 use bruit::sim::{Cable, Death, Fate, HostId, Latency, Link, Spec};
 use bruit::wire::Kind;
 use bruit::{Class, Config, DropReason, Limits, Mode, NodeId, Order, Params, Profile, Publication, Span, Topic};
@@ -76,8 +77,8 @@ impl Interpreter {
             "seed" | "profile" | "set" | "limits" | "cluster" => self.set_up(verb, rest),
             "link" | "zones" | "way" | "mtu" | "cable" => self.lay(verb, rest),
             "cut" | "partition" | "heal" | "hold" | "release" => self.disturb(verb, rest),
-            "check" | "down-after" | "fence" | "keyfile" => self.equip(verb, rest),
-            "install" | "drift" | "traffic" | "fill" => self.operate(verb, rest),
+            "check" | "down-after" | "fence" | "keyfile" | "voters" => self.equip(verb, rest),
+            "install" | "drift" | "traffic" | "fill" | "hand-over" | "remove-zone" => self.operate(verb, rest),
             "start" => self.start(rest),
             "crash" | "restart" | "leave" | "remove" => self.tell(verb, rest),
             "join" | "move" | "advertise" | "translate" => self.readdress(verb, rest),
@@ -94,9 +95,8 @@ impl Interpreter {
             "network" => Ok(print::tally(&self.world().tally())),
             "trace" => Ok(vec![format!("{:016x}", self.world().trace())]),
             "disquiet" => {
-                let world = &*self.world();
-                let missing = world.observer.0.missing(world);
-                Ok(disquiet(world).iter().chain(&missing).map(ToString::to_string).collect())
+                let stage = &*self.stage();
+                Ok(disquiet(&stage.world).iter().chain(&stage.unsettled()).map(ToString::to_string).collect())
             }
             "members" | "events" | "notices" | "counters" | "health" | "phase" | "shared" | "keys" => {
                 self.show(verb, rest)
@@ -244,7 +244,7 @@ impl Interpreter {
             }
             spec.zone = after(rest, "zone").unwrap_or_default().to_owned();
             let others: Vec<SocketAddr> = seeds.iter().copied().filter(|seed| Some(*seed) != spec.addr).collect();
-            spec.tags.extend(rest.contains(&"voter").then(|| ("role".to_owned(), "voter".to_owned())));
+            spec.tags.extend(rest.contains(&"voter").then(|| (VOTER_TAG.0.to_owned(), VOTER_TAG.1.to_owned())));
             let host = self.world().start_build(&spec, features::build(rest)?, &others).map_err(|e| e.to_string())?;
             if rest.contains(&"foreign") {
                 self.stage().note_foreign(host);

@@ -41,10 +41,10 @@ mod watchers;
 
 use core::fmt;
 use core::net::SocketAddr;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
-pub(crate) use promises::{Promises, is_ready};
 pub use quiet::Quiet;
 pub(crate) use replicas::Value as SharedKeyValue;
 pub use watchers::unwatched;
@@ -154,8 +154,8 @@ pub struct Checks {
     happenings: Option<Vec<(HostId, Happening)>>,
     /// The hosts whose present node has not been ready yet.
     unready: BTreeSet<HostId>,
-    /// The processes that have left the cluster.
-    left: BTreeSet<BootId>,
+    /// The processes that have left the cluster, and whether each has first tried to hand its keys over.
+    left: BTreeMap<BootId, bool>,
 }
 
 impl Checks {
@@ -305,12 +305,12 @@ impl Observer for Checks {
         self.report(Check::Capacity, at, host, capacity::exceeded(&node.usage()));
         let wrong = self.exactly_once.stepped(at, host, 0, node);
         self.report(Check::ExactlyOnce, at, host, wrong);
-        if self.unready.contains(&host) && is_ready(node) {
+        if self.unready.contains(&host) && node.is_ready() {
             self.unready.remove(&host);
             self.note(host, Happening::Ready);
         }
         if node.phase() == Phase::Left {
-            self.left.insert(node.me().boot);
+            self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
         self.replicas.stepped(at, host, node);
         let too_long_answer = self.stranger.stepped(host, node);

@@ -40,7 +40,7 @@ pub use history::History;
 pub use plan::{Plan, Size, Timed};
 pub use play::{Played, play};
 pub use shrink::shorter;
-pub use stage::{Load, Stage, numbered_keys};
+pub use stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
 pub use step::{Step, Ways};
 
 use super::Coverage;

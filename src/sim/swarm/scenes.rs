@@ -282,7 +282,7 @@ impl<'a> Scenes<'a> {
             if let Some(new) = adds.then(|| self.new_host()).flatten() {
                 self.add(Step::AddVoter(new));
                 self.voters.push(new);
-            } else if let Some(leaver) = leaver.filter(|_| !adds && self.voters.len() > 1) {
+            } else if let Some(leaver) = leaver.filter(|_| !adds && self.voters.len() > 2) {
                 self.add(Step::RemoveVoter(leaver));
                 self.voters.retain(|host| *host != leaver);
                 self.members.retain(|host| *host != leaver);

@@ -1,15 +1,21 @@
 //! A world in which all rules and promises are checked, and in which nodes publish and write in the background. Random
 //! histories are played on it, and so are the scripts that they print.
 
+use std::sync::Arc;
+
 use crate::class::Class;
 use crate::error::Refusal;
 use crate::id::Topic;
 use crate::merge_rule::MergeRule;
-use crate::node::{Input, Publication, SharedOp, SharedWrite, Write};
+use crate::node::{Input, Phase, Publication, SharedOp, SharedWrite, Write};
 use crate::seal::Sealing;
-use crate::sim::check::{CheckedWorld, Checks, Promise, Promises};
+use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::time::{Instant, Span};
+use crate::voters::Voters;
+
+/// The tag of the voters in random histories and in their scripts.
+pub const VOTER_TAG: (&str, &str) = ("role", "voter");
 
 /// What a node sends in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +95,29 @@ impl Stage {
         accepted
     }
 
+    /// Declares other voters at all hosts, for their present processes and for later ones.
+    ///
+    /// # Panics
+    /// If a process is paused, or its node refuses the voters.
+    pub fn declare_voters(&mut self, voters: &Voters) {
+        for host in self.world.hosts() {
+            Arc::make_mut(&mut self.world.hosts[host.index()].spec.params).voters = Some(voters.clone());
+            if self.world.node(host).is_some_and(|node| node.phase() != Phase::Left) {
+                self.world.set_voters(host, voters).expect("the node has voters");
+            }
+        }
+    }
+
+    /// Returns the violations of the rules for quiet worlds that [`disquiet`](crate::sim::check::disquiet) leaves out.
+    #[must_use]
+    pub fn unsettled(&self) -> Vec<Violation> {
+        let mut found = self.world.observer.0.missing(&self.world);
+        if self.promises.is_some() {
+            found.extend(unwatched(&self.world));
+        }
+        found
+    }
+
     /// Lets `span` of virtual time pass.
     pub fn run_for(&mut self, span: Span) {
         let end = self.world.now() + span;
@@ -144,6 +173,12 @@ impl Stage {
             }
         }
     }
+}
+
+/// Returns this many voters, which have [`VOTER_TAG`]. Returns `None` for 0.
+#[must_use]
+pub fn tagged_voters(count: u32) -> Option<Voters> {
+    Some(Voters::new(count)?.with_tag(VOTER_TAG.0, VOTER_TAG.1))
 }
 
 /// Returns the keys with these numbers, of which the first one encrypts. Keys with different numbers have different

@@ -54,6 +54,8 @@ pub(super) struct Instance {
     pub ended_at: Option<Instant>,
     /// Whether the process died before it had left.
     pub has_crashed: bool,
+    /// Whether the process has ended without an attempt to hand its keys over.
+    pub is_abrupt: bool,
 }
 
 /// The past of a world, as far as promises depend on it.
@@ -141,14 +143,23 @@ impl Conditions {
                 if same.is_some() {
                     continue;
                 }
-                instance.has_crashed = !world.observer.0.left.contains(&instance.boot);
+                let left = world.observer.0.left.get(&instance.boot);
+                (instance.has_crashed, instance.is_abrupt) = (left.is_none(), left != Some(&true));
                 self.present.remove(&host);
             }
             if let Some(me) = node.map(Node::me) {
                 self.has_namesakes |= self.instances.iter().any(|other| other.id == me.id && other.host != host);
                 self.present.insert(host, self.instances.len());
                 let (id, boot) = (me.id, me.boot);
-                self.instances.push(Instance { host, id, boot, started_at: now, ended_at: None, has_crashed: false });
+                self.instances.push(Instance {
+                    host,
+                    id,
+                    boot,
+                    started_at: now,
+                    ended_at: None,
+                    has_crashed: false,
+                    is_abrupt: false,
+                });
             }
         }
         self.older.set(now, has_older);

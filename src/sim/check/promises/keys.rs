@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::conditions::Conditions;
-use super::{CheckedWorld, Promise, Verdicts, is_ready};
+use super::{CheckedWorld, Promise, Verdicts};
 use crate::node::{Node, SharedValue};
 use crate::sim::HostId;
 use crate::sim::check::Quiet;
@@ -55,7 +55,7 @@ impl Keys {
         for batch in self.0.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {
             // The node may have copied the state of any member, so all must have had it.
             let mut others =
-                conditions.members(world).filter(|(other, node)| *other != host && is_ready(node)).peekable();
+                conditions.members(world).filter(|(other, node)| *other != host && node.is_ready()).peekable();
             let was_calm =
                 conditions.calm_at.is_some_and(|at| !conditions.cut.since(at) && !conditions.hindered.since(at));
             if was_calm && others.peek().is_some() && others.all(|(_, other)| batch.first_missing(other).is_none()) {
@@ -101,8 +101,8 @@ fn is_promised(conditions: &Conditions, node: &Node) -> bool {
     node.params().limits.state_keys >= AMPLE_KEYS && !conditions.has_namesakes
 }
 
-/// Returns whether, from `at` on, the network had no faults, no process crashed, and processes left only while another
-/// one stayed.
+/// Returns whether, from `at` on, the network had no faults, and processes ended only after a handover, and while
+/// another one stayed.
 fn is_orderly(conditions: &Conditions, at: Instant) -> bool {
     let ends: Vec<_> = conditions.instances.iter().filter(|one| one.ended_at.is_some_and(|end| end >= at)).collect();
     let times: BTreeSet<_> = ends.iter().map(|one| one.ended_at).collect();
@@ -114,5 +114,5 @@ fn is_orderly(conditions: &Conditions, at: Instant) -> bool {
         && !conditions.cut.since(at)
         && !conditions.older.since(at)
         && times.len() == ends.len()
-        && ends.iter().all(|one| !one.has_crashed && has_company(one.ended_at))
+        && ends.iter().all(|one| !one.is_abrupt && has_company(one.ended_at))
 }

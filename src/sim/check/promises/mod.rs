@@ -11,7 +11,6 @@ use core::fmt;
 
 use super::{Check, Checks, Violation};
 use crate::event::MemberRef;
-use crate::node::Node;
 use crate::sim::{Coverage, HostId, World};
 use crate::time::{Instant, Span};
 use conditions::Conditions;
@@ -219,9 +218,4 @@ fn report(world: &mut CheckedWorld, verdicts: Verdicts) {
         coverage.count("promise", promise.name());
         checks.report(promise.check(), now, host, wrong.map(|what| promise.describe(what)));
     }
-}
-
-/// Returns whether a program may rely on a node.
-pub(crate) fn is_ready(node: &Node) -> bool {
-    node.phase() == crate::node::Phase::Joined
 }

@@ -67,7 +67,7 @@ impl Player<'_> {
     }
 
     pub(super) fn restart(&mut self, number: u32, moved: Option<u8>) -> Option<()> {
-        let host = self.host_if(number, &[ProcessState::Down])?;
+        let host = self.host_if(number, &[ProcessState::Down]).filter(|_| !self.retired.contains(&number))?;
         if self.foreign.iter().any(|other| self.stage.world.addr(*other) == self.stage.world.addr(host)) {
             self.end_other_cluster();
         }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{Player, ProcessState};
+use crate::node::{Node, Phase};
 use crate::seal::KEYS_MAX;
 use crate::sim::swarm::script::numbers;
 use crate::sim::swarm::stage::numbered_keys;
@@ -32,10 +33,31 @@ impl KeyFiles {
 impl Player<'_> {
     /// Changes the key files of some hosts, and the one for new hosts.
     fn edit_keys(&mut self, hosts: &[u32], edit: impl Fn(&mut Vec<u8>)) -> Option<()> {
+        edit(&mut self.keys.as_mut()?.template);
+        self.edit_files(hosts, edit)
+    }
+
+    /// Lets nodes that cannot join try the key that the others use. An agent does so by trying its keys in turn.
+    pub(super) fn try_other_keys(&mut self) -> Option<()> {
+        let keys = self.keys.as_ref()?;
+        let first = keys.template[0];
+        let is_stuck = |number: &u32| {
+            let node = self.host_if(*number, &[ProcessState::Up]).and_then(|host| self.stage.world.node(host));
+            keys.files[number][0] != first && node.is_some_and(|node| node.phase() == Phase::Joining)
+        };
+        let stuck: Vec<u32> = self.hosts.keys().copied().filter(is_stuck).collect();
+        self.edit_files(&stuck, |file| file.sort_by_key(|key| *key != first))
+    }
+
+    /// Changes the key files of some hosts. A key that a node has adopted by itself moves to the front before, as in an
+    /// agent.
+    fn edit_files(&mut self, hosts: &[u32], edit: impl Fn(&mut Vec<u8>)) -> Option<()> {
         let keys = self.keys.as_mut()?;
-        edit(&mut keys.template);
         for number in hosts {
             let (file, host) = (keys.files.get_mut(number)?, self.hosts.get(number)?.id);
+            if let Some(adopted) = self.stage.world.node(host).and_then(Node::adopted_key) {
+                file.sort_by_key(|key| *key != adopted.get());
+            }
             edit(file);
             self.stage.world.set_key_file(host, numbered_keys(file)?);
             self.script.push_command(&format!("keyfile {} n{number}", numbers(file)));

@@ -15,7 +15,7 @@ use super::history::History;
 use super::orderly::OrderlyValues;
 use super::plan::{LEASE_MAX_S, Plan, SEEDS};
 use super::script::{Script, build_options, link_options, numbers, time};
-use super::stage::{Load, Stage, numbered_keys};
+use super::stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
 use super::step::Step;
 use crate::config::{Mode, Params, ZoneLinks};
 use crate::node::Node;
@@ -24,11 +24,8 @@ use crate::sim::addresses::address;
 use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
 use crate::sim::{Coverage, HostId, Link, Spec};
 use crate::time::{Instant, Span};
-use crate::voters::Voters;
 use keyring::KeyFiles;
 
-/// The tag of the voters.
-const VOTER_TAG: (&str, &str) = ("role", "voter");
 /// The number of probe intervals for which the members must continue to agree after they have first agreed.
 const STAY_INTERVALS: u32 = 10;
 
@@ -127,6 +124,10 @@ struct Player<'a> {
     keys: Option<KeyFiles>,
     /// The numbers of the voters.
     voters: BTreeSet<u32>,
+    /// The number of voters in the configuration of all hosts.
+    declared_voters: u32,
+    /// The numbers of the hosts that were voters, and must never run again.
+    retired: BTreeSet<u32>,
     /// The running hosts of another cluster.
     foreign: Vec<HostId>,
     /// The number of hosts of other clusters so far.
@@ -171,6 +172,8 @@ impl<'a> Player<'a> {
             filled: 0,
             keys: features.encrypted.then(KeyFiles::new).flatten(),
             voters: (0..features.fence.map_or(0, |(count, _)| count)).collect(),
+            declared_voters: features.fence.map_or(0, |(count, _)| count),
+            retired: BTreeSet::new(),
             foreign: Vec::new(),
             foreign_started: 0,
             script,
@@ -187,6 +190,7 @@ impl<'a> Player<'a> {
             self.run_to(*at + self.delay);
             self.check_nodes();
             self.check_values();
+            self.try_other_keys();
             if self.step(*step).is_some() {
                 self.stage.world.observer.1.count("act", step.name());
             }
@@ -274,9 +278,9 @@ impl<'a> Player<'a> {
         if let Some(after) = self.features.down_after {
             params = params.with_zone_links(ZoneLinks::default().with_down_after(after.into())).expect("a good time");
         }
-        if let (Some((_, ttl)), Some(voters)) = (self.features.fence, Voters::new(self.voters.len() as u32)) {
+        if let (Some((_, ttl)), Some(voters)) = (self.features.fence, tagged_voters(self.declared_voters)) {
             self.script.set("fence", format!("{} {}", voters.count(), time(ttl)));
-            params = params.with_fence(voters.with_tag(VOTER_TAG.0, VOTER_TAG.1), ttl.into()).expect("a good time");
+            params = params.with_fence(voters, ttl.into()).expect("a good time");
         }
         if let Some(file) = self.keys.as_mut().map(|keys| keys.of(number)) {
             self.script.set("keyfile", numbers(file));
@@ -423,7 +427,7 @@ impl<'a> Player<'a> {
             let mut violations = disquiet(&self.stage.world);
             let (is_late, is_busy) = (now.since(began) >= within, self.stage.is_busy());
             if is_late || violations.is_empty() && !is_busy {
-                violations.extend(self.stage.world.observer.0.missing(&self.stage.world));
+                violations.extend(self.stage.unsettled());
             }
             let since = *quiet_since.get_or_insert(now);
             if !violations.is_empty() && is_late {
@@ -433,7 +437,8 @@ impl<'a> Player<'a> {
             } else if now.since(since) >= stay {
                 return (Some(since.since(began)), violations);
             }
-            self.stage.run_for(check_every);
+            self.try_other_keys();
+            self.run_to(now.since(Instant::ZERO) + check_every);
         }
     }
 

@@ -1,9 +1,10 @@
 //! Plays the procedures of `docs/operations.md` as an operator would: rolling restarts, and changes of the voters.
 
-use super::{Player, ProcessState};
-use crate::node::Phase;
-use crate::sim::check::{CheckedWorld, is_ready};
-use crate::sim::swarm::script::build_options;
+use super::{PlannedHost, Player, ProcessState};
+use crate::node::{Handover, Node, Phase};
+use crate::sim::check::CheckedWorld;
+use crate::sim::swarm::script::{build_options, time};
+use crate::sim::swarm::stage::tagged_voters;
 use crate::sim::{Build, HostId};
 use crate::time::{Instant, Span};
 
@@ -11,6 +12,8 @@ use crate::time::{Instant, Span};
 const PATIENCE_INTERVALS: u32 = 40;
 /// An operator looks this often in a probe interval whether the wait is over.
 const LOOKS_PER_INTERVAL: u32 = 10;
+/// The time that a node gets to hand its keys over.
+const HANDOVER_WITHIN: Span = Span::secs(2);
 
 impl Player<'_> {
     /// Lets time pass until `holds` returns true. All later steps are delayed as much. Returns `None` if the operator has
@@ -26,6 +29,7 @@ impl Player<'_> {
     }
 
     fn wait(&mut self, span: Span) {
+        self.try_other_keys();
         self.delay = self.delay + span;
         self.run_to(self.stage.world.now().since(Instant::ZERO) + span);
     }
@@ -33,12 +37,15 @@ impl Player<'_> {
     /// Returns whether all hosts that should run have a node that is ready.
     fn are_all_ready(&self) -> bool {
         let mut running = self.hosts.values().filter(|host| host.state != ProcessState::Down);
-        running.all(|host| self.stage.world.node(host.id).is_some_and(is_ready))
+        running.all(|host| self.stage.world.node(host.id).is_some_and(Node::is_ready))
     }
 
-    /// Lets a node leave, and waits until it has.
+    /// Stops a node as the agent does: it hands its keys over, and leaves.
     fn stop(&mut self, number: u32) -> Option<HostId> {
-        let host = self.host(number)?;
+        let host = self.host_if(number, &[ProcessState::Up])?;
+        self.stage.world.hand_over(host, HANDOVER_WITHIN);
+        self.script.push_command(&format!("hand-over n{number} {}", time(HANDOVER_WITHIN)));
+        self.wait_until(|world| world.node(host).and_then(Node::handover) != Some(Handover::Running));
         self.leave(number)?;
         self.wait_until(|world| world.node(host).is_none_or(|node| node.phase() == Phase::Left));
         Some(host)
@@ -47,7 +54,7 @@ impl Player<'_> {
     /// Waits until a new process is ready, and until it votes if it is a voter.
     fn await_start(&mut self, number: u32) -> Option<()> {
         let host = self.host(number)?;
-        self.wait_until(|world| world.node(host).is_some_and(is_ready))?;
+        self.wait_until(|world| world.node(host).is_some_and(Node::is_ready))?;
         if let Some((_, ttl)) = self.features.fence.filter(|_| self.voters.contains(&number)) {
             self.wait(ttl * 2);
         }
@@ -67,12 +74,41 @@ impl Player<'_> {
         Some(())
     }
 
+    /// Returns whether the manual allows a change of the voters: all of them run, all agents can reload their
+    /// configuration, and none is of an older version.
+    fn may_change_voters(&self) -> bool {
+        let is_new = |node: &Node| node.params().newest_protocol == Build::default().protocol();
+        let may_reload = |(number, host): (&u32, &PlannedHost)| match host.state {
+            ProcessState::Up => self.stage.world.node(host.id).is_some_and(is_new),
+            ProcessState::Hindered => false,
+            ProcessState::Down => !self.voters.contains(number),
+        };
+        self.features.fence.is_some() && self.are_all_ready() && self.hosts.iter().all(may_reload)
+    }
+
+    fn declare_voters(&mut self, count: u32) {
+        self.declared_voters = count;
+        self.stage.declare_voters(&tagged_voters(count).expect("there is a voter"));
+        self.script.push_command(&format!("voters {count}"));
+    }
+
     pub(super) fn add_voter(&mut self, number: u32) -> Option<()> {
+        (self.may_change_voters() && self.features.build_of(number).protocol() == Build::default().protocol())
+            .then_some(())?;
+        self.voters.insert(number);
         self.start(number, number);
-        self.await_start(number)
+        self.await_start(number);
+        self.declare_voters(self.voters.len() as u32);
+        Some(())
     }
 
     pub(super) fn remove_voter(&mut self, number: u32) -> Option<()> {
-        self.roll(number, false)
+        let (_, ttl) = self.features.fence?;
+        (self.may_change_voters() && self.voters.len() > 2 && self.voters.remove(&number)).then_some(())?;
+        self.declare_voters(self.voters.len() as u32);
+        self.retired.insert(number);
+        self.stop(number);
+        self.wait(ttl * 2);
+        Some(())
     }
 }

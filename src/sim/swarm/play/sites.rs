@@ -38,9 +38,10 @@ impl Player<'_> {
     }
 
     pub(super) fn remove_zone(&mut self, by: u32, zone: u8) -> Option<()> {
-        let _zone = zone_name(Some(zone));
-        let removed = self.hosts_in(zone).into_iter().filter_map(|number| self.remove(by, number)).count();
-        (removed > 0).then_some(())
+        let (host, zone) = (self.host_if(by, &[ProcessState::Up])?, zone_name(Some(zone)));
+        self.stage.world.remove_zone(host, &zone).ok()?;
+        self.script.push_command(&format!("remove-zone n{by} {zone}"));
+        Some(())
     }
 
     /// Starts another cluster of two nodes, one of which has the address of a host that is down. To give an address as a
