@@ -108,6 +108,7 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
     row("deliveries", rumors.received.to_string(), "");
     row("repeated deliveries", rumors.repeated.to_string(), "0");
     row("missing deliveries", rumors.missing.to_string(), "0");
+    row("of these: publisher ended, subscriber away for the retention", rumors.missing_after_retention.to_string(), "");
     row("reports of a loss that did not happen", rumors.false_losses.to_string(), "0");
     row("other reports of a loss", rumors.losses.to_string(), "");
     if !args.older.is_empty() {
@@ -171,7 +172,7 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
         json!({
             "published": rumors.published, "untold": rumors.unsent, "received": rumors.received, "repeated": rumors.repeated,
             "missing": rumors.missing, "false_losses": rumors.false_losses, "unread": rumors.unread,
-            "losses": rumors.losses, "at_older": rumors.at_older,
+            "missing_after_retention": rumors.missing_after_retention, "losses": rumors.losses, "at_older": rumors.at_older,
         }),
     );
     report.key("features", names);

@@ -12,6 +12,10 @@ pub const SENT_WITHIN: Duration = Duration::from_secs(3);
 /// How long a subscriber may take to receive a rumor, or a report of its loss. Time during which the subscriber is
 /// paused or the network is cut does not count.
 pub const DELIVERED_WITHIN: Duration = Duration::from_secs(20);
+/// The same after a cut. Zones compare their rumors only every ten seconds, so the repair may take several such rounds.
+const REPAIRED_WITHIN: Duration = Duration::from_secs(30);
+/// A subscriber that met no holder of a rumor for this long while the rumor was retained was away for the whole time.
+const GLIMPSE: Duration = Duration::from_secs(5);
 /// A subscriber must receive every rumor that is published at least this long after it has subscribed. It may miss
 /// earlier ones.
 const SUBSCRIBED_BEFORE: Duration = Duration::from_secs(1);
@@ -67,6 +71,9 @@ pub struct Verdict {
     pub repeated: u64,
     /// How many deliveries are missing: the subscriber received neither the rumor nor a report of its loss.
     pub missing: u64,
+    /// How many of the missing deliveries are of a publisher that has ended, to a subscriber that was away for as long
+    /// as the rumor was retained.
+    pub missing_after_retention: u64,
     /// How many losses were reported wrongly, because the rumor had been received, was older than the subscription, had
     /// never been published, or was still held by its publisher.
     pub false_losses: u64,
@@ -169,7 +176,7 @@ impl Ledger {
         running.all(|(instance, subscriber)| {
             self.published.iter().all(|(rumor, publication)| {
                 !subscriber.lacks(*rumor, publication, instance)
-                    || !self.is_due(subscriber, *rumor, publication, now + DELIVERED_WITHIN)
+                    || !self.is_due(subscriber, *rumor, publication, now + REPAIRED_WITHIN)
             })
         })
     }
@@ -200,10 +207,17 @@ impl Ledger {
                 if subscriber.is_older {
                     verdict.at_older += 1;
                 } else {
+                    let is_late = self.subscribers[*by].presence.has_ended()
+                        && !self.met_a_holder(subscriber, *rumor, publication, *at + self.retention, GLIMPSE);
                     verdict.missing += 1;
-                    verdict.example(format_args!(
-                        "instance {instance} lacks {rumor:08x?}, which instance {by} published after {at:.1?}"
-                    ));
+                    verdict.missing_after_retention += u64::from(is_late);
+                    // The rarer kind must find room among the examples.
+                    if !is_late || verdict.missing_after_retention <= 2 {
+                        let when = if is_late { "; it was away for the whole retention" } else { "" };
+                        verdict.example(format_args!(
+                            "instance {instance} lacks {rumor:08x?}, which instance {by} published after {at:.1?}{when}"
+                        ));
+                    }
                 }
             }
             for (rumor, at) in &subscriber.lost {
@@ -228,17 +242,24 @@ impl Ledger {
         let is_plain = self.was_sent(by, at)
             && self.network.ran_throughout(at, now)
             && subscriber.presence.running_time(at, now) >= DELIVERED_WITHIN;
-        is_plain || self.met_a_holder(subscriber, rumor, publication, now)
+        is_plain || self.met_a_holder(subscriber, rumor, publication, now, REPAIRED_WITHIN)
     }
 
-    /// Whether the subscriber and an agent that had the rumor ran together for [`DELIVERED_WITHIN`] before `until`, with
+    /// Whether the subscriber and an agent that had the rumor ran together for `length` before `until`, with
     /// the network whole.
-    fn met_a_holder(&self, subscriber: &Subscriber, rumor: Rumor, publication: &Publication, until: Duration) -> bool {
+    fn met_a_holder(
+        &self,
+        subscriber: &Subscriber,
+        rumor: Rumor,
+        publication: &Publication,
+        until: Duration,
+        length: Duration,
+    ) -> bool {
         self.subscribers.iter().enumerate().filter(|(_, holder)| !holder.is_older).any(|(instance, holder)| {
             let received = holder.received.get(&rumor).map(|(_, at)| *at);
             let since = if instance == publication.by { Some(publication.at) } else { received };
             let all = [&subscriber.presence, &holder.presence, &self.network];
-            since.is_some_and(|since| ran_together(&all, since, until, DELIVERED_WITHIN))
+            since.is_some_and(|since| ran_together(&all, since, until, length))
         })
     }
 
@@ -258,7 +279,7 @@ impl Ledger {
         {
             return Some("it was sent, and the others still retained it");
         }
-        let met = self.met_a_holder(subscriber, rumor, publication, at.min(retained_until));
+        let met = self.met_a_holder(subscriber, rumor, publication, at.min(retained_until), DELIVERED_WITHIN);
         met.then_some("it could have fetched it from another agent")
     }
 }
@@ -392,6 +413,14 @@ mod tests {
             let mut ledger = cut_until(healed);
             ledger.lost(1, 7, (1, 1), s(75));
             assert_eq!(faults(&ledger), (0, 0, false_losses), "healed after {healed} s");
+        }
+    }
+
+    #[test]
+    fn rumors_missed_for_the_whole_retention_are_told_apart() {
+        for (healed, late) in [(65, 0), (66, 1)] {
+            let verdict = cut_until(healed).verdict(s(100));
+            assert_eq!((verdict.missing, verdict.missing_after_retention), (1, late), "healed after {healed} s");
         }
     }
 
