@@ -86,6 +86,7 @@ impl Requests {
             let key = format!("{KEPT}{}", self.kept.len());
             let request = json!({ "cmd": "set", "key": key, "value": key });
             if let Some((written, _)) = self.ask("set a lasting key", &request, fleet, record)? {
+                record.note(format_args!("instance {} writes {key}", written.0));
                 self.kept.push((key, written));
             }
         }
