@@ -14,7 +14,6 @@ mod support;
 
 use std::hint::black_box;
 use std::process::Command;
-use std::sync::LazyLock;
 
 use bruit::wire::{Binding, Kind};
 use bruit::{Class, Counters, Input, Order, Publication, Rng, SharedValue, Span, Topic, Transmit};
@@ -68,15 +67,16 @@ const COMPILER: &str = "rustc 1.95.0";
 /// How far a count may lie above the measured one, in percent.
 const TOLERANCE: u64 = 3;
 
-static IS_COMPILER_OF_COUNTS: LazyLock<bool> = LazyLock::new(|| {
+/// Panics unless the compiler is the one that made the counts.
+fn demand_compiler() {
     let version = Command::new("rustc").arg("--version").output().map(|out| out.stdout).unwrap_or_default();
     let version = String::from_utf8_lossy(&version);
-    let is_same = version.starts_with(COMPILER);
-    if !is_same {
-        eprintln!("limits skipped: they were measured with {COMPILER}, and this is {}", version.trim());
-    }
-    is_same
-});
+    assert!(
+        version.starts_with(COMPILER),
+        "the limits hold only for {COMPILER}, and this is {}: `.ci/run instructions` selects that compiler",
+        version.trim()
+    );
+}
 
 /// Returns the configuration of a path that may take few more instructions than `measured`.
 fn near(measured: u64) -> LibraryBenchmarkConfig {
@@ -84,11 +84,10 @@ fn near(measured: u64) -> LibraryBenchmarkConfig {
 }
 
 fn limited(measured: u64, entry: EntryPoint) -> LibraryBenchmarkConfig {
+    demand_compiler();
     let mut callgrind = Callgrind::with_args(["--cache-sim=no"]);
     callgrind.entry_point(entry).format([EventKind::Ir]);
-    if *IS_COMPILER_OF_COUNTS {
-        callgrind.hard_limits([(EventKind::Ir, measured + measured * TOLERANCE / 100)]);
-    }
+    callgrind.hard_limits([(EventKind::Ir, measured + measured * TOLERANCE / 100)]);
     let mut config = LibraryBenchmarkConfig::default();
     config.tool(callgrind);
     config

@@ -1,0 +1,185 @@
+"""Compares the present command with those of released commits, and runs their agents in one cluster.
+
+Usage: agents.py PRESENT RELEASED...   (paths of programs; `.ci/released` builds them)
+
+All agents listen on loopback. Each step waits for a condition, and fails only after PATIENCE seconds.
+"""
+
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+
+PATIENCE = 120
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("BRUIT_")}
+# These commands only read. Their JSON must keep every key that a release had.
+QUESTIONS = [["members"], ["info"], ["stat"], ["keys"], ["views"], ["get", "color"], ["zones"], ["tags"]]
+# A configuration as the manual of the first release shows it.
+CONFIGURATION = """\
+cluster = "orders"
+zone = "eu-west"
+tags = { role = "db", rack = "7" }
+profile = "lan"
+leave_on_term = false
+
+[protocol]
+probe_interval = "500ms"
+
+[limits]
+members = 4096
+
+[net]
+spin = "20us"
+"""
+
+
+def run(program, *args):
+    """Runs a command that must succeed, and returns its output."""
+    done = subprocess.run([program, *args], capture_output=True, text=True, env=ENVIRONMENT, timeout=PATIENCE + 10)
+    assert done.returncode == 0, f"{program} {' '.join(args)}: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def until(what, condition):
+    end = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < end, f"{what}: not within {PATIENCE} s"
+        time.sleep(0.05)
+
+
+def keeps(what, released, present):
+    """Asserts that the present set has everything that the released one has."""
+    assert released, f"{what}: nothing was found to compare"
+    assert released <= present, f"{what}: the present command lacks {sorted(released - present)}"
+
+
+def usage(program, *command):
+    """Returns every command and every flag that the help names."""
+    text = run(program, *command, "-h")
+    found = {" ".join(command)}
+    found |= {" ".join([*command, flag]) for flag in re.findall(r"^ +(?:-\w, )?(--[\w-]+)", text, re.M)}
+    commands = text.partition("Commands:\n")[2].partition("\n\n")[0]
+    for name in re.findall(r"^  ([a-z][\w-]*)", commands, re.M):
+        if name != "help":
+            found |= usage(program, *command, name)
+    return found
+
+
+def paths(value, prefix=""):
+    """Returns the path of every key in a JSON document. The items of a list share one path."""
+    if isinstance(value, dict):
+        return {path for key, inner in value.items() for path in paths(inner, f"{prefix}.{key}") | {f"{prefix}.{key}"}}
+    if isinstance(value, list):
+        return {path for inner in value for path in paths(inner, prefix)}
+    return set()
+
+
+def free_port(kind):
+    with socket.socket(type=kind) as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+@contextlib.contextmanager
+def process(*command, **options):
+    child = subprocess.Popen(command, env=ENVIRONMENT, stdin=subprocess.DEVNULL, **options)
+    try:
+        yield child
+    finally:
+        child.kill()
+        child.wait()
+
+
+class Agent:
+    """A running agent, which ends with `stack`."""
+
+    def __init__(self, stack, folder, program, name, *args):
+        self.program, self.name, self.control = program, name, f"{folder}/{name}.sock"
+        self.address = f"127.0.0.1:{free_port(socket.SOCK_DGRAM)}"
+        self.http = f"127.0.0.1:{free_port(socket.SOCK_STREAM)}" if "agent --http" in USAGE[program] else None
+        command = [program, "agent", "--name", name, "--bind", self.address, "--control", self.control, *args]
+        command += ["--config", f"{folder}/bruit.toml"] + (["--http", self.http] if self.http else [])
+        stack.enter_context(process(*command))
+        until(f"the socket of {name}", lambda: os.path.exists(self.control))
+
+    def ask(self, *args, client=None):
+        return run(client or self.program, *args, "--control", self.control)
+
+    def get(self, path):
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        return direct.open(f"http://{self.http}{path}", timeout=PATIENCE).read().decode()
+
+    def metrics(self):
+        return set(re.findall(r"^bruit_\w+", self.get("/metrics"), re.M))
+
+
+def start_cluster(stack, folder, programs, label, *args):
+    """Starts an agent of each program. The first one is the seed."""
+    agents = [Agent(stack, folder, programs[0], f"{label}0", *args)]
+    for nth, program in enumerate(programs[1:], 1):
+        agents.append(Agent(stack, folder, program, f"{label}{nth}", "--join", agents[0].address, *args))
+    for agent in agents:
+        agent.ask("wait", "--members", str(len(agents)), "--timeout", f"{PATIENCE}s")
+    return agents
+
+
+def exchange(agents):
+    """Each agent writes a key and publishes a rumor, and all others get both."""
+    for writer in agents:
+        writer.ask("set", "color", writer.name, "--wait", "100%", "--timeout", f"{PATIENCE}s")
+        for reader in agents:
+            assert json.loads(reader.ask("get", "color", "--json"))["value"] == writer.name, (writer.name, reader.name)
+            if reader is writer:
+                continue
+            listen = ["subscribe", "news", "--count", "1", "--timeout", f"{PATIENCE}s", "--json"]
+            with process(reader.program, *listen, "--control", reader.control, stdout=subprocess.PIPE) as listener:
+                listener.stdout.readline()
+                writer.ask("publish", "news", f"for {reader.name}", "--class", "urgent")
+                assert f"for {reader.name}".encode() in listener.stdout.read(), (writer.name, reader.name)
+
+
+def compare(released, present):
+    """The present agent answers the released client, and its answers have all that the released agent's have."""
+    for question in QUESTIONS:
+        if question[0] in USAGE[released.program]:
+            expected = paths(json.loads(released.ask(*question, "--json")))
+            for client in (released.program, present.program):
+                keeps(question[0], expected, paths(json.loads(present.ask(*question, "--json", client=client))))
+    if released.http:
+        keeps("metrics", released.metrics(), present.metrics())
+        keeps("status", set(json.loads(released.get("/status.json"))), set(json.loads(present.get("/status.json"))))
+        for route in ("/", "/healthz", "/readyz"):
+            assert present.get(route), route
+
+
+def settings(program):
+    return {setting["key"] for setting in json.loads(run(program, "config", "check", "--json"))["keys"]}
+
+
+PRESENT, *RELEASED = sys.argv[1:]
+USAGE = {program: usage(program) for program in sys.argv[1:]}
+with tempfile.TemporaryDirectory() as folder:
+    with open(f"{folder}/bruit.toml", "w", encoding="utf-8") as file:
+        file.write(CONFIGURATION)
+    for program in RELEASED:
+        keeps("commands and flags", USAGE[program], USAGE[PRESENT])
+        keeps("settings", settings(program), settings(PRESENT))
+    # A released agent joins the present one, and the present one joins a released one.
+    for label, programs in (("new-seed", [PRESENT, *RELEASED]), ("old-seed", [*RELEASED, PRESENT])):
+        with contextlib.ExitStack() as stack:
+            agents = start_cluster(stack, folder, programs, label)
+            exchange(agents)
+            present = agents.pop(programs.index(PRESENT))
+            for agent in agents:
+                compare(agent, present)
+    for nth, program in enumerate(program for program in RELEASED if "keygen" in USAGE[program]):
+        with contextlib.ExitStack() as stack:
+            run(program, "keygen", f"{folder}/{nth}.key")
+            exchange(start_cluster(stack, folder, [program, PRESENT], f"sealed{nth}-", "--key-file", f"{folder}/{nth}.key"))
+print(f"the agents, commands, settings, JSON keys and metrics of {len(RELEASED)} released commits work with the present ones")
