@@ -68,6 +68,9 @@ impl Node {
             if let Some(fences) = &mut self.fences {
                 fences.on_change(&mut self.cx, &self.members, change);
             }
+            if let MembershipChange::Up { was_up: false, .. } = change {
+                self.rumors.hasten_ends(&mut self.cx, &self.members);
+            }
             if self.cx.division.only_rumors {
                 self.report_to_rumors(change);
                 continue;

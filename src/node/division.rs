@@ -102,7 +102,11 @@ const fn is_about_rumors(message: &Message) -> bool {
             | Message::RumorFeedback { .. }
             | Message::RumorSync
             | Message::RumorPage { .. }
-            | Message::Extension { content: ExtensionMessage::RumorStartRequest(_) | ExtensionMessage::RumorStart(_) }
+            | Message::Extension {
+                content: ExtensionMessage::RumorStartRequest(_)
+                    | ExtensionMessage::RumorStart(_)
+                    | ExtensionMessage::RumorEnds(_)
+            }
     )
 }
 

@@ -4,6 +4,7 @@
 mod alone;
 mod before_join;
 mod busy;
+mod ends;
 mod histories;
 mod lost;
 mod order;

@@ -8,6 +8,7 @@
 
 pub mod loops;
 pub mod padding;
+pub mod rumor_ends;
 pub mod rumor_start;
 pub mod seating;
 pub mod seating_vote;
@@ -128,6 +129,8 @@ extensions! {
     66 RumorStartRequest(&'a rumor_start::RawRumorStartRequest) sent as rumor_start::StartRequest = "rumor_start_request",
     /// The sequence number up to which the rumors of an origin are older than the membership of the receiver.
     67 RumorStart(&'a rumor_start::RawRumorStart) sent as rumor_start::RawRumorStart = "rumor_start",
+    /// The last rumors of origins that have died, left or restarted.
+    68 RumorEnds(&'a [rumor_ends::RawRumorEnd]) sent as rumor_ends::NextEnds = "rumor_ends",
 }
 
 impl ExtensionKind {
@@ -188,8 +191,9 @@ impl Node {
     /// Does the work of [`Self::on_extensions`] on a rumor loop, which handles only the sections about rumors.
     pub(super) fn on_rumor_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
         for section in sections.extensions() {
-            let is_about_rumors =
-                |kind: &ExtensionKind| matches!(kind, ExtensionKind::RumorStartRequest | ExtensionKind::RumorStart);
+            let is_about_rumors = |kind: &ExtensionKind| {
+                matches!(kind, ExtensionKind::RumorStartRequest | ExtensionKind::RumorStart | ExtensionKind::RumorEnds)
+            };
             if let Some(kind) =
                 ExtensionKind::from_code(section.code).filter(|kind| is_about_rumors(kind) && self.knows(*kind))
             {

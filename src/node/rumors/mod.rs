@@ -14,6 +14,7 @@
 //! - `repair`: compares digests, requests missing rumors, and finally gives them up.
 //! - `supply`: writes the requests for missing rumors, and answers those of other members.
 //! - `settling`: adds origins to the fingerprint once none of their rumors is missing, and forgets departed ones.
+//! - `ends`: tells members that were away for long how many rumors departed origins had published.
 //! - `sync`: compares the rumors of all origins with a peer whose fingerprint differs, page by page (a walk).
 //! - `start`: finds out where the rumors of each origin begin for a node that has just joined.
 //! - `before_join`: finds out whether rumors that are found missing later were published before this node joined.
@@ -25,6 +26,7 @@ mod before_join;
 mod deliver;
 mod digests;
 mod eager_push;
+mod ends;
 mod evict;
 mod gossip;
 mod lone;
@@ -90,6 +92,7 @@ pub(super) struct Rumors {
     pub subscriptions: Subscriptions,
     pub origins: Origins,
     forgotten: ForgottenOrigins,
+    end_rounds: ends::EndRounds,
     pub store: RumorStore,
     /// For each origin, the time of the next check whether rumors of it are missing. The keys are the slots of the
     /// origins.
@@ -117,6 +120,7 @@ impl Rumors {
             subscriptions: Subscriptions::new(limits.topics as usize),
             origins: Origins::new(origins, limits.rumor_window as usize),
             forgotten: ForgottenOrigins::new(origins),
+            end_rounds: ends::EndRounds::default(),
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
             digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),

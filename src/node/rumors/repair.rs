@@ -322,8 +322,9 @@ impl Rumors {
             let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
             self.check_origin(cx, members, origin, &mut drawn);
         }
+        self.send_due_ends(cx, members);
         let next_check = self.next_checks.first().map(|(due, _)| due);
-        if let Some(due) = [next_check, self.next_settling(members)].into_iter().flatten().min() {
+        if let Some(due) = [next_check, self.next_settling(members), self.end_rounds.due].into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
             // datagrams.
             let together = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;

@@ -78,15 +78,14 @@ impl Rumors {
         }
         let forgotten_at = record.last_published + cx.params.rumor_retention * 2;
         self.set_in_fingerprint(now, origin, 0);
+        self.remember_end(cx, origin);
         if now < forgotten_at {
             return Some(forgotten_at);
         }
         self.evict_expired(cx, members);
-        let record = self.origins.get(origin);
-        if record.retained > 0 {
+        if self.origins.get(origin).retained > 0 {
             return Some(now + cx.params.rumor_retention);
         }
-        self.forgotten.remember(record.id, record.boot, record.window.complete());
         self.digest_queue.remove(origin);
         self.origins.remove(origin);
         cx.counters.origins_forgotten += 1;
