@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
+use bruit::extensions::rumor_ends::RawRumorEnd;
+use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::seal::{Key, Keyring, SealDrops, Sealing};
 use bruit::wire::{
     Binding, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus,
-    StatePoint, StateWant,
+    StatePoint, StateWant, Writer,
 };
 use bruit::{
     BootId, Class, ClusterKey, Config, Counters, Event, Identity, Incarnation, Input, Instant, Limits, Name, Node,
@@ -216,7 +218,8 @@ impl Stage {
             }),
             18..=19 => self.operator_writes(u)?,
             20 => self.operator_asks(u)?,
-            21..=22 => {
+            21 => self.somebody_bounds_rumors(u)?,
+            22 => {
                 let page = self.page_of_somebody(u)?;
                 let envelope = self.envelope(*u.choose(&CAST[1..])?, Some(CAST[0].boot), u.arbitrary()?);
                 self.say(&envelope, &[page]);
@@ -266,6 +269,29 @@ impl Stage {
         let owner = u.choose(&CAST)?.id();
         let life = self.node.member(owner).map_or(1, |member| member.incarnation.life().max(1));
         generate::state_page(u, owner, life)
+    }
+
+    /// Asks or tells the node where the rumors of an origin begin or end.
+    fn somebody_bounds_rumors(&mut self, u: &mut Unstructured<'_>) -> Result<()> {
+        let origin = u.choose(&CAST)?;
+        let boot = if u.arbitrary()? { origin.boot.tag() } else { u.int_in_range(0..=3)? };
+        let sequence = if u.ratio(7, 8)? { u.int_in_range(0..=200)? } else { u.arbitrary()? };
+        let ago =
+            Span::millis(if u.ratio(7, 8)? { u.int_in_range(0..=200_000)? } else { u.arbitrary::<u32>()?.into() });
+        let envelope = self.envelope(*u.choose(&CAST[1..])?, Some(CAST[0].boot), u.arbitrary()?);
+        let mut bytes = vec![0; self.node.params().max_datagram()];
+        let max = bytes.len();
+        let mut writer = Writer::new(&mut bytes, max, &envelope.header()).expect("room for a header");
+        let request = RawRumorStartRequest::new(origin.id(), boot, ago);
+        let end = RawRumorEnd::new(RumorId { origin: origin.id(), boot, sequence }, ago);
+        assert!(match u.int_in_range(0..=2)? {
+            0 => request.write(&mut writer),
+            1 => request.answer(sequence).write(&mut writer),
+            _ => RawRumorEnd::write(&mut writer, [end].into_iter()) == 1,
+        });
+        let len = writer.finish(&envelope.binding());
+        self.deliver(&envelope, &bytes[..len]);
+        Ok(())
     }
 
     /// Sends the node a datagram with random records from a random actor.

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use bruit::extensions::rumor_ends::RawRumorEnd;
 use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::extensions::seating::{Seating, SeatingSection, Seats};
 use bruit::extensions::seating_vote::RawSeatingVote;
@@ -137,6 +138,8 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let request = RawRumorStartRequest::new(origin.id, origin.boot.tag(), ago);
         let answer = request.answer(dice.next_u64() >> (16 + dice.below(48)));
         let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { answer.write(&mut writer) };
+        let last = bruit::RumorId { origin: origin.id, boot: dice.below(4), sequence: 1 + u64::from(dice.below(99)) };
+        let _ = RawRumorEnd::write(&mut writer, [RawRumorEnd::new(last, ago)].into_iter());
     }
     let sections_at = if intro { bruit::wire::OVERHEAD_INTRO } else { bruit::wire::OVERHEAD } - 8;
     let len = writer.finish(&binding);
