@@ -1,5 +1,4 @@
-//! Compiles C programs with the header and the static library, and runs them. Without a C compiler, the tests say so and
-//! pass.
+//! Compiles C programs with the header and the static library, and runs them.
 
 #![allow(non_camel_case_types, reason = "these are the names in C")]
 #![allow(dead_code, reason = "one test needs a part of two modules")]
@@ -20,8 +19,8 @@ use engine::{Order, Profile, Topic};
 /// The time limit for each step. Nothing comes close to it.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Compiles a program from files of this package, with all warnings. Returns `None` if there is no C compiler.
-fn compile(name: &str, sources: &[&str], libraries: &[&str]) -> Option<PathBuf> {
+/// Compiles a program from files of this package, with all warnings.
+fn compile(name: &str, sources: &[&str], libraries: &[&str]) -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".to_owned());
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
@@ -32,15 +31,9 @@ fn compile(name: &str, sources: &[&str], libraries: &[&str]) -> Option<PathBuf> 
     command.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-pedantic", "-g", "-I"]).arg(package.join("include"));
     command.args(sources.iter().map(|source| package.join(source))).arg("-o").arg(&program);
     command.args([format!("-L{built}"), format!("-Wl,-rpath,{built}")]).args(libraries);
-    let compiled = match command.output() {
-        Ok(compiled) => compiled,
-        Err(error) => {
-            println!("skipped: {compiler} does not run here: {error}");
-            return None;
-        }
-    };
+    let compiled = command.output().unwrap_or_else(|error| panic!("the C compiler {compiler} does not run: {error}"));
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
-    Some(program)
+    program
 }
 
 /// Runs a program, which must succeed. Returns the text that it has printed.
@@ -53,13 +46,13 @@ fn run(program: &Path, args: &[&str]) -> String {
 
 #[test]
 fn two_nodes_exchange_messages_and_keys() {
-    let Some(program) = compile("node", &["tests/node.c"], &["-lbruit"]) else { return };
+    let program = compile("node", &["tests/node.c"], &["-lbruit"]);
     run(&program, &[]);
 }
 
 #[test]
 fn cores_without_sockets_form_a_cluster() {
-    let Some(program) = compile("core", &["tests/core.c"], &["-lbruit"]) else { return };
+    let program = compile("core", &["tests/core.c"], &["-lbruit"]);
     run(&program, &[]);
 }
 
@@ -74,7 +67,7 @@ fn the_loop_of_a_program_can_be_compiled() {
 fn a_program_joins_publishes_and_hears_a_death() {
     let counted = "-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=posix_memalign";
     let libraries = [counted, "-Wl,--wrap=bruit_start,--wrap=bruit_free", "-l:libbruit.a", "-lm", "-pthread", "-ldl"];
-    let Some(program) = compile("join", &["examples/join.c", "tests/allocations.c"], &libraries) else { return };
+    let program = compile("join", &["examples/join.c", "tests/allocations.c"], &libraries);
     let bind = "127.0.0.1:0".parse().expect("an address");
     let seed = Builder::new("seed").expect("a name").profile(Profile::Local).bind(bind).start().expect("a free port");
     assert!(seed.wait_joined(PATIENCE));

@@ -441,7 +441,7 @@ mod tests {
             // Only this thread gets a new network, in which the longest packet has 1,000 bytes.
             let has_network = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).is_ok();
             if !has_network || !ip("link set lo up mtu 1000") {
-                println!("skipped: needs root and `ip`");
+                crate::net::not_run::not_run("needs root and `ip`");
                 return;
             }
             let (from, to, mut io, mut calls) = (port(), port(), IoCounters::default(), Calls::Segments);

@@ -44,6 +44,9 @@ mod last_heard;
 mod leaving;
 mod loop_group;
 mod loops;
+#[cfg(all(test, unix))]
+#[path = "../../tests/common/not_run.rs"]
+mod not_run;
 mod options;
 mod payloads;
 mod publications;

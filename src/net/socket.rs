@@ -157,7 +157,7 @@ mod tests {
         let first_free = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
         let first_free: u16 = first_free.ok().and_then(|text| text.trim().parse().ok()).unwrap_or(1_024);
         if first_free < 2 {
-            println!("skipped: here everybody may listen on every port");
+            crate::net::not_run::not_run("here everybody may listen on every port");
             return;
         }
         let at = format!("127.0.0.1:{}", first_free - 1);

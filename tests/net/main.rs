@@ -7,6 +7,8 @@ mod handle;
 mod hosts;
 mod incoming;
 mod networks;
+#[path = "../common/not_run.rs"]
+mod not_run;
 mod printing;
 mod rounds;
 mod rumors;

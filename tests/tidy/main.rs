@@ -2,6 +2,8 @@
 //! sentences must begin with their subject.
 
 mod mutations;
+#[path = "../common/not_run.rs"]
+mod not_run;
 mod plan_docs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,9 +182,9 @@ fn folders_use_what_the_map_permits() {
 fn committed_files_are_small() {
     const BYTES_MAX: u64 = 200_000;
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let Ok(listed) = Command::new("git").args(["ls-files", "-z"]).current_dir(root).output() else {
-        println!("skipped: there is no git here");
-        return;
+    let listed = Command::new("git").args(["ls-files", "-z"]).current_dir(root).output();
+    let Some(listed) = listed.ok().filter(|listed| listed.status.success()) else {
+        return not_run::not_run("there is no git here, or this is no checkout");
     };
     let names = String::from_utf8(listed.stdout).expect("file names of this project are text");
     for name in names.split_terminator('\0') {

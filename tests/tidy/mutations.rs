@@ -21,7 +21,7 @@ fn patches() -> Vec<PathBuf> {
 #[test]
 fn each_patch_applies() {
     if Command::new("git").arg("--version").stdout(Stdio::null()).status().is_err() {
-        println!("skipped: there is no git here");
+        crate::not_run::not_run("there is no git here");
         return;
     }
     for patch in patches() {

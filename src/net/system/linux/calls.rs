@@ -427,7 +427,7 @@ mod tests {
             command
         };
         if !unshare().arg("true").output().is_ok_and(|tried| tried.status.success()) {
-            println!("skipped: no time namespaces here, or not for this user");
+            crate::net::not_run::not_run("no time namespaces here, or not for this user");
             return;
         }
         let this = std::env::current_exe().expect("the path of this program");

@@ -70,7 +70,29 @@ pub fn admit(place: &Place, request: &Request) -> Result<(), Failure> {
             place.keep(RESERVE);
             return Ok(());
         }
-        _ => return Ok(()),
+        Request::Members {}
+        | Request::Zones {}
+        | Request::Info {}
+        | Request::Stat {}
+        | Request::Status {}
+        | Request::Publish(_)
+        | Request::Join { .. }
+        | Request::Remove { .. }
+        | Request::RemoveZone { .. }
+        | Request::Tags { .. }
+        | Request::Set(_)
+        | Request::Get(_)
+        | Request::Unset(_)
+        | Request::Keys(_)
+        | Request::Agg(_)
+        | Request::Estimate(_)
+        | Request::Contribute(_)
+        | Request::Withdraw(_)
+        | Request::Conflicts {}
+        | Request::Keyring {}
+        | Request::UseKey { .. }
+        | Request::RemoveKey { .. }
+        | Request::ReloadKeys {} => return Ok(()),
     };
     if place.keep(pool) || is_load_test && place.keep(RESERVE) {
         return Ok(());

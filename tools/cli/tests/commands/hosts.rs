@@ -4,7 +4,7 @@
 //! and send no datagram to other networks. Without root, `ip` or `nft`, a test prints a notice and passes.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -38,11 +38,6 @@ fn ip(args: &[&str]) -> Result<(), String> {
     done(Command::new("ip").args(args))
 }
 
-/// Reports a skipped test. It writes to standard error directly, since the test harness hides what passed tests print.
-fn skipped(test: &str, why: &str) {
-    let _ = writeln!(std::io::stderr(), "SKIPPED {test}: {why}");
-}
-
 impl Hosts {
     /// Creates hosts that are not connected yet. Returns `None` if the test does not run as root, or if `ip` or the
     /// bridges of the kernel are not available.
@@ -51,7 +46,7 @@ impl Hosts {
         let nth = NETWORKS.fetch_add(1, Ordering::Relaxed);
         let mut network = Self { name: format!("bh{}-{nth}-", std::process::id()), dir: scratch(test), spaces: vec![] };
         if let Err(why) = network.build(hosts) {
-            skipped(test, &format!("it needs root and iproute2 to make network namespaces ({why})"));
+            crate::not_run::not_run(&format!("it needs root and iproute2 to make network namespaces ({why})"));
             return None;
         }
         Some(network)
@@ -418,7 +413,7 @@ fn self_seeded_agents_found_a_cluster() {
     hosts.on(1, &["route", "add", "10.96.0.10/32", "dev", "eth0"]);
     let rules = "table ip service {\n chain out {\n  type nat hook output priority -100\n  ip daddr 10.96.0.10 udp dport 4100 dnat to 10.77.0.1\n }\n}\n";
     if let Err(why) = hosts.nft(1, rules) {
-        return skipped("service", &format!("it needs nftables to translate an address ({why})"));
+        return crate::not_run::not_run(&format!("it needs nftables to translate an address ({why})"));
     }
     let mut first = hosts.start(1, "first", &["--join", "10.96.0.10"]);
     assert_eq!(first.log("joined")["members"], json!(1));
@@ -529,7 +524,7 @@ fn doctor_finds_narrow_routes_and_lost_datagrams() {
     let rules =
         "table ip narrow {\n chain in {\n  type filter hook input priority 0\n  udp length gt 700 drop\n }\n}\n";
     if let Err(why) = hosts.nft(2, rules) {
-        return skipped("mtu", &format!("it needs nftables to drop datagrams ({why})"));
+        return crate::not_run::not_run(&format!("it needs nftables to drop datagrams ({why})"));
     }
     until("the loss is found", || network(&[]).contains("critical: long datagrams do not reach b"));
 }

@@ -18,7 +18,7 @@ fn lossy_hosts_report_every_rumor() {
     let report = Lab::parse_from(args).command.run().expect("the tools work");
     let document = report.json();
     if let Some(why) = document["skipped"].as_str() {
-        eprintln!("skipped: {why}");
+        crate::not_run::not_run(why);
         return;
     }
     assert!(report.is_kept(), "{}", report.text());

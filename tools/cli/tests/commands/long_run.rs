@@ -299,7 +299,7 @@ fn default_socket_is_private_but_discoverable() {
 fn sockets_of_other_users_are_refused() {
     const NOBODY: u32 = 65_534;
     if fs::metadata("/proc/self").expect("this process").uid() != 0 {
-        println!("skipped: only root can start an agent of another user");
+        crate::not_run::not_run("only root can start an agent of another user");
         return;
     }
     // The agent runs as another user, who may be unable to read the usual folder of the tests. So use the temporary

@@ -64,12 +64,12 @@ fn assert_refused(out: &Outcome, code: i32, lines: [&str; 2]) {
 fn permission_errors_include_a_remedy() {
     let place = Place::new();
     if place.command(&["--version"]).output().is_err() {
-        println!("skipped: nothing can be run as nobody in {}", place.0.display());
+        crate::not_run::not_run(&format!("nothing can be run as nobody in {}", place.0.display()));
         return;
     }
     let first_free = fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
     match first_free.ok().and_then(|text| text.trim().parse().ok()).unwrap_or(1_024_u16) {
-        0 | 1 => println!("skipped: here everybody may listen on every port"),
+        0 | 1 => crate::not_run::not_run("here everybody may listen on every port"),
         first => {
             place.allow("", 0o777);
             let bind = format!("127.0.0.1:{}", first - 1);

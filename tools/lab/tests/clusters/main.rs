@@ -3,3 +3,5 @@
 
 mod commands;
 mod namespaces;
+#[path = "../../../../tests/common/not_run.rs"]
+mod not_run;

@@ -17,7 +17,7 @@ const LOSS: f64 = 0.2;
 #[test]
 fn cluster_survives_loss_and_partition() {
     if let Some(why) = Network::unavailable_because() {
-        eprintln!("skipped: {why}");
+        crate::not_run::not_run(&why);
         return;
     }
     let network = Network::make(HOSTS, &Link { loss: LOSS, ..Link::default() }).expect("namespaces can be made here");
