@@ -309,7 +309,12 @@ impl ExactlyOnce {
                 }
                 for (host, one) in subscribers().filter(|(_, one)| one.complete_since.is_some_and(|at| at <= rumor.at))
                 {
-                    let is_fine = holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
+                    // A subscriber may hold rumors back behind an earlier one that it lacks, and that is judged by itself.
+                    let earlier = (n as usize).checked_sub(2).map(|index| &published[index]);
+                    let may_wait =
+                        earlier.is_some_and(|earlier| earlier.at >= one.started_at) && !one.knows(*publisher, n - 1);
+                    let is_fine =
+                        may_wait || holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
                     let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
                     verdicts.push((host, (!is_fine).then(|| format!("lacks {id}, which another member holds"))));
                 }
