@@ -84,10 +84,11 @@ impl Node {
         }
     }
 
-    /// Notes for how long the seed has been running through which this node joins.
+    /// Notes for how long the seed has been running through which this node joins. A seed that is still joining counts as
+    /// just started, since it may found a cluster next.
     pub(super) fn note_uptime_of_seed(&mut self, uptime_ms: u64) {
         let left = self.founder_wait().as_millis().saturating_sub(uptime_ms);
-        self.readiness.seed_waits_until = Some(self.cx.now + Span::millis(left));
+        self.readiness.seed_waits_until = self.readiness.seed_waits_until.max(Some(self.cx.now + Span::millis(left)));
     }
 
     fn founder_wait(&self) -> Span {

@@ -535,6 +535,9 @@ impl Node {
         };
         self.hurry_handover();
         if self.cx.phase == Phase::Joining {
+            if cookie.status == SeedStatus::Joining {
+                self.note_uptime_of_seed(0);
+            }
             self.members.reachability.note_observed_addr(self.members.table.addr(LOCAL_SLOT), cookie.observed);
         }
         if id == self.cx.me.id {

@@ -35,7 +35,7 @@ impl Members {
         }
         // The near helpers may have died together with the target, if its zone is little.
         let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
-        let is_elsewhere = self.zones.position(target).is_some_and(|at| Some(at) != self.zones.position(LOCAL_SLOT));
+        let is_elsewhere = self.zones.position(target) != self.zones.position(LOCAL_SLOT);
         if is_elsewhere {
             push_new(helpers, self.proven_helper(target));
         }

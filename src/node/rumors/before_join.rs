@@ -236,7 +236,9 @@ impl Rumors {
         let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = now.since(gap.since) >= settle;
-        all_are_old && joined_lately && missing_for_long && !may_have_been_member(members, record)
+        // Another instance with this node's name has ended before this one joined, however late the node hears of it.
+        let is_predecessor = record.id == cx.me.id && record.boot != cx.me.boot.tag();
+        all_are_old && (is_predecessor || joined_lately && missing_for_long && !may_have_been_member(members, record))
     }
 }
 

@@ -222,7 +222,9 @@ impl ExactlyOnce {
         let age = at.since(all[from as usize - 1].at).permille(2 * self.drift_permille);
         let margin = node.params().ack_ceiling * 2 + age;
         let is_early = all[from as usize - 1].at + margin < subscriber.started_at && !self.has_older;
-        let is_early = is_early && node.params().rumor_start == RumorStart::Now;
+        // If an origin is gone and its rumors have expired, nobody knows their age any more.
+        let is_knowable = self.members.contains(&publisher) || publisher.0 == node.me().id;
+        let is_early = is_early && is_knowable && node.params().rumor_start == RumorStart::Now;
         let mut wrong = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
         for n in from..=to {
             // If nodes have little room, they drop rumors before all members have them. A new member may learn of such

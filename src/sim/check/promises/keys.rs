@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::conditions::Conditions;
+use super::members::zone_noticed_within;
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::node::{Node, SharedValue};
 use crate::sim::HostId;
@@ -49,7 +50,8 @@ impl Keys {
         let may_be_alone = conditions.cut.since(began)
             || conditions.hindered.since(began)
             || conditions.rough.since(began) && node.members_up() == 1;
-        if may_be_alone || !is_promised(conditions, node) {
+        if may_be_alone || is_in_unnoticed_zone(world, conditions, host, node, began) || !is_promised(conditions, node)
+        {
             return;
         }
         for batch in self.0.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {
@@ -94,6 +96,21 @@ impl Keys {
     pub fn are_under_way(&self, conditions: &Conditions) -> bool {
         self.0.iter().any(|batch| batch.spread_at.is_none() && is_orderly(conditions, batch.written_at))
     }
+}
+
+/// Returns whether a process has begun in a zone that was lost so recently that the other zones may not have noticed.
+/// They then do not look for its seeds.
+fn is_in_unnoticed_zone(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    host: HostId,
+    node: &Node,
+    began: Instant,
+) -> bool {
+    let in_zone = || conditions.instances.iter().filter(|one| world.zone(one.host) == world.zone(host));
+    let within = zone_noticed_within(node.params(), conditions.instances.len() as u32, 1);
+    let has_survivor = in_zone().any(|one| one.ended_at.is_none() && one.started_at + within < began);
+    !has_survivor && in_zone().any(|one| one.has_crashed && one.ended_at.is_some_and(|at| began.since(at) < within))
 }
 
 /// Returns whether the promises about keys apply to a node at all.

@@ -111,7 +111,7 @@ fn crash_noticed_within(p: &Params, hosts: u32) -> Span {
 /// Returns the time within which the `lost` members of a zone are not up any more. Near members are found one after the
 /// other along the ring, by watchers whose health gets worse. A far zone is found by the next contact, after which ten
 /// pings fail.
-fn zone_noticed_within(p: &Params, hosts: u32, lost: u32) -> Span {
+pub(super) fn zone_noticed_within(p: &Params, hosts: u32, lost: u32) -> Span {
     let contact = Span::from(p.zone_links.between("", "").interval).max(p.probe_interval);
     crash_noticed_within(p, hosts) + (p.probe_interval * 2 * lost).max(contact + p.ack_ceiling * 10)
 }

@@ -70,7 +70,8 @@ impl Player<'_> {
     fn commanded_by(&self, number: u32) -> Option<Vec<u32>> {
         let (world, by) = (&self.stage.world, self.host_if(number, &[ProcessState::Up])?);
         let mut commanded = Vec::new();
-        for member in world.node(by)?.members().filter(|member| member.state.is_up()) {
+        let node = world.node(by).filter(|node| node.phase() == Phase::Joined)?;
+        for member in node.members().filter(|member| member.state.is_up()) {
             let runs_it = |number: &u32| {
                 let host = self.host_if(*number, &[ProcessState::Up]).filter(|host| world.network.connects(by, *host));
                 host.and_then(|host| world.node(host)).is_some_and(|node| node.me().boot == member.boot)
