@@ -157,7 +157,8 @@ impl Zone {
 
     /// Whether enough members are up. An unreachable zone stays large while its members are removed, since otherwise
     /// the last ones would be accused for the silence of their zone.
-    const fn is_large(&self) -> bool {
+    #[must_use]
+    pub const fn is_large(&self) -> bool {
         self.up_count >= LARGE_MIN || self.reach.unreachable_since().is_some()
     }
 }

@@ -77,6 +77,7 @@ impl Members {
         if !already_accused {
             if !probe.no_helper_nacked() {
                 self.probe_after_accusation(cx);
+                self.probe_rest_of_zone(cx, slot);
             }
             self.announce_suspicion(cx, slot, None);
             if cx.params.accusers > 0 && !self.has_enough_accusers(cx, slot) {

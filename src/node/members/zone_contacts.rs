@@ -8,6 +8,7 @@
 //! others, and yet each of them relies only on its own observation.
 
 use crate::config::HELPERS_MAX;
+use crate::membership::LOCAL_SLOT;
 use crate::membership::{Route, Silence};
 use crate::node::Phase;
 use crate::node::context::Context;
@@ -109,6 +110,27 @@ impl Members {
         let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
         if answers && cx.phase == Phase::Joined && self.is_far(slot) && !self.zones.is_limited(slot) {
             self.contact_zone_of(cx, slot);
+        } else if cx.phase == Phase::Joined && self.is_near_in_large_zone(slot) {
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Whether a member is in another large zone, and near because this node is in none.
+    fn is_near_in_large_zone(&self, slot: u32) -> bool {
+        let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
+        self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
+    }
+
+    /// Probes two more members of the zone of a member that this node has accused, if that is another large zone. If
+    /// the whole zone is lost, no member of a large zone reports it, so members outside of them must find out themselves.
+    pub(super) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: u32) {
+        let Some(at) = self.zones.position(accused).filter(|_| self.is_near_in_large_zone(accused)) else { return };
+        for _ in 0..2 {
+            let is_untried =
+                |slot: u32| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
+            if let Some(slot) = self.random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
+                self.probe(cx, slot);
+            }
         }
     }
 
