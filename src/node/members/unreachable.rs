@@ -51,14 +51,9 @@ impl Members {
         self.zones.set_unreachable(slot, !is_back);
         self.note_changed(slot);
         if !is_back {
-            if self.join.targets.is_seed(member.addr) {
-                // The seed may restart and found a cluster. Contacts with its zone are too rare to find it in time.
-                self.greet_gone_member(cx, slot);
-            }
             cx.emit(Event::Failed(member));
             return MembershipChange::Down(member.id);
         }
-        self.greetings.end(member.id, member.addr);
         cx.emit(Event::Refuted(member));
         if self.table.get(slot).state == State::Suspect {
             cx.emit(Event::Suspected(member));

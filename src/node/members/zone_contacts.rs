@@ -58,6 +58,12 @@ impl Members {
         let zone = &self.zones.all()[at];
         let is_there = |slot: &u32| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
         let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
+        if preferred.is_none() && zone.reach.unreachable_since().is_some() {
+            // A seed may restart and found a cluster, and must be found before it is ready. Two members look for one.
+            let is_seed = |slot: &u32| self.join.targets.is_seed(self.table.addr(*slot));
+            let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
+            preferred = seeds.next().filter(|slot| self.is_in_charge_of(cx, *slot));
+        }
         if preferred.is_none() && !zone.reach.is_settled() {
             preferred = self.random_in(&mut cx.rng, at, is_responsive);
         }

@@ -168,9 +168,11 @@ impl Members {
     /// so. They are computed from the id of the member that the update is about, so all members of the zone agree about
     /// them.
     pub(in crate::node) fn forwards_to_other_zones(&self, cx: &Context, slot: u32) -> bool {
-        if !self.zones.uses_bridges() || self.zones.is_far(slot) {
-            return false;
-        }
+        self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
+    }
+
+    /// Whether this node is one of the two members of its zone that the id of the member at `slot` selects.
+    pub(super) fn is_in_charge_of(&self, cx: &Context, slot: u32) -> bool {
         let subject = self.table.get(slot).id;
         let is_candidate =
             |slot: u32| self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot));
