@@ -171,9 +171,9 @@ fn members_cost_200_bytes_by_default() {
 #[test]
 fn origins_and_rumors_cost_little_memory() {
     let base = Limits { origins: 100, rumors: 1_000, ..Limits::default() };
-    // The maximum number of bytes for each publisher of rumors. This includes 40 bytes for two former publishers: the
-    // node remembers their last sequence numbers, so that it does not deliver their rumors again.
-    for (window, most) in [(64, 362.0), (4_096, 866.0)] {
+    // The maximum number of bytes for each publisher of rumors. This includes 56 bytes for two former publishers: the
+    // node remembers the sequence number and time of their last rumors, so that it delivers none again.
+    for (window, most) in [(64, 378.0), (4_096, 882.0)] {
         let limits = |origins| Limits { origins, rumor_window: window, ..base.clone() };
         let origin = (bytes(&limits(1_000)) - bytes(&limits(500))) as f64 / 500.0;
         println!("{origin:.1} bytes for an origin with a window of {window}");
