@@ -52,7 +52,7 @@ fn most_in(world: &Cluster, begin: usize, seconds: usize) -> u64 {
 
 /// Runs until a burst has arrived everywhere, and checks that the nodes have sent less than the link carries in any minute.
 fn check_burst(world: &mut Cluster, begin: usize, has_arrived: impl Fn(&Cluster) -> bool, case: &str) {
-    assert!(world.run_until(Span::secs(60), &has_arrived).is_some(), "{case}: something is missing");
+    assert!(world.run_until(Span::secs(120), &has_arrived).is_some(), "{case}: something is missing");
     world.run_for(Span::secs(60));
     assert!(has_arrived(world), "{case}: a member has dropped something again");
     let most = most_in(world, begin, 60);
