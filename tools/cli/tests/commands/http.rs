@@ -77,7 +77,8 @@ fn agents_answer_over_http() {
     ] {
         assert!(metrics.body.contains(line), "{line}: {}", metrics.body);
     }
-    assert_eq!((get(&addr, "/healthz").status, get(&addr, "/readyz?verbose").status), (200, 200));
+    assert_eq!(get(&addr, "/healthz").status, 200);
+    until("the founder is ready", || get(&addr, "/readyz?verbose").status == 200);
     assert_eq!(get(&addr, "/secret").status, 404);
 }
 
