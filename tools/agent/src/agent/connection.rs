@@ -310,6 +310,8 @@ fn stream_lines(
                 Ok(0) => return Ok(()),
                 Ok(_) => {}
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
+                // A signal or a pause of the process interrupts a read with a timeout, and the kernel never repeats it.
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             },
             Err(RecvTimeoutError::Disconnected) => return Ok(()),

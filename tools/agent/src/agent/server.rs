@@ -167,6 +167,7 @@ pub fn refuse(stream: &Stream, why: &Failure, patience: Duration) {
         match stream.read(&mut unread) {
             // The request is complete, so the client reads the answer now.
             Ok(read) if unread[..read].ends_with(b"\n") => return,
+            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
             Ok(0) | Err(_) => return,
             Ok(_) => {}
         }

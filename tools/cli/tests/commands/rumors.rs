@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -44,6 +44,28 @@ impl Drop for Listener {
 
 fn topics_subscribed(agent: &Agent) -> Value {
     agent.ask(&["info", "--json"]).json()["limits"]["topics"]["used"].clone()
+}
+
+#[test]
+fn subscriptions_outlast_pauses_of_the_agent() {
+    let dir = scratch("paused-subscriptions");
+    let a = Agent::start(&dir, "a", &[]);
+    let mut listeners: Vec<Listener> = (0..6).map(|n| Listener::start(&a, &[&format!("t{n}")])).collect();
+    let before = topics_subscribed(&a);
+    // The agent looks once a second, for a moment, whether an idle subscriber has gone. Some pause hits that moment.
+    let pauses = format!("while read -r _; do kill -STOP {0}; kill -CONT {0}; done", a.pid());
+    let mut shell = Command::new("sh").args(["-c", &pauses]).stdin(Stdio::piped()).spawn().expect("a shell");
+    let mut ticks = shell.stdin.take().expect("a pipe");
+    for _ in 0..2_000 {
+        ticks.write_all(b"\n").expect("the shell reads");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    drop(ticks);
+    assert_eq!(end_of(&mut shell, PATIENCE), Some(0));
+    assert_eq!(topics_subscribed(&a), before);
+    for listener in &mut listeners {
+        assert_eq!(listener.child.try_wait().expect("a child"), None, "it still listens");
+    }
 }
 
 #[test]

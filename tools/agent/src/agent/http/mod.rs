@@ -145,11 +145,13 @@ fn linger(stream: &TcpStream, patience: Duration) {
     let _ = stream.shutdown(Shutdown::Write);
     loop {
         let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero()
-            || stream.set_read_timeout(Some(left)).is_err()
-            || !stream.read(&mut unread).is_ok_and(|n| n > 0)
-        {
+        if left.is_zero() || stream.set_read_timeout(Some(left)).is_err() {
             return;
+        }
+        match stream.read(&mut unread) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Ok(0) | Err(_) => return,
+            Ok(_) => {}
         }
     }
 }
