@@ -95,7 +95,7 @@ impl Process {
         let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
         let mut child = spawned.map_err(Failure::doing(binary.display()))?;
         let log = child.stdout.take().ok_or_else(|| Failure::new("an agent has no standard output"))?;
-        forward(instance, log, reports)?;
+        forward(instance, "log", log, reports)?;
         let connection = match connect(&control, &mut child) {
             Ok(stream) => BufReader::new(stream),
             Err(error) => {
@@ -115,7 +115,7 @@ impl Process {
         let mut subscription = connect(&process.control, &mut process.child).map_err(Failure::doing("subscribing"))?;
         subscription.set_read_timeout(None).map_err(Failure::doing("subscribing"))?;
         subscription.write_all(b"{\"cmd\":\"subscribe\"}\n").map_err(Failure::doing("subscribing"))?;
-        forward(instance, subscription, reports)?;
+        forward(instance, "subscription", subscription, reports)?;
         Ok(process)
     }
 
@@ -229,17 +229,26 @@ fn connect(control: &Path, agent: &mut Child) -> std::io::Result<UnixStream> {
     }
 }
 
-/// Starts a thread that reads lines until they end, and reports each one that is JSON.
-fn forward(instance: usize, lines: impl Read + Send + 'static, reports: &Sender<Report>) -> Result<(), Failure> {
+/// Starts a thread that reads lines until they end, and reports each one that is JSON. It reports the end of the
+/// `stream` too, so that the journal tells a closed subscription from rumors that have not arrived.
+fn forward(
+    instance: usize,
+    stream: &'static str,
+    lines: impl Read + Send + 'static,
+    reports: &Sender<Report>,
+) -> Result<(), Failure> {
     let reports = reports.clone();
     let work = move || {
         for line in BufReader::new(lines).lines() {
-            let (at, Ok(line)) = (Instant::now(), line) else { return };
+            let (at, Ok(line)) = (Instant::now(), line) else { break };
             let Ok(line) = serde_json::from_str(&line) else { continue };
             if reports.send(Report { instance, at, line }).is_err() {
                 return;
             }
         }
+        // This fails only if the test has ended.
+        let _ =
+            reports.send(Report { instance, at: Instant::now(), line: json!({ "event": "closed", "stream": stream }) });
     };
     std::thread::Builder::new().spawn(work).map(drop).map_err(Failure::doing("starting a thread"))
 }
