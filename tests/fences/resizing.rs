@@ -353,3 +353,27 @@ fn wrong_declarations_are_refused() {
     assert_eq!(world.set_voters(fenced, &voters(3).with_tag("role", "web")), Err(VotersError::NoSeats));
     assert_eq!(world.set_voters(fenced, &voters(16)), Ok(()));
 }
+
+/// Two voters with a seat and a new one are a majority by number. They restart in turn, so one of them always knows the seats.
+#[test]
+fn restarts_give_a_minority_no_fence() {
+    for seed in 0..8 {
+        let mut world = World::new(seed);
+        let hosts = world.form(&(0..5).map(|n| spec(n, (5, true), true)).collect::<Vec<_>>()).expect("good specs");
+        world.run_for(SEATED * 2);
+        let mut small = vec![hosts[3], hosts[4]];
+        small.push(world.start(&spec(5, (5, true), true), &[world.addr(hosts[3])]).expect("a good spec"));
+        world.network.partition(&[&hosts[..3], &small]);
+        let mut site = Site { world, has_fences: true, watched: hosts[..3].to_vec(), bystander: hosts[0] };
+        site.world.run_for(Span::secs(15));
+        for host in small.iter().cycle().take(9) {
+            site.world.crash(*host, Death::Refusing);
+            // Without seeds, the node founds a cluster, and the others find it a moment later.
+            site.world.restart(*host, None, &[]).expect("the same spec");
+            for _ in 0..60 {
+                site.run(Span::millis(100));
+                assert!(!small.iter().any(|host| site.has_fence(*host)), "seed {seed}, {:?}", site.world.now());
+            }
+        }
+    }
+}

@@ -11,6 +11,7 @@
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
+use super::seating::OwnSeating;
 use super::{ExtensionKind, IncomingExtension, OutgoingExtension};
 use crate::id::NodeId;
 use crate::node::Node;
@@ -83,9 +84,13 @@ impl<'a> IncomingExtension<'a> for &'a RawVote {
 impl OutgoingExtension for RawVote {
     const MODE: SendMode = SendMode::Immediate;
 
-    fn write(&self, _node: &mut Node, writer: &mut Writer<'_>) {
+    fn write(&self, node: &mut Node, writer: &mut Writer<'_>) {
+        // The receiver must not count the vote by number while this voter knows seats. A datagram of its own could be lost.
+        if node.fences.as_ref().is_some_and(|fences| fences.sends_seating_with_votes()) {
+            OwnSeating { asks: false }.write(node, writer);
+        }
         let written = Self::write(self, writer);
-        debug_assert!(written, "the datagram is still empty");
+        debug_assert!(written, "every datagram has room for a seating and a vote");
     }
 }
 

@@ -333,6 +333,11 @@ impl Fences {
         wait
     }
 
+    /// Whether this voter knows seats that its votes do not name, because its process has not held a fence yet.
+    pub(in crate::node) const fn sends_seating_with_votes(&self) -> bool {
+        !self.is_informed && !self.seating.is_void
+    }
+
     /// Whether the seating permits this kind of vote. A proposal waits for the end of all votes for releases, so none
     /// are given while there is one, or while one is about to come.
     fn may_give(&self, now: Instant, vote: Vote) -> bool {

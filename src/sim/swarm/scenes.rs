@@ -13,6 +13,9 @@ use crate::rng::Rng;
 use crate::sim::Death;
 use crate::time::Span;
 
+/// How often a scene is drawn, and the function that draws it.
+type Weighted<Draft> = (u32, fn(&mut Draft));
+
 /// The number of probe intervals in which a healthy cluster becomes calm.
 const CALM_INTERVALS: u32 = 12;
 /// The most rumors or writes in one stream of background traffic. This bounds the time that a history takes.
@@ -86,7 +89,7 @@ impl<'a> Scenes<'a> {
     fn draw_scene(&mut self) {
         let has_zones = self.features.zone_count(self.plan) > 1;
         let (has_keys, has_voters) = (self.features.encrypted, self.features.fence.is_some());
-        let scenes: [(u32, fn(&mut Self)); 11] = [
+        let scenes: [Weighted<Self>; 11] = [
             (3, Self::rolling_restart),
             (3, Self::crash),
             (3, Self::short_cut),
