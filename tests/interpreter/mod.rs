@@ -18,7 +18,7 @@
 //! join A C,D (gives a running node new seeds)   move A ADDR (gives the host another address)
 //! advertise A ADDR (tells the node its address)   translate ADDR A (datagrams to ADDR arrive at A)
 //! remove A MEMBER   step A SECONDS (changes the wall clock)   junk A REASON (sends A a datagram that it must drop)
-//! link OPTIONS   zones Y Z OPTIONS (from one zone to another)   way A B OPTIONS (from A to B)
+//! link OPTIONS   zones Y Z OPTIONS (from one zone, or none, to another)   way A B OPTIONS (from A to B)
 //! mtu N|none   cable A BYTES_PER_SECOND|none
 //!     OPTIONS: latency=A | A..B | MEDIAN~SIGMA   loss=PERMILLE duplicate=PERMILLE reorder=PERMILLE reorder_by=TIME
 //! cut A B (one way)   partition A,B C,D   heal   hold KIND,KIND A (what A sends of these)   release
@@ -142,6 +142,7 @@ impl Interpreter {
             ("zones", [from, to, options @ ..]) => {
                 let mut link = self.world().network.everywhere();
                 options.iter().try_for_each(|pair| set_link(&mut link, pair))?;
+                let [from, to] = [*from, *to].map(|name| if name == "none" { "" } else { name });
                 self.world().network.set_zones(from, to, link);
             }
             ("way", [_, _, options @ ..]) => {
