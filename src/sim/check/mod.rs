@@ -266,6 +266,8 @@ impl Observer for Checks {
             self.note(host, Happening::Up(*member));
         } else if let Event::Failed(member) = event {
             self.note(host, Happening::Failed(*member));
+        } else if let Event::RumorsLost { .. } = event {
+            self.note(host, Happening::LossReported);
         }
     }
 

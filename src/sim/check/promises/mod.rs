@@ -114,6 +114,8 @@ pub(super) enum Happening {
     Released(MemberRef),
     /// The fence of the node has become valid or invalid.
     FenceChanged,
+    /// The node has reported lost rumors. The check of rumors judges the report, so it is only counted here.
+    LossReported,
 }
 
 /// The results of the checks at one instant.
@@ -181,6 +183,7 @@ impl Promises {
                 Happening::Ready => self.keys.judge_ready(world, conditions, host, &mut verdicts),
                 Happening::Failed(member) => members::judge_death(world, conditions, host, &member, &mut verdicts),
                 Happening::Released(member) => fences::judge_release(world, conditions, host, &member, &mut verdicts),
+                Happening::LossReported => verdicts.judge(Promise::NoEarlyLoss, host, None),
                 Happening::FenceChanged => self.fences.look(world, conditions, &mut verdicts),
             }
         }
