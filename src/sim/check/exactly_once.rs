@@ -43,7 +43,7 @@ pub(super) struct ExactlyOnce {
     /// The number of rumors of each publisher that [`ExactlyOnce::overdue`] has dealt with.
     judged: BTreeMap<Publisher, usize>,
     /// The most that the rate of any clock has been wrong, in thousandths.
-    drift_permille: u64,
+    pub drift_permille: u64,
     /// Whether a member of an older protocol version has run.
     has_older: bool,
 }

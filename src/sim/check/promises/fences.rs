@@ -26,6 +26,12 @@ fn is_valid(world: &CheckedWorld, host: HostId) -> bool {
     world.node(host).is_some_and(|node| node.fence_deadline() > Instant::ZERO + world.clock(host))
 }
 
+/// Returns whether fences promise anything. The margin of older members covers only clocks that are 3 % apart.
+fn is_promised(world: &CheckedWorld, conditions: &Conditions) -> bool {
+    let exceeds_older_margin = world.observer.0.exactly_once.drift_permille * 2 >= 30;
+    !(conditions.has_namesakes || exceeds_older_margin && conditions.older.since(Instant::ZERO))
+}
+
 /// Checks that no process of a released member has a valid fence.
 pub(super) fn judge_release(
     world: &CheckedWorld,
@@ -34,7 +40,7 @@ pub(super) fn judge_release(
     member: &MemberRef,
     verdicts: &mut Verdicts,
 ) {
-    if !conditions.has_namesakes {
+    if is_promised(world, conditions) {
         let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
         let what = || format!("has released {}, whose fence is valid", member.name);
         verdicts.judge(Promise::Released, host, has_fence.then(what));
@@ -44,7 +50,7 @@ pub(super) fn judge_release(
 impl Fences {
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
         let fence = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref());
-        let Some(fence) = fence.filter(|_| !conditions.has_namesakes) else { return };
+        let Some(fence) = fence.filter(|_| is_promised(world, conditions)) else { return };
         judge_pairs(world, conditions, fence.ttl, verdicts);
         self.judge_members(world, conditions, fence.ttl, verdicts);
     }

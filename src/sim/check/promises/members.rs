@@ -52,7 +52,12 @@ pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut
         return;
     }
     let Some((promise, at, lost)) = only_loss(world, conditions, calm_at) else { return };
-    for (host, node) in conditions.members(world).filter(|(host, _)| lost.iter().all(|lost| lost.host != *host)) {
+    let others = || conditions.members(world).filter(|(host, _)| lost.iter().all(|lost| lost.host != *host));
+    if others().count() < 2 {
+        // A node that hears nobody first doubts its own health, and takes its time.
+        return;
+    }
+    for (host, node) in others() {
         let (params, hosts) = (node.params(), conditions.instances.len() as u32);
         let within = match promise {
             Promise::LostZone => zone_noticed_within(params, hosts, lost.len() as u32),

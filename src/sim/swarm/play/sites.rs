@@ -51,6 +51,11 @@ impl Player<'_> {
         let addr = self.stage.world.addr(host);
         let is_new = |build: &Build| build.protocol() == Build::default().protocol();
         (self.foreign.is_empty() && self.features.builds.iter().all(is_new)).then_some(())?;
+        if self.stage.world.node(host).is_some() {
+            // The node has left, but its process still has the address.
+            self.stage.world.crash(host, Death::Silent);
+            self.script.push_command(&format!("crash n{number} silent"));
+        }
         let first = ([10, 6, 6, self.foreign_started], 4_100).into();
         for (at, seeds) in [(first, &[][..]), (addr, &[first])] {
             let name = format!("x{}", self.foreign_started);
