@@ -327,6 +327,7 @@ impl Node {
             let is_new =
                 self.members.join.targets.name_seed(*seed, now, patience).ok_or(Refusal::TooManySeeds { max })?;
             any_new |= is_new;
+            self.members.join.name_holder.take_if(|addr| addr == seed);
             match self.cx.phase {
                 Phase::Joined => self.members.mark_wanted(*seed),
                 Phase::Joining if is_new => self.members.send_hello(&mut self.cx, *seed),

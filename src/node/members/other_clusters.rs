@@ -86,6 +86,7 @@ impl Members {
             return true;
         }
         match self.join.targets.by_nonce(cookie.nonce).map(|target| (target.kind, target.addr)) {
+            Some((TargetKind::Seed, addr)) if self.join.name_holder == Some(addr) => sender.id == cx.me.id,
             Some((TargetKind::Seed | TargetKind::Joiner, _)) => true,
             Some((TargetKind::Namesake, _)) => sender.id == cx.me.id,
             Some((TargetKind::Lost, addr)) => self.accepts_successor(cx, sender, addr, cookie),

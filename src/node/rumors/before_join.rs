@@ -238,7 +238,12 @@ impl Rumors {
         let missing_for_long = now.since(gap.since) >= settle;
         // Another instance with this node's name has ended before this one joined, however late the node hears of it.
         let is_predecessor = record.id == cx.me.id && record.boot != cx.me.boot.tag();
-        all_are_old && (is_predecessor || joined_lately && missing_for_long && !may_have_been_member(members, record))
+        // A member that was paused passes on ages that are too low, so they cannot overrule the member table.
+        let was_replaced =
+            members.join.predecessors.contains(record.boot as u16) && members.join.reported_conflict.is_none();
+        is_predecessor && was_replaced
+            || all_are_old
+                && (is_predecessor || joined_lately && missing_for_long && !may_have_been_member(members, record))
     }
 }
 
