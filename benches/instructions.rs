@@ -33,13 +33,13 @@ mod counts {
     /// 20 datagrams with 48 claims that the node knows.
     pub const KNOWN_CLAIMS: u64 = 96_176;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
-    pub const NEW_CLAIMS: u64 = 630_790;
+    pub const NEW_CLAIMS: u64 = 697_995;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_106_280;
+    pub const SUSPICIONS: u64 = 1_172_639;
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 56_431;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 526_582;
+    pub const QUIET_MINUTE: u64 = 571_032;
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 8_074;
     /// 10 datagrams with 11 rumors that are new to the node.

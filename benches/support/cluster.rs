@@ -592,9 +592,9 @@ fn write_profile(peer: &Peer, writer: &mut Writer<'_>) -> bool {
         claim: claim_of(peer, peer.id),
         boot: peer.boot,
         addr: addr_of(peer.number),
-        protocol: (1, 1),
+        protocol: (1, 4),
         name: &peer.name,
-        zone: "a",
+        zone: "",
         tags: &[],
     };
     profile.write(writer)
