@@ -186,13 +186,31 @@ mod text {
                 Cipher::Aegis128L => Ok(Self::from_bytes(bytes)),
                 #[cfg(feature = "aes")]
                 Cipher::Aes256Gcm => {
-                    let key = Aes::new(bytes);
-                    Ok(Self { id: KeyId::of(key.id_byte()), secret: Arc::new(Secret::Aes(key)) })
+                    let key = expand_aes(bytes);
+                    wipe_stack();
+                    Ok(key)
                 }
                 #[cfg(not(feature = "aes"))]
                 Cipher::Aes256Gcm => Err(KeyError::UnknownCipher),
             }
         }
+    }
+
+    /// Returns the key for AES-256-GCM. Leaves copies of it on the stack, below the frame of the caller.
+    #[cfg(feature = "aes")]
+    #[inline(never)]
+    fn expand_aes(bytes: &[u8; KEY_LEN]) -> Key {
+        let key = Aes::new(bytes);
+        Key { id: KeyId::of(key.id_byte()), secret: Arc::new(Secret::Aes(key)) }
+    }
+
+    /// Overwrites the stack that the last call has used. A later value with unused bytes could otherwise carry a copy of
+    /// a key from there into the heap, where it would outlast the key.
+    #[cfg(feature = "aes")]
+    #[inline(never)]
+    fn wipe_stack() {
+        const WORDS: usize = 4_096;
+        zeroize::Zeroize::zeroize(&mut [0_u64; WORDS][..]);
     }
 
     impl FromStr for Key {
