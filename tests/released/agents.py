@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.error
 import urllib.request
 
 PATIENCE = 120
@@ -115,6 +116,12 @@ class Agent:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         return direct.open(f"http://{self.http}{path}", timeout=PATIENCE).read().decode()
 
+    def answers(self, path):
+        try:
+            return bool(self.get(path))
+        except urllib.error.HTTPError:
+            return False
+
     def metrics(self):
         return set(re.findall(r"^bruit_\w+", self.get("/metrics"), re.M))
 
@@ -155,7 +162,7 @@ def compare(released, present):
         keeps("metrics", released.metrics(), present.metrics())
         keeps("status", set(json.loads(released.get("/status.json"))), set(json.loads(present.get("/status.json"))))
         for route in ("/", "/healthz", "/readyz"):
-            assert present.get(route), route
+            until(route, lambda: present.answers(route))
 
 
 def settings(program):
