@@ -6,7 +6,7 @@ use bruit::{Class, Config, Limits, Order, Params, RumorId, Span};
 
 use super::support::{Cluster, Receipts, publish};
 
-/// What the origin does while the members are cut off.
+/// The fate of the origin while the members are cut off.
 #[derive(Clone, Copy, Debug)]
 enum Origin {
     Stays,

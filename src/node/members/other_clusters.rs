@@ -22,7 +22,7 @@ use crate::wire::{Cookie, Section, Sections, SeedStatus};
 /// The number of lost members of which a node remembers that their successors belong to another cluster.
 const FOREIGN_MAX: usize = 32;
 
-/// What this node has found out about the successors of lost members.
+/// This node's findings about the successors of lost members.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Successors {
     /// The last successor that has shown a higher generation than the lost member.

@@ -150,7 +150,7 @@ pub struct Checks {
     replicas: Replicas,
     allocation: Option<Allocation>,
     found: Vec<Violation>,
-    /// What has happened since the promises were last checked. `None` if nobody checks them.
+    /// The changes since the promises were last checked. `None` if nobody checks them.
     happenings: Option<Vec<(HostId, Happening)>>,
     /// The hosts whose present node has not been ready yet.
     unready: BTreeSet<HostId>,

@@ -17,7 +17,7 @@ use crate::voters::Voters;
 /// The tag of the voters in random histories and in their scripts.
 pub const VOTER_TAG: (&str, &str) = ("role", "voter");
 
-/// What a node sends in the background.
+/// The background traffic of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Load {

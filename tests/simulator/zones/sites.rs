@@ -7,7 +7,7 @@ use bruit::{Config, Event, Instant, Limits, NodeId, Notice, Order, Params, Rumor
 
 use super::support::link;
 
-/// What programs know that only listen to the events of their nodes.
+/// The view of programs that only listen to the events of their nodes.
 #[derive(Default)]
 pub struct Listeners {
     /// The members that each host holds to be down.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// What one agent says about itself and the cluster.
+/// One agent's report about itself and the cluster.
 #[derive(Clone, Debug)]
 pub struct View {
     pub name: String,

@@ -1,4 +1,4 @@
-//! What has happened in a soak test so far, and the journal in which a person can read it.
+//! The record of a soak test so far, and the journal in which a person can read it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;

@@ -20,7 +20,7 @@ use crate::failure::Failure;
 /// The pause between two steps of a fault that is under way.
 const STEP: Duration = Duration::from_millis(200);
 
-/// What a fault works with.
+/// The parts of a soak test that a fault uses.
 pub struct Scene<'a, 'plan> {
     pub fleet: &'a mut Fleet<'plan>,
     pub record: &'a mut Record,
