@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use bruit::sim::{HostId, Observer, Passing, World};
-use bruit::{Instant, Node, Notice, Span};
+use bruit::{Instant, Node, Notice, Phase, Span};
 
 use crate::rules::graphs::NODES;
 
@@ -75,10 +75,14 @@ pub struct Checker {
     /// The latest deadline that the process of each host has seen. A program may still hold the fence that it had then.
     deadlines: Latest,
     read: [usize; NODES],
+    /// A bit for each host that has left at some time.
+    departed: u32,
+    /// For each host, the most seats that its process has seen given up. Only hosts that have left may lose theirs.
+    given_up: [usize; NODES],
     /// The number of members whose release has been reported.
     pub releases: u32,
     /// A valid fence of a host that no majority of the voters has answered lately enough. This is a fault only if
-    /// all five hosts have seats.
+    /// all five hosts are voters.
     pub lonely: Option<String>,
     /// Valid fences on two sides of a partition that has lasted for as long as a fence.
     pub split: Option<String>,
@@ -103,15 +107,25 @@ impl Checker {
     /// Forgets the fences of a host, because its process has ended.
     pub fn restarted(&mut self, host: HostId) {
         self.deadlines[host.index()] = Instant::ZERO;
+        self.given_up[host.index()] = 0;
     }
 
     fn is_valid(&self, world: &Cluster, host: HostId) -> bool {
         Instant::ZERO + world.clock(host) < self.deadlines[host.index()]
     }
 
+    fn note(&mut self, host: usize, node: &Node) {
+        self.deadlines[host] = self.deadlines[host].max(node.fence_deadline());
+        self.departed |= u32::from(matches!(node.phase(), Phase::Leaving | Phase::Left)) << host;
+        if !node.seated_voters().is_empty() {
+            let given_up = (NODES - node.seated_voters().len()).min(self.departed.count_ones() as usize);
+            self.given_up[host] = self.given_up[host].max(given_up);
+        }
+    }
+
     fn look(&mut self, world: &Cluster, ttl: Span) {
-        for (host, latest) in world.hosts().zip(&mut self.deadlines) {
-            *latest = world.node(host).map_or(*latest, |node| node.fence_deadline().max(*latest));
+        for host in world.hosts() {
+            world.node(host).into_iter().for_each(|node| self.note(host.index(), node));
         }
         // The clock of the host may lose a tenth and 500 ppm.
         let since = world.now() - ttl * 10_000 / 8_995;
@@ -130,7 +144,7 @@ impl Checker {
             }
             let answered = world.observer.answered[host.index()];
             let voters = 1 + answered.iter().filter(|at| **at >= since).count();
-            if voters <= NODES / 2 {
+            if voters <= (NODES - self.given_up[host.index()]) / 2 {
                 let what = || format!("{:?}: {} has {voters} voters: {answered:?}", world.now(), world.name(host));
                 self.lonely.get_or_insert_with(what);
             }
