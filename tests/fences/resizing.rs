@@ -125,6 +125,18 @@ impl Site {
         }
     }
 
+    /// Checks that these hosts are members, and get no fence for some time.
+    #[track_caller]
+    fn expect_no_fences(&mut self, hosts: &[HostId], span: Span) {
+        let end = self.world.now() + span;
+        while self.world.now() < end {
+            self.run(Span::millis(100));
+            let holder = hosts.iter().find(|host| self.has_fence(**host)).map(|host| self.world.name(*host));
+            assert_eq!(holder, None, "seed {}, {:?}", self.world.seed(), self.world.now());
+        }
+        assert!(hosts.iter().all(|host| self.world.node(*host).is_some_and(|node| node.phase() == Phase::Joined)));
+    }
+
     /// Checks that all watched hosts come to know exactly these voters as seated.
     #[track_caller]
     fn expect_seats(&mut self, hosts: &[HostId]) {
@@ -370,10 +382,38 @@ fn restarts_give_a_minority_no_fence() {
             site.world.crash(*host, Death::Refusing);
             // Without seeds, the node founds a cluster, and the others find it a moment later.
             site.world.restart(*host, None, &[]).expect("the same spec");
-            for _ in 0..60 {
-                site.run(Span::millis(100));
-                assert!(!small.iter().any(|host| site.has_fence(*host)), "seed {seed}, {:?}", site.world.now());
-            }
+            site.expect_no_fences(&small, Span::secs(6));
         }
+    }
+}
+
+#[test]
+fn members_that_do_not_vote_pass_the_seats_on() {
+    for (count, seed) in [1, 3].into_iter().flat_map(|count| (0..4).map(move |seed| (count, seed))) {
+        let mut world = World::new(seed);
+        let specs: Vec<Spec> = (0..=count).map(|n| spec(n as usize, (count, true), n < count)).collect();
+        let mut watched = world.form(&specs).expect("good specs");
+        let bystander = watched.pop().expect("the last host");
+        world.run_for(SEATED * 2);
+        world.network.partition(&[&watched]);
+        let mut site = Site { world, has_fences: true, watched, bystander };
+        site.world.run_for(Span::secs(15));
+        let mut minority = vec![bystander];
+        minority.extend((0..=count / 2).map(|_| site.start(count, bystander)));
+        site.expect_no_fences(&minority, Span::secs(20));
+    }
+}
+
+#[test]
+fn a_new_voter_gives_the_minority_no_fence_before_the_first_seats() {
+    for seed in 0..4 {
+        let mut world = World::new(seed);
+        let hosts = world.form(&(0..3).map(|n| spec(n, (3, true), true)).collect::<Vec<_>>()).expect("good specs");
+        assert!(world.running().all(|(_, node)| node.seated_voters().is_empty()));
+        world.network.partition(&[&hosts[1..]]);
+        world.run_for(Span::secs(15));
+        let mut site = Site { world, has_fences: true, watched: hosts[1..].to_vec(), bystander: hosts[0] };
+        let minority = [hosts[0], site.start(3, hosts[0])];
+        site.expect_no_fences(&minority, Span::secs(20));
     }
 }

@@ -202,6 +202,11 @@ impl Electorate {
         self.counted
     }
 
+    /// Whether this node counts more voters than are declared, and reaches no majority of them.
+    pub const fn is_outnumbered(&self) -> bool {
+        self.counted > self.declared.count && self.reachable < majority_of(self.counted)
+    }
+
     /// Returns numbers of which one differs after each change that may call for other seats.
     pub fn summary(&self) -> impl Eq + use<> {
         (self.counted, self.reachable, self.up.len(), self.seen)

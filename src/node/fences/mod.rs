@@ -322,9 +322,15 @@ impl Fences {
         for slot in &voters[turn] {
             if *slot == LOCAL_SLOT {
                 votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
-            } else {
-                cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
+                continue;
             }
+            // A voter that has just started may reach nobody else who knows the seats.
+            let voter = members.table.get(*slot);
+            let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
+            if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
+                cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
+            }
+            cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
         }
         if votes_itself {
             let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
@@ -361,9 +367,13 @@ impl Fences {
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
         let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
-        // An older member would count the vote of a voter that still waits for a seat.
-        let misleads =
-            asker_is_older && !self.seating.is_void && !self.seating.has(cx.me.id) && !self.seating.seats.is_full();
+        let misleads = if self.seating.is_void {
+            // The asker may not know the voters on the other side, and count a majority of the declared number.
+            self.knows_seats && self.electorate.is_outnumbered()
+        } else {
+            // An older member would count the vote of a voter that still waits for a seat.
+            asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
+        };
         let may_vote = sender.slot.is_some() && cx.phase == Phase::Joined && is_up == (vote == Vote::Fence);
         if may_vote && !misleads && self.may_give(now, vote) && self.given_votes.give(now, subject, vote, ttl) {
             cx.counters.votes_given += 1;
