@@ -50,6 +50,8 @@ pub(super) struct Instance {
     pub id: NodeId,
     pub boot: BootId,
     pub started_at: Instant,
+    /// The time at which the node was first seen as a member.
+    pub joined_at: Option<Instant>,
     /// The time at which the process died or began to leave.
     pub ended_at: Option<Instant>,
     /// Whether the process died before it had left.
@@ -140,6 +142,9 @@ impl Conditions {
                 if same.is_none_or(|node| node.phase() == Phase::Leaving) {
                     instance.ended_at.get_or_insert(now);
                 }
+                if same.is_some_and(|node| node.phase() == Phase::Joined) {
+                    instance.joined_at.get_or_insert(now);
+                }
                 if same.is_some() {
                     continue;
                 }
@@ -156,6 +161,7 @@ impl Conditions {
                     id,
                     boot,
                     started_at: now,
+                    joined_at: None,
                     ended_at: None,
                     has_crashed: false,
                     is_abrupt: false,

@@ -182,7 +182,9 @@ impl Promises {
                 _ if conditions.foreign.contains(&host) => {}
                 Happening::Ready => self.keys.judge_ready(world, conditions, host, &mut verdicts),
                 Happening::Failed(member) => members::judge_death(world, conditions, host, &member, &mut verdicts),
-                Happening::Released(member) => fences::judge_release(world, conditions, host, &member, &mut verdicts),
+                Happening::Released(member) => {
+                    self.fences.judge_release(world, conditions, host, &member, &mut verdicts)
+                }
                 Happening::LossReported => verdicts.judge(Promise::NoEarlyLoss, host, None),
                 Happening::FenceChanged => self.fences.look(world, conditions, &mut verdicts),
             }
