@@ -6,6 +6,7 @@ use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::{Class, Config, Handover, Limits, Node, Notice, Params, Phase, SharedOp, SharedWrite, Span};
 
 use super::support::{name, run_until_all_see, sealed_if};
+use crate::state::support::smallest_budget;
 
 fn limits() -> Limits {
     Limits { state_keys: 1_024, state_bytes: 1 << 20, state_value: 4_000, ..Limits::for_members(16) }
@@ -212,6 +213,28 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
         world.restart(hosts[0], None, &[]).expect("it starts");
         assert_eq!(hand_over(&mut world, hosts[1]).0, Some(Handover::Done));
         assert_eq!(held(&world, hosts[0], 200), 200, "leaves {leaves}, after {age} s");
+    }
+}
+
+#[test]
+fn a_handover_fits_into_the_smallest_budget() {
+    for (n, has_zones, is_sealed) in [(7, false, false), (8, false, true), (3, true, true), (6, true, false)] {
+        let params = sealed_if(is_sealed, Params::new(&smallest_budget(), &limits()).expect("consistent"));
+        let spec = |nth: usize| {
+            let zone = if has_zones { format!("z{}", nth % 3) } else { String::new() };
+            Spec { zone, ..Spec::new(&name(nth), params.clone()) }
+        };
+        let mut world = World::new(1);
+        let mut hosts = vec![world.start(&spec(0), &[]).expect("a good spec")];
+        let seed = world.addr(hosts[0]);
+        hosts.extend((1..n).map(|nth| world.start(&spec(nth), &[seed]).expect("a good spec")));
+        run_until_all_see(&mut world, n, Span::secs(10));
+        world.run_for(Span::secs(5));
+        // The keys fill 20 datagrams, and several members ask for them at once.
+        write(&mut world, hosts[0], 0..150, 120);
+        let (status, took) = hand_over(&mut world, hosts[0]);
+        assert!(status == Some(Handover::Done) && took < Span::secs(1), "{n} nodes: {status:?} after {took:?}");
+        assert!(hosts[1..].iter().any(|host| held(&world, *host, 150) == 150), "{n} nodes");
     }
 }
 

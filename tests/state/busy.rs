@@ -5,7 +5,7 @@ use bruit::sim::{Bounds, Fate, HostId, Latency, Link, Spec, World};
 use bruit::wire::Section;
 use bruit::{Config, Limits, Span};
 
-use super::support::{Cluster, Watch, own, params, value_at, write};
+use super::support::{Cluster, Watch, cluster, own, params, smallest_budget, value_at, write};
 
 /// Returns a running cluster of eight members. The second half is in the zone `zones[1]`.
 fn halves(seed: u64, zones: [&str; 2]) -> (Cluster, Vec<HostId>) {
@@ -72,4 +72,21 @@ fn a_missed_update_is_repaired_while_others_change() {
             world.running().filter(|(_, node)| node.member(id).is_some_and(|member| member.tags().count() == 1));
         assert_eq!(informed.count(), 8, "seed {seed}, {zones:?}");
     }
+}
+
+#[test]
+fn requested_pages_leave_while_gossip_uses_up_the_budget() {
+    let (mut world, hosts) = cluster(1, 8, &Config { fanout: 6, ..smallest_budget() }, 0);
+    let change = |world: &mut Cluster, text: &str| {
+        for key in ["a", "b"] {
+            write(world, hosts[0], own(key, &format!("{text:.<500}"))).expect("there is room");
+        }
+    };
+    keep_changing(&mut world, 2, change);
+    // Gossip carries only the last two keys, so the others have to be requested.
+    for key in 0..10 {
+        write(&mut world, hosts[0], own(&format!("k{key}"), &"v".repeat(500))).expect("there is room");
+    }
+    keep_changing(&mut world, 5, change);
+    assert_eq!(hosts.iter().filter(|host| value_at(&world, **host, hosts[0], "k5").is_some()).count(), 8);
 }

@@ -18,5 +18,5 @@ mod repair;
 mod shared;
 mod split_ring;
 mod spread;
-mod support;
+pub mod support;
 mod survey;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Section;
-use bruit::{Class, Config, Event, Instant, Limits, NodeId, Params, Refusal, Span, StateRef, Write};
+use bruit::{Class, Config, Event, Instant, Limits, NodeId, Params, Profile, Refusal, Span, StateRef, Write};
 
 /// Records which keys change, which members die, and how much is sent.
 #[derive(Default)]
@@ -43,6 +43,18 @@ pub type Cluster = World<Watch>;
 
 pub fn params(config: &Config, limits: &Limits) -> Params {
     Params::new(config, limits).expect("consistent")
+}
+
+/// Returns the `local` profile with the lowest limit on datagrams that is permitted.
+pub fn smallest_budget() -> Config {
+    Config {
+        datagrams_per_second: 100,
+        bytes_per_second: 100_000,
+        eager_per_second: 0,
+        strangers_per_second: 40,
+        repair_per_second: 40,
+        ..Config::new(Profile::Local)
+    }
 }
 
 /// Returns a running cluster of `nodes` members. The one-way latency is 100 µs.

@@ -31,9 +31,10 @@ pub(super) struct PeerCheck {
     peer: (u32, BootId),
     /// The nonce of the present question.
     nonce: u32,
+    scope: Scope,
     step: Step,
     began_at: Instant,
-    /// The time of the member's last answer.
+    /// The time of the member's last answer, or at which it was last found to wait for pages of a handover.
     answered_at: Option<Instant>,
 }
 
@@ -55,11 +56,22 @@ impl States {
         if self.peer_check.is_none_or(|check| check.peer != peer) {
             let step = if scope == Scope::AlsoYoung { self.step_from(cx, 0) } else { Step::Root };
             self.peer_check =
-                Some(PeerCheck { peer, nonce: cx.rng.next_u32(), step, began_at: cx.now, answered_at: None });
+                Some(PeerCheck { peer, nonce: cx.rng.next_u32(), scope, step, began_at: cx.now, answered_at: None });
         }
-        if let Some(PeerCheck { nonce, .. }) = self.peer_check {
-            cx.push(members.outgoing(slot, Message::Survey { nonce }));
+        let is_fetching = self.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some());
+        let Some(check) = &mut self.peer_check else { return };
+        if is_fetching {
+            // Its request shows that the member runs and lacks entries. A question, and the repair that the answer
+            // leads to, would only take the budget from the pages that it waits for.
+            check.answered_at = Some(cx.now);
+        } else {
+            cx.push(members.outgoing(slot, Message::Survey { nonce: check.nonce }));
         }
+    }
+
+    /// Returns the instance to which this node is handing its keys over.
+    pub(super) fn handover_peer(&self) -> Option<BootId> {
+        self.peer_check.filter(|check| check.scope == Scope::AlsoYoung).map(|check| check.peer.1)
     }
 
     /// Returns the member of the present check, if it is alive and has not been silent for `patience`. Otherwise

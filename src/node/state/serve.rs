@@ -42,10 +42,15 @@ const _: () = assert!(WANTS_WINDOW <= WINDOW_MAX);
 const DATAGRAMS_AT_ONCE: u32 = 64;
 /// The pause after which this node sends more datagrams, or checks the budgets again.
 const PAUSE: Span = Span::millis(1);
-/// Requested pages are sent only while the budgets for bytes and datagrams still hold a reserve for all other traffic.
-/// The reserve is the permitted amount per second, divided by this number. For comparison: an unused budget saves up at
-/// most a fifth of the amount per second.
+/// Beyond their guaranteed share, requested pages are sent only while the budgets for bytes and datagrams still hold a
+/// reserve for all other traffic. The reserve is the permitted amount per second, divided by this number. For
+/// comparison: an unused budget saves up at most a fifth of the amount per second.
 const RESERVE_PART: u32 = 10;
+/// The guaranteed share of requested pages is the budget divided by this number. Without it, they would wait for as
+/// long as other traffic uses up the reserve.
+const SHARE_PART: u32 = 8;
+/// Replaces [`SHARE_PART`] for the member to which this node hands its keys over.
+const HANDOVER_SHARE_PART: u32 = 2;
 
 /// A request for entries that is being answered, usually with several datagrams. It stays in the table when it is
 /// finished, so that copies of the request are recognized.
@@ -102,6 +107,18 @@ impl Serving {
     /// Returns the index of the last transfer to a member, whether or not it is finished.
     fn find(&self, sender: &Sender) -> Option<usize> {
         self.transfers.iter().position(|transfer| transfer.boot == sender.boot)
+    }
+
+    /// Returns the index of the transfer to an instance, unless it is finished.
+    pub(super) fn open_to(&self, boot: BootId) -> Option<usize> {
+        self.transfers.iter().position(|transfer| transfer.boot == boot && transfer.is_open())
+    }
+
+    /// Returns the index of the unfinished transfer whose turn it is.
+    fn next_open(&self) -> Option<usize> {
+        let (before, from) = self.transfers.split_at(self.next.min(self.transfers.len()));
+        let nth = from.iter().chain(before).position(Transfer::is_open)?;
+        Some((before.len() + nth) % self.transfers.len())
     }
 
     /// Whether any transfer is not finished.
@@ -258,13 +275,13 @@ impl States {
         }
         // Try again after a pause, even if nothing can be sent now.
         cx.arm_earlier(Timer::StatePush, now + PAUSE);
-        if !self.has_budget_to_serve(cx) {
+        // One member with all keys is worth more to a node that stops than many members with a part of them.
+        let handover = self.handover_peer().and_then(|boot| self.serving.open_to(boot));
+        if !self.has_budget_to_serve(cx, if handover.is_some() { HANDOVER_SHARE_PART } else { SHARE_PART }) {
             return;
         }
         let serving = &mut self.serving;
-        let (before, from) = serving.transfers.split_at(serving.next.min(serving.transfers.len()));
-        let next_open = from.iter().chain(before).position(Transfer::is_open);
-        let Some(index) = next_open.map(|nth| (before.len() + nth) % serving.transfers.len()) else { return };
+        let Some(index) = handover.or_else(|| serving.next_open()) else { return };
         serving.next = index + 1;
         serving.sent_at_once = if serving.sent_at == now { serving.sent_at_once + 1 } else { 1 };
         serving.sent_at = now;
@@ -276,13 +293,18 @@ impl States {
         });
     }
 
-    /// Whether the next datagram of requested pages may be sent now.
-    fn has_budget_to_serve(&self, cx: &Context) -> bool {
+    /// Whether the next datagram of requested pages may be sent now. Their guaranteed share is the budget divided by
+    /// `share_part`.
+    fn has_budget_to_serve(&self, cx: &Context, share_part: u32) -> bool {
         let now = cx.now;
         let (bytes, datagrams) = (cx.params.bytes_per_second, cx.params.datagrams_per_second);
-        (self.serving.sent_at != now || self.serving.sent_at_once < DATAGRAMS_AT_ONCE)
-            && cx.budgets.bytes.covers(now, bytes / RESERVE_PART)
-            && cx.budgets.datagrams.covers(now, datagrams / RESERVE_PART)
+        let has_reserve = cx.budgets.bytes.covers(now, bytes / RESERVE_PART)
+            && cx.budgets.datagrams.covers(now, datagrams / RESERVE_PART);
+        let is_due = || {
+            let full_per_second = datagrams.min(bytes / cx.params.max_datagram as u32);
+            now.since(self.serving.sent_at) >= Span::secs(share_part.into()) / full_per_second && cx.has_budget()
+        };
+        (self.serving.sent_at != now || self.serving.sent_at_once < DATAGRAMS_AT_ONCE) && (has_reserve || is_due())
     }
 
     /// Writes the next datagram of the transfer at the index `place`: pages from as many ranges as fit.
