@@ -2,11 +2,12 @@
 //! updates have spread.
 //!
 //! The check keeps a simple reference model, which contains each write that a node has accepted. Members that can
-//! exchange datagrams must hold the keys and values of that model. There are five exceptions:
+//! exchange datagrams must hold the keys and values of that model. There are six exceptions:
 //!
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
 //!   write of a key reached no other member, the earlier ones may be missing too, because the last one replaced them.
+//!   This includes the last write of a process that has lost its name.
 //! - If two processes of one name had the same generation (the number that counts the starts of a name), the model does
 //!   not know which of their writes remain. Members must only agree with each other. The check compares the entries
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
@@ -17,6 +18,8 @@
 //!   (rule R8).
 //! - If a write that unsets a shared key does not reach a member within `tombstone_retention`, the old value may come
 //!   back in some cases (see `unsets`). Members must only agree with each other.
+//! - A takeover leaves one value of a maximum or a minimum for several writers. If it is unset while the write of
+//!   another of them, or of the member that took over, stays in force, the key may keep this value.
 
 mod owned;
 mod shared;

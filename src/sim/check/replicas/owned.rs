@@ -130,6 +130,15 @@ impl OwnKeys {
                 if write.has_expired(now) && self.0.range(log_of(0)..*log).any(was_durable) {
                     return None;
                 }
+                // A process that has lost the name may have had a higher generation than the one that keeps it. If it
+                // wrote the key again, it has sent the earlier log without the key from then on.
+                let was_replaced = |(later, all): (&LogId, &Vec<OwnWrite>)| {
+                    let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
+                    later.generation > log.generation && all.iter().any(is_lost)
+                };
+                if up != Some(log.generation) && self.0.range(*log..=log_of(u32::MAX)).any(was_replaced) {
+                    return None;
+                }
                 let is_present = (write.durable || up == Some(log.generation)) && !write.has_expired(now);
                 return Some(write.value.as_deref().filter(|_| is_present));
             }

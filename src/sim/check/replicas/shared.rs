@@ -125,6 +125,8 @@ pub(super) struct SharedKeys {
     contributions: BTreeMap<Vec<u8>, Vec<Contribution>>,
     /// For each key, the last version in each log at which its owner has continued contributions of others.
     takeovers: BTreeMap<Vec<u8>, BTreeMap<LogId, u64>>,
+    /// For each maximum and minimum, the values with which logs have shared a contribution that has copies.
+    combined: BTreeMap<Vec<u8>, BTreeSet<(LogId, Vec<u8>)>>,
 }
 
 /// Returns the writers' contributions that determine the value of a key: those that no other one in the list replaces.
@@ -145,8 +147,27 @@ impl SharedKeys {
             if let Some((holder, _)) = node.shared_writes(key).find(|(holder, write)| is_own(holder) && !is_own(write))
             {
                 self.takeovers.entry(key.clone()).or_default().insert(log, holder.version);
+                let extreme = node
+                    .shared_contributions(key)
+                    .find(|held| held.stamp == holder && matches!(held.rule, MergeRule::Max | MergeRule::Min));
+                let Some(extreme) = extreme else { continue };
+                for (_, write) in node.shared_writes(key).filter(|(other, _)| *other == holder) {
+                    let log = LogId { owner: write.owner, generation: write.life };
+                    self.combined.entry(key.clone()).or_default().insert((log, extreme.said.to_vec()));
+                }
             }
         }
+    }
+
+    /// Returns whether `got` is a value of a maximum or a minimum that was unset, and remains because a takeover has
+    /// combined it with one of the contributions in `current`. A contribution has room for only one value.
+    fn outlasts_unset(&self, key: &[u8], got: &Value, held: &[&Contribution], current: &[&Contribution]) -> bool {
+        let (Value::Bytes(got), Some(combined)) = (got, self.combined.get(key)) else { return false };
+        let was_unset = |c: &&Contribution| c.value == *got && held.iter().any(|by| by.absent && by.replaces(c));
+        let is_beaten = |c: &&Contribution| combine(c.rule, got.clone(), c.value.clone()) == *got;
+        held.iter().any(was_unset)
+            && current.iter().all(is_beaten)
+            && current.iter().any(|c| combined.contains(&(c.log(), got.clone())))
     }
 
     /// Returns whether a takeover of a key may be lost: members have the log of its writer only up to an earlier
@@ -239,7 +260,9 @@ impl SharedKeys {
             // with the removals, and the one without them.
             let without_removals: Vec<&Contribution> = current.iter().filter(|c| !c.absent).copied().collect();
             let expected = value(&current);
-            let is_correct = got == expected || got == value(&without_removals);
+            let is_correct = got == expected
+                || got == value(&without_removals)
+                || self.outlasts_unset(key, &got, &held, &without_removals);
             (!is_correct).then(|| format!("holds {got:?} as {}, not {expected:?}", key.escape_ascii()))
         })
     }
