@@ -345,8 +345,8 @@ pub struct Config {
     /// missing data. Default: 200 (LAN), 50 (WAN), 200 (local). With a higher value, repair after a partition is faster
     /// and causes more traffic.
     pub repair_per_second: u32,
-    /// The hard limit on datagrams a second: at least 100. It does not hold back probes, their answers, votes for
-    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 10,000 (LAN), 2,000 (WAN),
+    /// The hard limit on datagrams a second: at least 100. It does not hold back probes, their answers, the messages of
+    /// [fences](Params::with_fence), and those by which a node leaves. Default: 10,000 (LAN), 2,000 (WAN),
     /// 20,000 (local). A core can send about 100,000. With a higher value, storms end sooner and take more of the link.
     pub datagrams_per_second: u32,
     /// The hard limit on bytes a second: at least 100,000. It does not hold back probes, their answers, votes for

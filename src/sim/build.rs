@@ -78,7 +78,7 @@ impl<O: Observer> World<O> {
         Arc::make_mut(&mut h.spec.params).sealing = Some(sealing.clone());
         match h.process {
             Process::Up | Process::Starved(_) | Process::Blocked => self.set_sealing(host, sealing),
-            Process::Paused => h.set_sealing(self.now, sealing),
+            Process::Paused => self.rekey(host, sealing),
             Process::Down => {}
         }
     }

@@ -76,6 +76,7 @@ impl<O: Observer> World<O> {
         label.clone_into(&mut self.hosts[host.index()].spec.cluster);
         let node = self.hosts[host.index()].node.as_mut().expect("the process is not down");
         node.set_cluster(local, ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label));
+        self.observer.rekeyed(host, node);
         self.erased().drive(host, Input::Tick).expect("a tick is never refused");
     }
 

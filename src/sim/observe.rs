@@ -43,6 +43,9 @@ pub trait Observer {
     /// The tags of a node, or the address that it advertises, have been changed.
     fn profile_changed(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
 
+    /// A node has been given other encryption keys, or another cluster label. It has sent nothing with them yet.
+    fn rekeyed(&mut self, _host: HostId, _node: &Node) {}
+
     /// The simulator is about to call a method of a node. Only code of the node runs on this thread until
     /// [`Observer::called`]. So an observer can measure that code.
     fn calling(&mut self) {}
@@ -181,6 +184,11 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn profile_changed(&mut self, at: Instant, host: HostId, node: &Node) {
         self.0.profile_changed(at, host, node);
         self.1.profile_changed(at, host, node);
+    }
+
+    fn rekeyed(&mut self, host: HostId, node: &Node) {
+        self.0.rekeyed(host, node);
+        self.1.rekeyed(host, node);
     }
 
     fn equipped(&mut self, host: HostId, build: Build) {

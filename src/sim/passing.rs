@@ -47,7 +47,7 @@ impl<'a> Passing<'a> {
 
 /// Returns whether a datagram has a section of this kind. Does not check whether datagram and section are valid.
 pub(super) fn has_kind(bytes: &[u8], kind: Kind) -> bool {
-    has_code(bytes, |code| code == kind.code())
+    has_code(body_of(bytes), |code| code == kind.code())
 }
 
 /// Returns whether a datagram is encrypted, so that its sections cannot be read.
@@ -55,9 +55,9 @@ pub(super) fn is_sealed(bytes: &[u8]) -> bool {
     bytes.get(SUITE_AT) == Some(&SUITE_SEALED)
 }
 
-/// Returns whether `is_wanted` accepts the code of a section of a datagram.
-pub(super) fn has_code(bytes: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
-    let mut rest = body_of(bytes);
+/// Returns whether `is_wanted` accepts the code of a section in the [body](body_of) of a datagram.
+pub(super) fn has_code(body: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
+    let mut rest = body;
     while let Some((head, after)) = rest.split_at_checked(SECTION_HEADER) {
         if is_wanted(head[0]) {
             return true;
@@ -75,7 +75,7 @@ pub(super) fn sections_of(bytes: &[u8]) -> Option<Sections<'_>> {
 
 /// Returns the part of a datagram that contains its sections: everything between the header and the checksum. Returns
 /// an empty slice if the datagram is encrypted.
-fn body_of(bytes: &[u8]) -> &[u8] {
+pub(super) fn body_of(bytes: &[u8]) -> &[u8] {
     if bytes.get(SUITE_AT) != Some(&SUITE_PLAIN) {
         return &[];
     }

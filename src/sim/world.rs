@@ -422,9 +422,16 @@ impl<O: Observer> World<O> {
     /// # Panics
     /// If the node was created without keys, or does not run.
     pub fn set_sealing(&mut self, host: HostId, sealing: Sealing) {
-        self.hosts[host.index()].set_sealing(self.now, sealing);
+        self.rekey(host, sealing);
         // The node may have set a timer, for which this call schedules the host.
         self.erased().drive(host, Input::Tick).expect("a tick is never refused");
+    }
+
+    /// Gives a node other encryption keys without running it.
+    pub(super) fn rekey(&mut self, host: HostId, sealing: Sealing) {
+        let h = &mut self.hosts[host.index()];
+        h.set_sealing(self.now, sealing);
+        self.observer.rekeyed(host, h.node.as_ref().expect("it runs"));
     }
 
     /// Lets a node rebuild the replicated state of the whole cluster: every member forgets the keys of the others, and

@@ -5,7 +5,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bruit::sim::check::{Check, Checks, Quiet, disquiet};
-use bruit::sim::{Death, Fate, HostId, Observer, Passing};
+use bruit::sim::swarm::numbered_keys;
+use bruit::sim::{Bounds, Death, Fate, HostId, Observer, Passing, Spec, World};
 use bruit::wire::{Kind, State};
 use bruit::{BootId, Class, Event, Incarnation, Order, Publication, Span, Topic};
 
@@ -91,6 +92,56 @@ fn exceeded_send_budget_is_detected() {
     assert_eq!(send(claims, 24_000), []);
     assert_eq!(send(claims, 24_001), [Check::Budget]);
     assert_eq!(send(ping, 30_000), []);
+    let (seating, seating_vote): (&[u8], &[u8]) = (&[58, 1, 0, 0], &[59, 1, 0, 0]);
+    assert_eq!([send(seating, 30_000), send(seating_vote, 30_000)], [[], []], "fences do not wait for the budget");
+}
+
+/// Lets a node join a member with encryption, and replaces their key. Then calls `repeat` with the checks and with all
+/// datagrams that the member has sent. Returns the checks that found an error, each once.
+fn fired_sealed(repeat: impl FnOnce(&mut Checks, &[Passing<'_>])) -> Vec<Check> {
+    let keys = |number| numbered_keys(&[number]).expect("one key");
+    let params = params().with_sealing(keys(1)).expect("rumors are short enough");
+    let mut world = World::watched(1, Bounds::default(), Checks::default());
+    let a = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
+    let sent = Rc::new(RefCell::new(Vec::new()));
+    let copies = Rc::clone(&sent);
+    world.meddle(Some(Box::new(move |passing| {
+        copies.borrow_mut().extend((passing.from == a).then(|| passing.bytes.to_vec()));
+        Fate::Pass
+    })));
+    let b = world.start(&Spec::new("b", params), &[world.addr(a)]).expect("a good spec");
+    world.run_for(Span::secs(2));
+    [a, b].into_iter().for_each(|host| world.set_sealing(host, keys(2)));
+    world.run_for(Span::secs(5));
+    let (mut checks, sent) = (std::mem::take(&mut world.observer), sent.borrow());
+    let (at, from_addr, to_addr) = (world.now(), world.addr(a), world.addr(b));
+    let all: Vec<_> =
+        sent.iter().map(|bytes| Passing { at, from: a, to: Some(b), from_addr, to_addr, bytes }).collect();
+    repeat(&mut checks, &all);
+    let mut fired: Vec<Check> = checks.found().iter().map(|violation| violation.check).collect();
+    fired.dedup();
+    fired
+}
+
+#[test]
+fn sealed_datagrams_are_checked_by_their_sections() {
+    let flood = |checks: &mut Checks, passing: &Passing<'_>| (0..24_001).for_each(|_| checks.sent(passing));
+    assert_eq!(fired_sealed(|checks, all| flood(checks, &all[0])), [Check::Budget], "the answer to a hello");
+    assert_eq!(
+        fired_sealed(|checks, all| flood(checks, &all[all.len() - 1])),
+        [],
+        "a ping or an ack, with the new key"
+    );
+    let send_to = |port: u16| {
+        fired_sealed(|checks, all| {
+            for mut passing in all.iter().copied() {
+                passing.to_addr.set_port(passing.to_addr.port() + port);
+                checks.sent(&passing);
+            }
+        })
+    };
+    assert_eq!(send_to(0), []);
+    assert_eq!(send_to(1), [Check::Stranger], "a page to an address without a cookie");
 }
 
 /// Returns the checks that find an error if a node answers a request with `len` bytes. The request comes from the

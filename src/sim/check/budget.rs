@@ -1,11 +1,11 @@
 //! Checks that nodes keep to their limits on datagrams: the maximum length, and the maximum numbers of datagrams and
 //! bytes per second.
 //!
-//! The limits per second ([`Config::datagrams_per_second`]) do not apply to probes, to answers to probes, to votes, and to
-//! messages in which a node announces that it leaves. So datagrams with such a message are not counted. A node that was
-//! idle may first send a burst, as large as the traffic that its limits allow in a fifth of a second. So within a
-//! second it may send at most six fifths of the rate. This check counts the datagrams and bytes of each node in
-//! successive windows of one second. It cannot count encrypted datagrams, because it does not know what they contain.
+//! The limits per second ([`Config::datagrams_per_second`]) do not apply to probes, to answers to probes, to the
+//! messages of fences (votes, requests for them, and seatings), and to messages in which a node announces that it
+//! leaves. So datagrams with such a message are not counted. A node that was idle may first send a burst, as large as
+//! the traffic that its limits allow in a fifth of a second. So within a second it may send at most six fifths of the
+//! rate. This check counts the datagrams and bytes of each node in successive windows of one second.
 //!
 //! [`Config::datagrams_per_second`]: crate::Config::datagrams_per_second
 
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use crate::config::Params;
 use crate::node::extensions::ExtensionKind;
-use crate::sim::passing::{has_code, is_sealed};
+use crate::sim::passing::has_code;
 use crate::sim::{HostId, Passing};
 use crate::time::{Instant, Span};
 use crate::wire::Kind;
@@ -21,7 +21,7 @@ use crate::wire::Kind;
 /// The length of the windows in which datagrams and bytes are counted.
 const WINDOW: Span = Span::secs(1);
 /// The kinds of messages that nodes send regardless of the limits per second.
-const EXEMPT: [u8; 7] = [
+const EXEMPT: [u8; 9] = [
     Kind::Ping.code(),
     Kind::Ack.code(),
     Kind::PingRequest.code(),
@@ -29,6 +29,8 @@ const EXEMPT: [u8; 7] = [
     Kind::Leave.code(),
     ExtensionKind::VoteRequest.code(),
     ExtensionKind::Vote.code(),
+    ExtensionKind::Seating.code(),
+    ExtensionKind::SeatingVote.code(),
 ];
 
 /// The limits of each node, and the traffic that it has sent in the present window of one second.
@@ -86,10 +88,11 @@ impl Budget {
         (len > max).then(|| format!("sent {len} bytes to {}, but the limit is {max}", passing.to_addr))
     }
 
-    /// Counts a datagram. Returns an error message if this datagram makes its sender exceed a limit per second.
-    pub fn sent(&mut self, passing: &Passing<'_>) -> Option<String> {
+    /// Counts a datagram, whose sections are in `body`. Returns an error message if this datagram makes its sender
+    /// exceed a limit per second.
+    pub fn sent(&mut self, passing: &Passing<'_>, body: &[u8]) -> Option<String> {
         let budget = self.0.get_mut(&passing.from)?;
-        if is_sealed(passing.bytes) || has_code(passing.bytes, |code| EXEMPT.contains(&code)) {
+        if has_code(body, |code| EXEMPT.contains(&code)) {
             return None;
         }
         if passing.at.since(budget.window_began) >= budget.window {

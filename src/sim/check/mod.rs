@@ -29,6 +29,7 @@ mod census;
 mod exactly_once;
 mod false_death;
 mod missed_death;
+mod opener;
 mod own_record;
 mod precedence;
 mod promises;
@@ -60,6 +61,7 @@ use allocation::Allocation;
 use budget::Budget;
 use census::Census;
 use exactly_once::ExactlyOnce;
+use opener::Opener;
 use own_record::OwnRecord;
 use precedence::Precedence;
 use promises::Happening;
@@ -85,8 +87,8 @@ closed_enum! {
         Capacity = "capacity",
         /// No datagram is longer than the sender's parameters allow.
         DatagramSize = "datagram_size",
-        /// No node exceeds its limits on datagrams and bytes per second. Probes, answers to probes, and messages in
-        /// which a node announces that it leaves do not count.
+        /// No node exceeds its limits on datagrams and bytes per second. Probes, answers to probes, the messages of
+        /// fences, and messages in which a node announces that it leaves do not count.
         Budget = "budget",
         /// No node answers a stranger with more bytes than the stranger has sent. Otherwise a forged sender address
         /// could be used to flood a host. A stranger is a sender that is not at the address of a member, and has not
@@ -146,6 +148,9 @@ pub struct Checks {
     precedence: Precedence,
     budget: Budget,
     stranger: Stranger,
+    opener: Opener,
+    /// The buffer into which sealed datagrams are decrypted.
+    room: Vec<u8>,
     exactly_once: ExactlyOnce,
     replicas: Replicas,
     allocation: Option<Allocation>,
@@ -223,7 +228,8 @@ impl Observer for Checks {
         self.raised.started(node.me().boot);
         self.precedence.started(host);
         self.budget.started(at, host, node.params());
-        self.stranger.started(host, node);
+        self.stranger.started(host);
+        self.opener.learn(node);
         self.exactly_once.started(at, host, node);
         self.replicas.started(host);
         self.unready.insert(host);
@@ -256,6 +262,10 @@ impl Observer for Checks {
         self.own_record.profile_changed(host, &node.me());
     }
 
+    fn rekeyed(&mut self, _host: HostId, node: &Node) {
+        self.opener.learn(node);
+    }
+
     fn crashed(&mut self, _at: Instant, _host: HostId, node: &Node) {
         self.exactly_once.crashed(node);
     }
@@ -272,16 +282,18 @@ impl Observer for Checks {
     }
 
     fn received(&mut self, _at: Instant, host: HostId, from: SocketAddr, bytes: &[u8]) {
-        self.stranger.received(host, from, bytes);
+        let body = self.opener.body(bytes, &mut self.room).unwrap_or_default();
+        self.stranger.received(host, from, bytes, body);
     }
 
     fn sent(&mut self, passing: &Passing<'_>) {
         let (at, host) = (passing.at, passing.from);
         let too_long = self.budget.too_long(passing);
         self.report(Check::DatagramSize, at, host, too_long);
-        let overspent = self.budget.sent(passing);
+        // A datagram that cannot be opened has no section that would exempt it from the budget.
+        let body = self.opener.body(passing.bytes, &mut self.room).unwrap_or_default();
+        let (overspent, page_without_cookie) = (self.budget.sent(passing, body), self.stranger.sent(passing, body));
         self.report(Check::Budget, at, host, overspent);
-        let page_without_cookie = self.stranger.sent(passing);
         self.report(Check::Stranger, at, host, page_without_cookie);
     }
 
@@ -315,7 +327,7 @@ impl Observer for Checks {
             self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
         self.replicas.stepped(at, host, node);
-        let too_long_answer = self.stranger.stepped(host, node);
+        let too_long_answer = self.stranger.stepped(host, node, &self.opener);
         self.report(Check::Stranger, at, host, too_long_answer);
     }
 

@@ -11,21 +11,18 @@
 //! cookie. The node must have issued the cookie for this address since its start.
 
 use core::net::SocketAddr;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::id::{BootId, NodeId};
+use super::opener::Opener;
 use crate::node::Node;
 use crate::rumor::LOOPS_MAX;
-use crate::sim::passing::{has_kind, sections_of};
+use crate::sim::passing::has_code;
 use crate::sim::{HostId, Passing};
-use crate::wire::{Binding, Datagram, Kind, Section};
+use crate::wire::{Binding, Datagram, Kind, Section, Sections};
 
 /// The datagram that is being handled, and everything by which a sender can prove that it is no stranger.
 #[derive(Debug, Default)]
 pub(super) struct Stranger {
-    /// The boot ids of all processes. The key consists of the node id and the lower half of the boot id (boot tag),
-    /// which are in the header of each datagram.
-    boot_ids: BTreeMap<(NodeId, u32), BootId>,
     request: Option<Request>,
     /// The buffer of the previous request, for reuse.
     buffer: Vec<u8>,
@@ -47,56 +44,54 @@ struct Request {
 }
 
 impl Stranger {
-    /// Notes the boot id of a new node, and forgets the cookies of the earlier node on its host.
-    pub fn started(&mut self, host: HostId, node: &Node) {
-        let me = node.me();
-        self.boot_ids.insert((me.id, me.boot.tag()), me.boot);
+    /// Forgets the cookies of the earlier node on a host.
+    pub fn started(&mut self, host: HostId) {
         self.issued_cookies.retain(|(of, ..)| *of != host);
         self.proven_addresses.retain(|(of, _)| *of != host);
     }
 
-    /// Notes that a node begins to handle a datagram.
-    pub fn received(&mut self, host: HostId, from: SocketAddr, bytes: &[u8]) {
+    /// Notes that a node begins to handle a datagram, whose sections are in `body`.
+    pub fn received(&mut self, host: HostId, from: SocketAddr, bytes: &[u8], body: &[u8]) {
         let mut copy = core::mem::take(&mut self.buffer);
         copy.clear();
         copy.extend_from_slice(bytes);
         self.request = Some(Request { host, from, bytes: copy, answer_bytes: 0 });
-        if has_kind(bytes, Kind::PageRequest) && self.returns_cookie(host, from, bytes) {
+        if has(body, Kind::PageRequest) && self.returns_cookie(host, from, body) {
             self.proven_addresses.insert((host, from));
         }
     }
 
     /// Returns whether a datagram contains a cookie that the node of `host` has issued for the sender's address.
-    fn returns_cookie(&self, host: HostId, from: SocketAddr, bytes: &[u8]) -> bool {
+    fn returns_cookie(&self, host: HostId, from: SocketAddr, body: &[u8]) -> bool {
         let is_valid = |cookie: u64| self.issued_cookies.contains(&(host, from, cookie));
-        let mut sections = sections_of(bytes).into_iter().flatten();
+        let mut sections = Sections::check(body).into_iter().flatten();
         sections.any(|section| matches!(section, Section::PageRequest(raw) if is_valid(raw.cookie.get())))
     }
 
     /// Notes a datagram that a node has sent. Returns an error message if it contains a page of the member list,
     /// although the receiver's address has returned no cookie.
-    pub fn sent(&mut self, passing: &Passing<'_>) -> Option<String> {
+    pub fn sent(&mut self, passing: &Passing<'_>, body: &[u8]) -> Option<String> {
         let key = (passing.from, passing.to_addr);
         if let Some(request) = self.request.as_mut().filter(|request| (request.host, request.from) == key) {
             request.answer_bytes += passing.bytes.len();
         }
-        if passing.has(Kind::Cookie) {
-            for section in passing.sections().into_iter().flatten() {
+        if has(body, Kind::Cookie) {
+            for section in Sections::check(body).into_iter().flatten() {
                 if let Section::Cookie(raw) = section {
                     self.issued_cookies.extend(raw.get().map(|cookie| (key.0, key.1, cookie.cookie)));
                 }
             }
         }
-        let is_unproven = passing.has(Kind::Page) && !self.proven_addresses.contains(&key);
+        let is_unproven = has(body, Kind::Page) && !self.proven_addresses.contains(&key);
         is_unproven.then(|| format!("sent a page to {}, which has returned no cookie", passing.to_addr))
     }
 
     /// Notes that a node has handled the datagram that it had received. Returns an error message if the sender is a
     /// stranger and the node has answered with more bytes than the datagram had.
-    pub fn stepped(&mut self, host: HostId, node: &Node) -> Option<String> {
+    pub fn stepped(&mut self, host: HostId, node: &Node, opener: &Opener) -> Option<String> {
         let request = self.request.take().filter(|request| request.host == host)?;
         let (request_bytes, answer_bytes) = (request.bytes.len(), request.answer_bytes);
-        let is_too_long = answer_bytes > request_bytes && self.is_stranger(node, &request);
+        let is_too_long = answer_bytes > request_bytes && Self::is_stranger(node, &request, opener);
         let what = || format!("answered {request_bytes} bytes of a stranger at {} with {answer_bytes}", request.from);
         let wrong = is_too_long.then(what);
         self.buffer = request.bytes;
@@ -105,22 +100,26 @@ impl Stranger {
 
     /// Returns whether the sender of a datagram is a stranger: its address belongs to no member, and the datagram does
     /// not prove that it knows the node's boot id.
-    fn is_stranger(&self, node: &Node, request: &Request) -> bool {
+    fn is_stranger(node: &Node, request: &Request, opener: &Opener) -> bool {
         if node.members().any(|member| member.addr == request.from) {
             return false;
         }
         let Ok(datagram) = Datagram::parse_for(&request.bytes, LOOPS_MAX) else { return true };
         let header = datagram.header;
-        let known = || self.boot_ids.get(&(header.sender, header.boot_tag)).copied();
-        let Some(sender) = header.introduced_boot().or_else(known).filter(|_| header.receiver.is_some()) else {
+        let Some(sender) = opener.sender(&header).filter(|_| header.receiver.is_some()) else {
             return true;
         };
         if datagram.sealed_by().is_some() {
-            // Only nodes of the simulation have the keys, so the tag is valid.
-            return header.receiver != Some(node.me().boot.short());
+            let is_for_node = header.receiver == Some(node.me().boot.short());
+            return !is_for_node || opener.body(&request.bytes, &mut Vec::new()).is_none();
         }
         let counter_high = header.intro.map_or(0, |(_, high)| high);
         let binding = Binding { cluster: node.cluster(), sender, receiver: Some(node.me().boot), counter_high };
         datagram.open(&binding).is_err()
     }
+}
+
+/// Returns whether the body of a datagram has a section of this kind.
+fn has(body: &[u8], kind: Kind) -> bool {
+    has_code(body, |code| code == kind.code())
 }
