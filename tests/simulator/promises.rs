@@ -133,6 +133,7 @@ fn a_loss_from_before_the_start_is_detected() {
     stage.add_traffic(a, Load::Rumors(Class::Urgent), Span::secs(1), 1);
     stage.run_for(Span::secs(70));
     stage.world.restart(b, None, &[stage.world.addr(a)]).expect("a good name");
+    stage.run_for(Span::secs(1));
     let rumor = stage.world.node(a).and_then(|node| node.published()).expect("it has published");
     let now = stage.world.now();
     stage.world.observer.0.event(now, b, &Event::RumorsLost { origin: rumor.origin, boot: rumor.boot, from: 1, to: 1 });

@@ -3,7 +3,8 @@
 //!
 //! The rule holds for rumors that are published after the process is ready to receive them ([`Node::hears_rumors`]).
 //! Each rumor must arrive unchanged and in the requested order. Rumors that were published before the process became a
-//! member must not be reported as lost.
+//! member must not be reported as lost. If clocks have been fast or slow, nodes cannot tell on which side of the join a
+//! rumor lies that is closer to it than the clocks have drifted apart. Neither rule holds for such a rumor.
 //!
 //! Some rules are checked only if no process is ever cut off, paused or slow ([`ExactlyOnce::undisturbed`]). For
 //! example, if the publisher of a rumor is gone, a process that was cut off from all members that hold the rumor may
@@ -44,8 +45,27 @@ pub(super) struct ExactlyOnce {
     judged: BTreeMap<Publisher, usize>,
     /// The most that the rate of any clock has been wrong, in thousandths.
     pub drift_permille: u64,
+    clocks: Clocks,
     /// Whether a member of an older protocol version has run.
     has_older: bool,
+}
+
+/// Adds up how far the clocks of the hosts drift apart.
+#[derive(Debug, Default)]
+struct Clocks {
+    /// The microseconds that each clock gains in a second, if its rate was ever set.
+    gains_ppm: BTreeMap<HostId, i32>,
+    /// The time that the fastest clock of each moment has gained on the slowest, until `at`.
+    apart: Span,
+    at: Instant,
+}
+
+impl Clocks {
+    fn advance(&mut self, to: Instant) {
+        let (slowest, fastest) = self.gains_ppm.values().fold((0, 0), |(min, max), ppm| (min.min(*ppm), max.max(*ppm)));
+        self.apart = self.apart + to.since(self.at).permille(u64::from(fastest.abs_diff(slowest)).div_ceil(1_000));
+        self.at = self.at.max(to);
+    }
 }
 
 /// A published rumor.
@@ -69,6 +89,8 @@ struct Subscriber {
     last_loss_at: Instant,
     /// The time at which the process became a member.
     joined_at: Option<Instant>,
+    /// The value of [`Clocks::apart`] at that time.
+    apart_at_join: Span,
     /// From this time on, the process must receive each newly published rumor, or a report that the rumor is lost.
     complete_since: Option<Instant>,
     /// The rumors of each publisher that the process has received or reported as lost.
@@ -106,7 +128,8 @@ impl ExactlyOnce {
     }
 
     /// Notes that a clock is fast or slow, so that nodes misjudge the ages of rumors.
-    pub fn clock_rate_changed(&mut self, gains_ppm: i32) {
+    pub fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
+        self.clocks.gains_ppm.insert(host, gains_ppm);
         self.drift_permille = self.drift_permille.max(u64::from(gains_ppm.unsigned_abs()).div_ceil(1_000));
     }
 
@@ -125,6 +148,7 @@ impl ExactlyOnce {
 
     /// Processes the latest events of one event loop of a node. Returns an error message if one of them breaks a rule.
     pub fn stepped(&mut self, at: Instant, host: HostId, event_loop: u8, node: &Node) -> Option<String> {
+        self.clocks.advance(at);
         if event_loop == 0 {
             self.note_published(at, node);
             if node.phase() == Phase::Joined {
@@ -135,7 +159,9 @@ impl ExactlyOnce {
         }
         let subscriber = self.subscribers.get_mut(&host)?;
         if node.phase() == Phase::Joined {
-            subscriber.joined_at.get_or_insert(at);
+            if subscriber.joined_at.is_none() {
+                (subscriber.joined_at, subscriber.apart_at_join) = (Some(at), self.clocks.apart);
+            }
             subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
             if subscriber.deaf_loops == 0 {
                 subscriber.complete_since.get_or_insert(at);
@@ -219,11 +245,15 @@ impl ExactlyOnce {
         let retained = at.since(all[to as usize - 1].at) < retention;
         let subscriber = self.subscribers.get_mut(&host)?;
         subscriber.last_loss_at = at;
-        let age = at.since(all[from as usize - 1].at).permille(2 * self.drift_permille);
+        // A node allows for clocks that are one thousandth apart, and rather reports too much.
+        let age = at.since(all[from as usize - 1].at).permille(2 * self.drift_permille + 1);
         let margin = node.params().ack_ceiling * 2 + age;
         let is_early = all[from as usize - 1].at + margin < subscriber.started_at && !self.has_older;
-        // If an origin is gone and its rumors have expired, nobody knows their age any more.
-        let is_knowable = self.members.contains(&publisher) || publisher.0 == node.me().id;
+        // Only the origin knows the age of rumors that no member has received. A node cannot tell an origin that it does
+        // not hold as up from one that has crashed, whose losses it must report without an answer.
+        let is_held_up =
+            node.member(publisher.0).is_some_and(|held| held.boot.tag() == publisher.1 && held.state.is_up());
+        let is_knowable = self.members.contains(&publisher) && is_held_up || publisher.0 == node.me().id;
         let is_early = is_early && is_knowable && node.params().rumor_start == RumorStart::Now;
         let mut wrong = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
         for n in from..=to {
@@ -262,7 +292,7 @@ impl ExactlyOnce {
         let mut all = Vec::new();
         for process in census.members().filter(|process| !refused_publishers(process.host)) {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
-            let Some(since) = subscriber.complete_since else { continue };
+            let Some(since) = subscriber.answerable_since(&self.clocks) else { continue };
             let own = (process.id, process.boot.tag());
             for (publisher, published) in self.published.iter().filter(|(publisher, _)| **publisher != own) {
                 let is_origin =
@@ -309,8 +339,9 @@ impl ExactlyOnce {
                 if now.since(rumor.at) >= retention || !subscribers().any(|(_, one)| holds(one)) {
                     continue;
                 }
-                for (host, one) in subscribers().filter(|(_, one)| one.complete_since.is_some_and(|at| at <= rumor.at))
-                {
+                let is_answerable =
+                    |one: &Subscriber| one.answerable_since(&self.clocks).is_some_and(|at| at <= rumor.at);
+                for (host, one) in subscribers().filter(|(_, one)| is_answerable(one)) {
                     // A subscriber may hold rumors back behind an earlier one that it lacks, and that is judged by itself.
                     let earlier = (n as usize).checked_sub(2).map(|index| &published[index]);
                     let may_wait =
@@ -332,6 +363,11 @@ impl ExactlyOnce {
 }
 
 impl Subscriber {
+    /// Returns the time from which on this process must deliver or report each published rumor.
+    fn answerable_since(&self, clocks: &Clocks) -> Option<Instant> {
+        Some(self.complete_since?.max(self.joined_at? + clocks.apart.saturating_sub(self.apart_at_join)))
+    }
+
     /// Returns whether a rumor was published clearly before this process became a member. The margin is needed because
     /// nodes can only estimate the age of a rumor.
     fn is_older_than_membership(&self, rumor: &Published, node: &Node) -> bool {

@@ -242,7 +242,7 @@ impl Observer for Checks {
 
     fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
         self.budget.clock_rate_changed(host, gains_ppm);
-        self.exactly_once.clock_rate_changed(gains_ppm);
+        self.exactly_once.clock_rate_changed(host, gains_ppm);
     }
 
     fn noticed(&mut self, _at: Instant, host: HostId, notice: &Notice) {
