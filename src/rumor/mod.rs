@@ -12,6 +12,7 @@
 //! - `forgotten_origins`: for each origin that has left the table, the sequence number up to which all rumors have
 //!   arrived or were given up
 //! - `own_history`: how many rumors this node had published at earlier times
+//! - `deferred_losses`: the rumors that were given up, and may be too old to be reported
 //! - `store`: the rumors that are retained, so that other members can request them
 //! - `push_queue`: the new rumors that must be forwarded at once
 //! - `batch_head`: the first of these rumors in their wire form, which several peers get
@@ -28,6 +29,7 @@
 //! - Imase, Itoh (IEEE Trans. Computers C-32, 1983): the graph along which rumors are pushed.
 
 mod batch_head;
+mod deferred_losses;
 mod forgotten_origins;
 mod fresh_origins;
 mod loss_reports;
@@ -45,10 +47,11 @@ mod stream_links;
 mod topic;
 mod window;
 
+pub(crate) use deferred_losses::DeferredLosses;
 pub(crate) use forgotten_origins::ForgottenOrigins;
 pub(crate) use fresh_origins::FreshOrigins;
 pub(crate) use loss_reports::LossReports;
-pub(crate) use origins::{Gap, Origin, Origins};
+pub(crate) use origins::{Gap, Origin, Origins, Start};
 pub(crate) use own_history::OwnHistory;
 pub use part::{LOOPS_MAX, Part};
 pub(crate) use peer_loops::PeerLoops;

@@ -28,6 +28,17 @@ pub struct Gap {
     pub highest: NonZeroU64,
 }
 
+/// What a node knows about the first rumor of an origin that was published after it joined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Missing rumors wait for the origin to say which of them are from before the join.
+    Awaited,
+    /// The origin has not answered in time. Missing rumors are given up, but their report may still wait.
+    Overdue,
+    /// [`Origin::maybe_before_join`] is final, so later missing rumors can be reported as lost without a question.
+    Known,
+}
+
 /// One instance of an origin.
 // The fields that the fast paths need for a new rumor are in the first two cache lines.
 #[derive(Clone, Debug)]
@@ -58,8 +69,8 @@ pub struct Origin {
     pub is_fresh: bool,
     /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
     is_used: bool,
-    /// Whether `maybe_before_join` is final, so that later missing rumors can be reported as lost without a question.
-    pub knows_start: bool,
+    /// How far `maybe_before_join` can be relied on.
+    pub start: Start,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,
     /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
@@ -104,7 +115,12 @@ impl Origin {
     /// Notes a rumor that arrives right after this node has joined. Earlier ones may be from before the join, so they
     /// are not reported as lost.
     pub fn note_rumor_while_starting(&mut self, sequence: u64) {
-        self.maybe_before_join = self.maybe_before_join.max(sequence - 1);
+        self.note_before_join(sequence - 1);
+    }
+
+    /// Notes that the rumors up to a sequence number may be from before the join, and are not to be reported as lost.
+    pub fn note_before_join(&mut self, sequence: u64) {
+        self.maybe_before_join = self.maybe_before_join.max(sequence);
     }
 
     /// Notes that a rumor of this origin is no longer retained.
@@ -251,7 +267,7 @@ impl Origins {
             digest_expires: Instant::EARLIEST,
             is_used: true,
             is_fresh: false,
-            knows_start: false,
+            start: Start::Awaited,
             retained: 0,
             held: 0,
             last_arrival,

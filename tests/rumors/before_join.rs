@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bruit::extensions::ExtensionKind;
-use bruit::sim::{Fate, HostId, Passing, Spec};
+use bruit::sim::{Death, Fate, HostId, Passing, Spec};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Order, Params, RumorStart, Span};
 
@@ -89,4 +89,143 @@ fn a_node_that_joins_during_a_partition_reports_only_later_losses() {
         let next = publish_many(&mut world, hosts[0], 1, 3_000);
         assert_eq!(outcome(&world, late, 0), (vec![next], (before + 1..next).collect()), "{during}, {loss_permille}");
     }
+}
+
+/// Starts a node that founds a cluster of its own. So it learns of all rumors only after its first walk.
+fn found(world: &mut Cluster, name: &str, config: &Config, limits: &Limits) -> HostId {
+    let spec = Spec::new(name, Params::new(config, limits).expect("consistent"));
+    let host = world.start(&spec, &[]).expect("a good spec");
+    world.subscribe(host, None, Order::Origin).expect("room");
+    host
+}
+
+/// Returns a cluster of three and a founder that has not met it. The first member has published rumors 1 to 20 before
+/// the start of the founder, and 21 to 25 after it. All have expired.
+fn founder_that_has_missed_five(config: &Config, limits: &Limits) -> (Cluster, Vec<HostId>, HostId) {
+    let (mut world, hosts) = cluster_with(3, 3, config, limits, 0, Order::Arrival);
+    publish_many(&mut world, hosts[0], 20, 100);
+    world.run_for(Span::secs(1));
+    let late = found(&mut world, "late", config, limits);
+    world.run_for(Span::secs(1));
+    publish_many(&mut world, hosts[0], 5, 100);
+    world.run_for(Span::from(config.rumor_retention) + Span::secs(1));
+    (world, hosts, late)
+}
+
+#[test]
+fn a_report_waits_for_a_late_answer_and_later_rumors_do_not() {
+    // Retention in seconds, size of the store and of the window, and what ends the wait of the missing rumors.
+    let cases = [(5, 256, 256, "the refusals"), (60, 64, 256, "an eviction"), (60, 256, 64, "the window")];
+    for (retention, rumors, rumor_window, reason) in cases {
+        let config = Config { rumor_retention: Duration::from_secs(retention), ..Config::default() };
+        let (mut world, hosts, late) =
+            founder_that_has_missed_five(&config, &Limits { rumors, rumor_window, ..limits() });
+        world.meddle(Some(Box::new(drop_answers)));
+        world.join(late, &[world.addr(hosts[1])]);
+        world.run_for(Span::secs(1));
+        let last = publish_many(&mut world, hosts[0], 100, 200);
+        let (delivered, lost) = outcome(&world, late, 0);
+        assert_eq!((delivered.last(), lost), (Some(&last), Vec::new()), "{reason}");
+        world.meddle(None);
+        world.run_for(Span::secs(2));
+        let (delivered, lost) = outcome(&world, late, 0);
+        assert_eq!([lost, delivered].concat(), Vec::from_iter(21..=last), "{reason}");
+    }
+}
+
+#[test]
+fn a_pause_does_not_use_up_the_wait_for_the_answer() {
+    let (mut world, hosts, late) = founder_that_has_missed_five(&config(RumorStart::Now), &limits());
+    world.meddle(Some(Box::new(drop_answers)));
+    world.join(late, &[world.addr(hosts[1])]);
+    while world.node(late).expect("it runs").counters().rumors_asked == 0 {
+        world.run_for(Span::millis(10));
+    }
+    world.pause(late);
+    world.run_for(Span::secs(600));
+    world.meddle(None);
+    world.resume(late);
+    world.run_for(Span::secs(20));
+    assert_eq!(outcome(&world, late, 0).1, Vec::from_iter(21..=25));
+}
+
+#[test]
+fn losses_are_reported_if_the_answer_never_comes() {
+    for (crashes, within_s) in [(true, 30), (false, 200)] {
+        let (mut world, hosts, late) = founder_that_has_missed_five(&config(RumorStart::Now), &limits());
+        world.meddle(Some(Box::new(drop_answers)));
+        world.join(late, &[world.addr(hosts[1])]);
+        world.run_for(Span::secs(20));
+        assert_eq!(outcome(&world, late, 0).1, []);
+        if crashes {
+            world.crash(hosts[0], Death::Silent);
+        }
+        world.run_for(Span::secs(within_s));
+        assert_eq!(outcome(&world, late, 0).1, Vec::from_iter(1..=25), "crashes: {crashes}");
+    }
+}
+
+#[test]
+fn members_answer_for_rumors_that_they_have_evicted() {
+    let config = config(RumorStart::Now);
+    let (mut world, hosts) = cluster_with(4, 3, &config, &limits(), 0, Order::Arrival);
+    publish_many(&mut world, hosts[0], 20, 100);
+    publish_many(&mut world, hosts[1], 300, 10);
+    let late = found(&mut world, "late", &config, &limits());
+    world.run_for(Span::secs(6));
+    let origin = hosts[0];
+    world
+        .meddle(Some(Box::new(move |passing| if passing.from == origin { drop_answers(passing) } else { Fate::Pass })));
+    world.join(late, &[world.addr(hosts[1])]);
+    world.run_for(Span::secs(20));
+    world.crash(origin, Death::Silent);
+    world.run_for(Span::secs(60));
+    assert_eq!(outcome(&world, late, 0).1, []);
+}
+
+#[test]
+fn a_fast_clock_of_the_origin_hides_no_loss() {
+    let config = config(RumorStart::Now);
+    let (mut world, hosts) = cluster_with(5, 3, &config, &limits(), 0, Order::Arrival);
+    world.set_clock_rate(hosts[0], 500);
+    let late = found(&mut world, "late", &config, &limits());
+    world.run_for(Span::millis(100));
+    publish_many(&mut world, hosts[0], 1, 600_000);
+    world.join(late, &[world.addr(hosts[1])]);
+    world.run_for(Span::secs(20));
+    assert_eq!(outcome(&world, late, 0).1, [1]);
+}
+
+#[test]
+fn a_rumor_from_before_the_start_is_not_reported_as_too_long() {
+    let config = config(RumorStart::Now);
+    let (mut world, hosts) = cluster_with(6, 3, &config, &limits(), 0, Order::Arrival);
+    publish_many(&mut world, hosts[0], 1, 1_000);
+    let late = found(&mut world, "late", &config, &Limits { rumor_payload: 32, ..limits() });
+    world.run_for(Span::millis(200));
+    world.join(late, &[world.addr(hosts[1])]);
+    world.run_for(Span::secs(3));
+    publish_many(&mut world, hosts[0], 1, 10_000);
+    assert_eq!(outcome(&world, late, 0).1, [2]);
+}
+
+#[test]
+fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
+    let config = config(RumorStart::Now);
+    let (mut world, hosts) = cluster_with(7, 2, &config, &limits(), 0, Order::Arrival);
+    publish_many(&mut world, hosts[0], 3, 100);
+    world.crash(hosts[1], Death::Silent);
+    world.run_for(Span::secs(10));
+    let namesake = found(&mut world, "n0", &config, &limits());
+    world.run_for(Span::secs(20));
+    // The witness never has the rumors, so it takes them for as young as expired ones can be.
+    let witness = found(&mut world, "witness", &config, &limits());
+    world.join(witness, &[world.addr(hosts[0])]);
+    world.run_for(Span::secs(10));
+    world.crash(hosts[0], Death::Silent);
+    world.run_for(Span::secs(60));
+    world.join(namesake, &[world.addr(witness)]);
+    world.run_for(Span::secs(60));
+    assert_eq!(world.node(namesake).expect("it runs").members_up(), 2);
+    assert_eq!(outcome(&world, namesake, 0).1, []);
 }

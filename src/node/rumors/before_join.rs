@@ -3,7 +3,8 @@
 //! The walk of a new member (see `start`) shows only the rumors that one peer knows. The node may learn of older ones at
 //! any later time: a partition heals, or the node has founded a cluster and is then found by its former members. So
 //! before it gives up the first rumors of an origin, it asks how many the origin had published when this node joined.
-//! The origin knows that. Other members answer from the rumors that they still store.
+//! The origin knows that. Other members answer from the times at which they learned of the rumors. If the answer is late, the
+//! rumors are given up, and their report waits (see `losses`).
 //!
 //! Earlier builds do not answer. For them, the node relies on the ages of the rumors that they can still supply.
 
@@ -18,8 +19,8 @@ use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
 use crate::node::rumors::publish::payload_max;
 use crate::node::rumors::repair::waits_for;
-use crate::rumor::Origin;
-use crate::time::Instant;
+use crate::rumor::{Origin, Start};
+use crate::time::{Instant, Span};
 use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
 /// How long missing rumors wait for the answer of their origin before they may be given up, in settle times.
@@ -28,6 +29,14 @@ const ANSWER_WAIT: u32 = 2;
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
 /// The protocol version from which on members answer.
 const ANSWERS_VERSION: u8 = 4;
+/// The rates of two clocks differ by at most one part in this many. NTP slews each by at most half as much.
+const CLOCK_RATE_PART: u32 = 1_000;
+
+/// Returns by how much the clock of another member may misjudge the time since this node joined. A rumor counts as
+/// earlier than the join only if it is so by more than this, so that no later loss is left out.
+fn clock_error(cx: &Context, joined_at: Instant) -> Span {
+    cx.now.since(joined_at) / CLOCK_RATE_PART
+}
 
 impl Rumors {
     /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
@@ -37,8 +46,8 @@ impl Rumors {
         let record = self.origins.get(origin);
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
         let is_past = || record.retained > 0 && self.joined_at.is_some_and(|at| at < record.last_published);
-        if !record.knows_start && !record.window.has_gap() && is_past() {
-            self.origins.get_mut(origin).knows_start = true;
+        if record.start != Start::Known && !record.window.has_gap() && is_past() {
+            self.origins.get_mut(origin).start = Start::Known;
         }
     }
 
@@ -46,15 +55,20 @@ impl Rumors {
     /// an answer may still come.
     pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: u32) -> bool {
         let record = self.origins.get(origin);
-        if record.knows_start {
+        if record.start != Start::Awaited {
             return false;
         }
         let mut wait = members.settle_time() * ANSWER_WAIT;
-        let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION;
-        if self.is_up(cx, members, record) && members.table.find(record.id).is_some_and(answers) {
+        if self.answering_slot(cx, members, record).is_some() {
             wait = wait.max(cx.params.rumor_retention / CERTAIN_ANSWER_WAIT_PART);
         }
         record.gap.is_none_or(|gap| cx.now.since(gap.since) < wait)
+    }
+
+    /// Returns the slot of an origin in the member table, if it is up and its version answers questions.
+    pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<u32> {
+        let answers = |slot: &u32| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
+        members.table.find(record.id).filter(|slot| answers(slot) && self.is_up(cx, members, record))
     }
 
     /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
@@ -68,11 +82,8 @@ impl Rumors {
         (sequence, published_at): (u64, Instant),
     ) -> bool {
         self.note_if_start_is_past(origin);
-        let is_earlier = self.is_before_join(cx, published_at);
-        let record = self.origins.get_mut(origin);
-        if is_earlier {
-            record.maybe_before_join = record.maybe_before_join.max(sequence);
-        }
+        self.note_if_published_before_join(cx, origin, sequence, published_at);
+        let record = self.origins.get(origin);
         let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
         if pushed_out <= record.window.complete().max(record.maybe_before_join) {
             return true;
@@ -86,11 +97,19 @@ impl Rumors {
         true
     }
 
+    /// Notes that neither a rumor nor an earlier one is to be reported as lost, if it was published before the join.
+    pub(super) fn note_if_published_before_join(&mut self, cx: &Context, origin: u32, sequence: u64, at: Instant) {
+        if self.is_before_join(cx, at) {
+            self.origins.get_mut(origin).note_before_join(sequence);
+        }
+    }
+
     /// Whether a rumor was published before this node joined. The time of a publication is an estimate, so a rumor from
     /// the last gossip interval before the join counts as later. That does less harm than missing one from after it.
     #[inline(always)]
     pub(super) fn is_before_join(&self, cx: &Context, published_at: Instant) -> bool {
-        self.joined_at.is_none_or(|joined_at| published_at + cx.params.gossip_interval < joined_at)
+        let latest = published_at + cx.params.gossip_interval;
+        self.joined_at.is_none_or(|joined_at| latest < joined_at && latest + clock_error(cx, joined_at) < joined_at)
     }
 
     /// Asks the member at `slot`, whose digest shows that it lacks the first missing rumor of an origin, which rumors
@@ -122,7 +141,8 @@ impl Rumors {
             let ids = RumorIds { origin: record.id, boot: record.boot, base: base.get(), which: 1 };
             cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
         }
-        let ago = cx.now.since(joined_at) + members.travel_time(request.receiver).unwrap_or_default();
+        let travel_time = members.travel_time(request.receiver).unwrap_or_default();
+        let ago = cx.now.since(joined_at) + clock_error(cx, joined_at) + travel_time;
         let written = RawRumorStartRequest::new(record.id, record.boot, ago).write(writer);
         debug_assert!(written, "the datagram is nearly empty");
     }
@@ -136,7 +156,10 @@ impl Rumors {
         let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
         let at = cx.now - request.ago();
         let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
-        let sequence = self.last_stored_before(origin, at).max(remembered);
+        let record = self.origins.get(origin);
+        let are_all_earlier = record.last_published.max(self.skipped_at) < at;
+        let received = if are_all_earlier { record.window.complete() } else { self.last_stored_before(origin, at) };
+        let sequence = received.max(remembered);
         if let Err(reason) = cx.answer(sender, request.answer(sequence).into()) {
             cx.counters.count_drop(reason);
         }
@@ -175,19 +198,25 @@ impl Rumors {
             return;
         }
         let record = self.origins.get_mut(origin);
-        if !record.knows_start {
-            record.maybe_before_join = record.maybe_before_join.max(answer.sequence());
-            record.knows_start = (sender.id, sender.boot.tag()) == (id, boot);
+        if record.start != Start::Known || self.deferred.has(origin) {
+            record.note_before_join(answer.sequence());
+        }
+        if (sender.id, sender.boot.tag()) == (id, boot) {
+            record.start = Start::Known;
+            self.report_deferred(cx, origin);
         }
     }
 
     /// Stops waiting for an answer, because missing rumors of an origin are given up now.
     ///
-    /// If the origin is up and has not answered, it runs an earlier build. The rumors that it lacks are from before the
+    /// If the origin is up and has not answered, it may run an earlier build. The rumors that it lacks are from before the
     /// join if they have expired, and this node joined less than the retention time ago. They must have expired if
     /// there are too few later rumors to have evicted them.
     pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: u32) {
         let (record, limits) = (self.origins.get(origin), &cx.params.limits);
+        if record.start != Start::Awaited {
+            return;
+        }
         let is_young = self.joined_at.is_some_and(|at| cx.now.since(at) < cx.params.rumor_retention);
         let has_expired = |lacking_to: &u64| {
             let later = record.window.highest().saturating_sub(*lacking_to);
@@ -195,20 +224,36 @@ impl Rumors {
             later + u64::from(self.store.len()) < u64::from(limits.rumors / 2)
                 && bytes < u64::from(limits.rumor_bytes / 2)
         };
-        let is_silent = !record.knows_start && self.is_up(cx, members, record);
+        let is_silent = self.is_up(cx, members, record);
         let before_join =
             record.loss_reports.of_origin().filter(|to| is_silent && is_young && has_expired(to)).unwrap_or(0);
         let record = self.origins.get_mut(origin);
-        record.maybe_before_join = record.maybe_before_join.max(before_join);
-        record.knows_start = true;
+        record.note_before_join(before_join);
+        record.start = Start::Overdue;
     }
 
     /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
     /// published before this node joined.
     pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
         if self.may_predate_join(cx, members, origin) {
-            let record = self.origins.get_mut(origin);
-            record.maybe_before_join = record.maybe_before_join.max(up_to);
+            self.origins.get_mut(origin).note_before_join(up_to);
+        }
+    }
+
+    /// Does the same if the origin is an instance that this node has replaced.
+    pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+        if was_replaced(cx, members, self.origins.get(origin)) {
+            self.origins.get_mut(origin).note_before_join(up_to);
+        }
+    }
+
+    /// Does the same for the end of another instance with this node's name, unless a rumor of it has arrived that is
+    /// later than the join. The age of the end is no evidence: a member that never had the rumor can only guess it.
+    pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: u32, end: u64) {
+        let record = self.origins.get_mut(origin);
+        let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;
+        if is_predecessor(cx, record) && (has_none || self.joined_at.is_some_and(|at| record.last_published < at)) {
+            record.note_before_join(end);
         }
     }
 
@@ -236,15 +281,24 @@ impl Rumors {
         let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = now.since(gap.since) >= settle;
-        // Another instance with this node's name has ended before this one joined, however late the node hears of it.
-        let is_predecessor = record.id == cx.me.id && record.boot != cx.me.boot.tag();
-        // A member that was paused passes on ages that are too low, so they cannot overrule the member table.
-        let was_replaced =
-            members.join.predecessors.contains(record.boot as u16) && members.join.reported_conflict.is_none();
-        is_predecessor && was_replaced
+        was_replaced(cx, members, record)
             || all_are_old
-                && (is_predecessor || joined_lately && missing_for_long && !may_have_been_member(members, record))
+                && (is_predecessor(cx, record)
+                    || joined_lately && missing_for_long && !may_have_been_member(members, record))
     }
+}
+
+/// Whether an origin is another instance with this node's name. Such an instance has ended before this one joined,
+/// however late the node hears of it, unless the name is used twice.
+fn is_predecessor(cx: &Context, record: &Origin) -> bool {
+    record.id == cx.me.id && record.boot != cx.me.boot.tag()
+}
+
+/// Whether the member tables show that this node has taken the place of an origin. A member that was paused passes on
+/// ages that are too low, so they cannot overrule this.
+fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
+    let join = &members.join;
+    is_predecessor(cx, record) && join.predecessors.contains(record.boot as u16) && join.reported_conflict.is_none()
 }
 
 /// Whether the member table holds this instance of an origin, or may have held it.

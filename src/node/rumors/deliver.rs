@@ -1,32 +1,13 @@
 //! Delivers rumors to the embedder.
 
 use crate::RumorStart;
-use crate::event::Event;
 use crate::hint::cold_path;
-use crate::id::NodeId;
 use crate::id::RumorId;
-use crate::measure::Counters;
 use crate::node::context::Context;
-use crate::node::events::Events;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
 use crate::rumor::{NewRumor, Order, RumorRef};
 use crate::time::{Instant, Span};
-
-/// Reports that the rumors `from..=to` of one instance of an origin are lost. Leaves out those up to
-/// `maybe_before_join`, since they may have been published before this node became a member.
-pub(super) fn report_lost(
-    (events, counters): (&mut Events, &mut Counters),
-    (origin, boot): (NodeId, u32),
-    (from, to): (u64, u64),
-    maybe_before_join: u64,
-) {
-    let from = from.max(maybe_before_join + 1);
-    if from <= to {
-        counters.rumors_lost += to - from + 1;
-        events.emit(Event::RumorsLost { origin, boot, from, to }, counters);
-    }
-}
 
 /// Emits the event that delivers a rumor.
 #[inline(always)]

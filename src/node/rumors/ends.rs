@@ -142,6 +142,7 @@ impl Rumors {
         if last.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
             return cx.note_implausible_rumor(false);
         }
+        self.note_if_end_of_predecessor(cx, origin, last.sequence);
         let record = self.origins.get_mut(origin);
         record.last_published = if known.is_some() { record.last_published.max(published_at) } else { published_at };
         record.window.note_used(last.sequence);

@@ -12,6 +12,7 @@
 //! - `gossip`: sends the other rumors, and digests, in gossip rounds.
 //! - `digests`: writes digests, which show the rumors that this node has.
 //! - `repair`: compares digests, requests missing rumors, and finally gives them up.
+//! - `losses`: reports the rumors that were given up, once it is known that they are not from before the join.
 //! - `supply`: writes the requests for missing rumors, and answers those of other members.
 //! - `settling`: adds origins to the fingerprint once none of their rumors is missing, and forgets departed ones.
 //! - `ends`: tells members that were away for long how many rumors departed origins had published.
@@ -30,6 +31,7 @@ mod ends;
 mod evict;
 mod gossip;
 mod lone;
+mod losses;
 mod publish;
 mod receive;
 mod repair;
@@ -50,7 +52,8 @@ use crate::limits::Limits;
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::rumor::{
-    ForgottenOrigins, FreshOrigins, Origins, OwnHistory, PeerLoops, PushQueue, RumorStore, Subscriptions,
+    DeferredLosses, ForgottenOrigins, FreshOrigins, Origins, OwnHistory, PeerLoops, PushQueue, RumorStore,
+    Subscriptions,
 };
 use crate::time::Instant;
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
@@ -93,6 +96,12 @@ pub(super) struct Rumors {
     pub origins: Origins,
     forgotten: ForgottenOrigins,
     end_rounds: ends::EndRounds,
+    /// The last time at which the watermark of any origin passed a rumor that was not retained. Such a rumor was published
+    /// by then, but may be later than the `last_published` of its origin.
+    skipped_at: Instant,
+    deferred: DeferredLosses,
+    /// The time at which the origins of the deferred losses are asked again. `None` if there are none.
+    next_inquiries: Option<Instant>,
     pub store: RumorStore,
     /// For each origin, the time of the next check whether rumors of it are missing. The keys are the slots of the
     /// origins.
@@ -121,6 +130,9 @@ impl Rumors {
             origins: Origins::new(origins, limits.rumor_window as usize),
             forgotten: ForgottenOrigins::new(origins),
             end_rounds: ends::EndRounds::default(),
+            skipped_at: Instant::EARLIEST,
+            deferred: DeferredLosses::new(origins),
+            next_inquiries: None,
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
             digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),
@@ -148,6 +160,7 @@ impl Rumors {
         Subscriptions::memory_bytes(limits.topics as usize)
             + Origins::memory_bytes(origins, limits.rumor_window as usize)
             + ForgottenOrigins::memory_bytes(origins)
+            + DeferredLosses::memory_bytes(origins)
             + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)

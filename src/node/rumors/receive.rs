@@ -11,13 +11,13 @@ use crate::node::messages::Message;
 use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
-use crate::node::rumors::deliver::report_lost;
 use crate::node::rumors::lone::Lone;
+use crate::node::rumors::losses::report_lost;
 use crate::node::rumors::publish::payload_max;
 use crate::node::rumors::spread::has_fixed_links;
 use crate::node::setting_reports::Setting;
 use crate::node::timers::Timer;
-use crate::rumor::{Marked, NewRumor, Origin};
+use crate::rumor::{Marked, NewRumor, Origin, Start};
 use crate::time::Span;
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
@@ -230,13 +230,14 @@ impl Rumors {
         }
         let may_leave_gap = id.sequence - 1 > record.window.complete();
         if may_leave_gap
-            && !record.knows_start
+            && record.start != Start::Known
             && !self.admits_before_start_is_known(cx, members, origin, (id.sequence, cx.now - age))
         {
             return None;
         }
         if len > payload_max(&cx.params.limits) {
             cx.counters.rumors_too_long += 1;
+            self.note_if_published_before_join(cx, origin, id.sequence, cx.now - age);
             self.report_too_long_rumor(cx, members, origin, id.sequence, len);
             return None;
         }
@@ -246,31 +247,31 @@ impl Rumors {
         // The rumor is marked only after the eviction, because the eviction can give up missing rumors. If this rumor
         // is one of them, it does not count as new any more.
         self.evict_for(cx, members, len);
-        Some(self.mark_received(cx, origin, id.sequence))
+        Some(self.mark_received(cx, members, origin, id.sequence))
     }
 
     /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
     /// missing, so no member is asked for it.
     fn report_too_long_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64, len: usize) {
         let now = cx.now;
-        if self.mark_received(cx, origin, sequence) == Marked::Known {
+        if self.mark_received(cx, members, origin, sequence) == Marked::Known {
             return;
         }
+        self.skipped_at = now;
         let record = self.origins.get_mut(origin);
         record.last_arrival = now;
         // This node cannot supply the rumor. A digest can only say after which rumor the available ones begin, so this
         // node no longer offers earlier rumors either.
         record.supplied_after = record.supplied_after.max(sequence);
-        let (start, maybe_before_join) = ((record.id, record.boot), record.maybe_before_join);
-        report_lost((&mut cx.events, &mut cx.counters), start, (sequence, sequence), maybe_before_join);
-        let record = self.origins.get(origin);
+        report_lost(&mut cx.events, &mut cx.counters, record, (sequence, sequence));
+        let id = record.id;
         let (held, complete) = (record.held, record.window.complete());
         if held > 0 && sequence < complete {
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
             self.deliver_held(cx, origin, sequence, complete);
         }
         self.note_origin_change(cx, members, origin);
-        cx.report_too_small(members, Setting::RumorPayload, start.0, len as u64);
+        cx.report_too_small(members, Setting::RumorPayload, id, len as u64);
     }
 
     /// Whether the publisher of a rumor (its origin) is this node itself, in its present instance.
@@ -324,14 +325,14 @@ impl Rumors {
 
     /// Marks a sequence number as received. If the number lies beyond the window of tracked numbers, the window
     /// advances. Missing rumors that then lie before the window are reported as lost.
-    fn mark_received(&mut self, cx: &mut Context, origin: u32, sequence: u64) -> Marked {
+    fn mark_received(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64) -> Marked {
+        let before = self.origins.get(origin).window.complete();
+        let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
+        if pushed_out > before {
+            self.lose_missing(cx, members, origin, pushed_out);
+        }
         let (record, bits) = self.origins.with_bits(origin);
-        let before = record.window.complete();
-        let (start, maybe_before_join) = ((record.id, record.boot), record.maybe_before_join);
-        let (events, counters) = (&mut cx.events, &mut cx.counters);
-        let marked = record.window.mark(bits, sequence, |from, to| {
-            report_lost((&mut *events, &mut *counters), start, (from, to), maybe_before_join);
-        });
+        let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
         debug_assert!(record.window.complete() >= before, "the watermark never falls");
         // If a gap was given up, the rumors that were held behind it can be delivered. Those that wait for the present
         // rumor are delivered after it has been retained.

@@ -14,11 +14,10 @@ use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
 use crate::node::timers::Timer;
-use crate::rumor::{Cause, Gap, LossReports, Origin, RumorRequests, SequenceWindow, Waits};
+use crate::rumor::{Cause, Gap, LossReports, Origin, RumorRequests, SequenceWindow, Start, Waits};
 use crate::time::{Instant, Span};
 use crate::wire::{Digest, RawDigest};
 
-use crate::node::rumors::deliver::report_lost;
 use crate::node::rumors::receive::START_LOOKS_BACK;
 use crate::node::rumors::settling::settled_sum;
 
@@ -64,6 +63,9 @@ impl Rumors {
             cx.report_full(members, id, Capacity::Origins, (used, max));
             return None;
         };
+        if window.complete() > 0 {
+            self.skipped_at = now;
+        }
         let (used, max) = (self.origins.len(), cx.params.limits.origins);
         cx.warn_once(Capacity::Origins, used - 1, used, max);
         self.note_origin_change(cx, members, slot);
@@ -119,7 +121,7 @@ impl Rumors {
         if lacking_to > record.window.complete() {
             // Digests also come in gossip rounds. Only those that follow a request, or the origin's, cause a question.
             let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
-            if let Some(slot) = sender.slot.filter(|_| is_chosen && !record.knows_start && !starting) {
+            if let Some(slot) = sender.slot.filter(|_| is_chosen && record.start == Start::Awaited && !starting) {
                 self.ask_for_start(cx, members, origin, slot, digest);
             }
             // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
@@ -242,13 +244,9 @@ impl Rumors {
 
     /// Gives up the missing rumors of an origin up to a sequence number, and reports them as lost.
     pub(super) fn give_up(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
-        let (record, bits) = self.origins.with_bits(origin);
-        let (start, before, maybe_before_join) =
-            ((record.id, record.boot), record.window.complete(), record.maybe_before_join);
-        let (events, counters) = (&mut cx.events, &mut cx.counters);
-        record.window.give_up(bits, to, |from, to| {
-            report_lost((&mut *events, &mut *counters), start, (from, to), maybe_before_join);
-        });
+        let before = self.origins.get(origin).window.complete();
+        self.lose_missing(cx, members, origin, to);
+        let record = self.origins.get_mut(origin);
         record.loss_reports = LossReports::default();
         let (after, held) = (record.window.complete(), record.held);
         if held > 0 {
@@ -268,6 +266,7 @@ impl Rumors {
         record.window.give_up(bits, to, |_, _| ());
         record.supplied_after = record.supplied_after.max(to);
         let (after, held) = (record.window.complete(), record.held);
+        self.skipped_at = cx.now;
         if held > 0 {
             self.deliver_held(cx, origin, before, after);
         }
@@ -323,8 +322,10 @@ impl Rumors {
             self.check_origin(cx, members, origin, &mut drawn);
         }
         self.send_due_ends(cx, members);
+        self.send_due_inquiries(cx, members);
         let next_check = self.next_checks.first().map(|(due, _)| due);
-        if let Some(due) = [next_check, self.next_settling(members), self.end_rounds.due].into_iter().flatten().min() {
+        let dues = [next_check, self.next_settling(members), self.end_rounds.due, self.next_inquiries];
+        if let Some(due) = dues.into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
             // datagrams.
             let together = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;

@@ -83,7 +83,7 @@ impl Rumors {
             return Some(forgotten_at);
         }
         self.evict_expired(cx, members);
-        if self.origins.get(origin).retained > 0 {
+        if self.origins.get(origin).retained > 0 || self.deferred.has(origin) {
             return Some(now + cx.params.rumor_retention);
         }
         self.digest_queue.remove(origin);

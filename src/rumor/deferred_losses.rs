@@ -1,0 +1,123 @@
+//! Keeps the rumors that this node has given up, but has not reported as lost yet, because they may be older than its
+//! membership.
+
+use core::ops::RangeInclusive;
+
+/// The maximum number of origins whose reports are deferred at the same time.
+const ORIGINS_MAX: usize = 256;
+/// The list has room for one run for each of these origins, and for this many further runs.
+const SPARE_RUNS: usize = 64;
+
+/// Successive rumors of one origin that were given up.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    /// The slot of the origin.
+    origin: u32,
+    from: u64,
+    to: u64,
+}
+
+/// The wait for the answer of one origin.
+#[derive(Clone, Copy, Debug)]
+pub struct Inquiry {
+    /// The slot of the origin.
+    pub origin: u32,
+    /// The number of questions that were sent to the origin.
+    pub questions: u8,
+    /// The number of successive rounds in which the origin could not be asked.
+    pub absences: u8,
+}
+
+/// The losses whose reports are deferred.
+#[derive(Debug)]
+pub struct DeferredLosses {
+    /// The runs, in the order in which they were given up.
+    runs: Vec<Run>,
+    /// One entry for each origin that has a run.
+    inquiries: Vec<Inquiry>,
+}
+
+const fn inquiries_for(origins: usize) -> usize {
+    if origins < ORIGINS_MAX { origins } else { ORIGINS_MAX }
+}
+
+impl DeferredLosses {
+    /// Creates an empty list for a table of `origins` origins.
+    #[must_use]
+    pub fn new(origins: usize) -> Self {
+        let origins = inquiries_for(origins);
+        Self { runs: Vec::with_capacity(origins + SPARE_RUNS), inquiries: Vec::with_capacity(origins) }
+    }
+
+    /// Returns the number of bytes that [`DeferredLosses::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(origins: usize) -> usize {
+        let origins = inquiries_for(origins);
+        (origins + SPARE_RUNS) * size_of::<Run>() + origins * size_of::<Inquiry>()
+    }
+
+    /// Whether no report is deferred.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// Whether a report about the origin at this slot is deferred.
+    #[must_use]
+    pub fn has(&self, origin: u32) -> bool {
+        self.inquiries.iter().any(|inquiry| inquiry.origin == origin)
+    }
+
+    /// Adds the rumors `from..=to` of an origin. Returns `false` if there is no room.
+    #[must_use]
+    pub fn add(&mut self, origin: u32, from: u64, to: u64) -> bool {
+        let last = self.runs.iter_mut().rev().find(|run| run.origin == origin);
+        let is_first = last.is_none();
+        if let Some(run) = last.filter(|run| run.to + 1 == from) {
+            run.to = to;
+            return true;
+        }
+        if self.runs.len() == self.runs.capacity() || is_first && self.inquiries.len() == self.inquiries.capacity() {
+            return false;
+        }
+        if is_first {
+            self.inquiries.push(Inquiry { origin, questions: 0, absences: 0 });
+        }
+        self.runs.push(Run { origin, from, to });
+        true
+    }
+
+    /// Returns the inquiry at an index, if there is one. The oldest has the index 0.
+    pub fn inquiry(&mut self, index: usize) -> Option<&mut Inquiry> {
+        self.inquiries.get_mut(index)
+    }
+
+    /// Removes the inquiry and the runs of an origin, and passes the sequence numbers of each run to `report`.
+    pub fn take(&mut self, origin: u32, mut report: impl FnMut(RangeInclusive<u64>)) {
+        self.inquiries.retain(|inquiry| inquiry.origin != origin);
+        self.runs.retain(|run| {
+            if run.origin == origin {
+                report(run.from..=run.to);
+            }
+            run.origin != origin
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adjacent_runs_merge_and_a_full_list_refuses_others() {
+        let mut deferred = DeferredLosses::new(2);
+        assert!(deferred.add(0, 1, 2) && deferred.add(1, 3, 3) && deferred.add(0, 3, 4) && deferred.add(0, 6, 6));
+        let further = (3..).take_while(|n| deferred.add(1, 2 * n, 2 * n)).count();
+        assert_eq!(3 + further, 2 + SPARE_RUNS);
+        assert!(deferred.add(0, 7, 9), "a longer run needs no room");
+        let mut taken = Vec::new();
+        deferred.take(0, |run| taken.push(run));
+        assert_eq!(taken, [1..=4, 6..=9]);
+        assert_eq!((deferred.has(0), deferred.has(1)), (false, true));
+    }
+}
