@@ -5,7 +5,7 @@
 use core::net::SocketAddr;
 
 use crate::bounded::boxed_slice;
-use crate::id::NodeId;
+use crate::id::{BootId, NodeId};
 use crate::time::{Instant, Span};
 use crate::wire::SeedStatus;
 
@@ -48,6 +48,11 @@ pub struct JoinTarget {
     pub addr: SocketAddr,
     /// The reason why this node sends hellos to the address.
     pub kind: TargetKind,
+    /// The instance whose hello has last made the address a [`TargetKind::Joiner`]. No other may answer there.
+    pub joiner: Option<BootId>,
+    /// Whether the address is a seed only because the node there has kept this node's name. No node with another name
+    /// may answer there.
+    pub is_name_holder: bool,
     /// The nonce of the hellos that wait for an answer from the address; 0 if there are none. An answer repeats this
     /// nonce.
     pub nonce: u64,
@@ -179,6 +184,8 @@ impl JoinTargets {
         self.targets[index] = Some(JoinTarget {
             addr,
             kind,
+            joiner: None,
+            is_name_holder: false,
             nonce: 0,
             answer: None,
             leads_back: LeadsBack::No,
@@ -208,9 +215,19 @@ impl JoinTargets {
             Some(index)
         })?;
         if let Some(target) = &mut self.targets[index] {
-            target.named_at = now;
+            (target.named_at, target.is_name_holder) = (now, false);
         }
         Some(!known)
+    }
+
+    /// Adds the address of a node that has kept this node's name as a seed, unless it is one already.
+    pub fn add_name_holder(&mut self, addr: SocketAddr) {
+        if self.is_seed(addr) {
+            return;
+        }
+        if let Some(target) = self.add(addr, TargetKind::Seed).and_then(|index| self.get_mut(index)) {
+            target.is_name_holder = true;
+        }
     }
 
     /// Returns the entry whose hellos have this nonce and wait for an answer.

@@ -1,5 +1,7 @@
 //! Tests that two clusters with one label stay apart when a node of one gets the address of a member of the other.
 
+use std::net::SocketAddr;
+
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Profile, Publication, Span, Topic};
 
@@ -86,4 +88,49 @@ fn a_host_that_moves_to_another_cluster_stays_there() {
         assert_only_each_other(&world, &a, "the first cluster");
         assert_only_each_other(&world, &b, "the second cluster");
     }
+}
+
+#[test]
+fn the_address_of_a_joining_node_leads_to_no_other_cluster() {
+    for prefix in ["a", "b"] {
+        let mut world = World::new(1);
+        let b = cluster(&mut world, prefix, false);
+        let addrs = [1, 2, 3].map(|nth| SocketAddr::from(([10, 1, 0, nth], 4_100)));
+        let mut a: Vec<HostId> = Vec::new();
+        for (nth, addr) in addrs.into_iter().enumerate() {
+            let spec = Spec { addr: Some(addr), ..Spec::new(&format!("a{nth}"), params(Profile::Lan, 16)) };
+            a.push(world.start(&spec, &addrs[..2]).expect("a good spec"));
+        }
+        // The seeds have received its hello, and send their own in the next round.
+        world.run_for(Span::millis(1));
+        world.crash(a.remove(2), Death::Silent);
+        world.restart(b[2], Some(addrs[2]), &[world.addr(b[0])]).expect("it starts");
+        world.run_for(Span::secs(30));
+        assert_only_each_other(&world, &a, prefix);
+        assert_only_each_other(&world, &b, prefix);
+    }
+}
+
+#[test]
+fn the_address_of_an_earlier_holder_of_the_name_leads_to_no_other_cluster() {
+    let mut world = World::new(1);
+    let (mut a, b) = (cluster(&mut world, "a", false), cluster(&mut world, "b", false));
+    let start_namesake = |world: &mut World| {
+        let host = world.start(&Spec::new("a2", params(Profile::Lan, 16)), &[world.addr(a[0])]).expect("a good spec");
+        world.run_for(Span::secs(2));
+        host
+    };
+    let (waiting, next_holder) = (start_namesake(&mut world), start_namesake(&mut world));
+    world.pause(waiting);
+    world.crash(a[2], Death::Silent);
+    world.run_for(Span::secs(20));
+    world.resume(waiting);
+    world.run_for(Span::secs(20));
+    // The waiting node has lost its name at two addresses, and only the first of them answers from now on.
+    world.network.partition(&[&[a[0], a[1], next_holder]]);
+    world.restart(b[2], Some(world.addr(a[2])), &[world.addr(b[0])]).expect("it starts");
+    world.run_for(Span::secs(30));
+    a[2] = next_holder;
+    assert_only_each_other(&world, &a, "the first cluster");
+    assert_only_each_other(&world, &b, "the second cluster");
 }

@@ -327,7 +327,6 @@ impl Node {
             let is_new =
                 self.members.join.targets.name_seed(*seed, now, patience).ok_or(Refusal::TooManySeeds { max })?;
             any_new |= is_new;
-            self.members.join.name_holder.take_if(|addr| addr == seed);
             match self.cx.phase {
                 Phase::Joined => self.members.mark_wanted(*seed),
                 Phase::Joining if is_new => self.members.send_hello(&mut self.cx, *seed),
@@ -481,7 +480,7 @@ impl Node {
             let index = self.members.join.targets.add(sender.addr, TargetKind::Joiner);
             let target = index.and_then(|index| self.members.join.targets.get_mut(index));
             if let Some(target) = target {
-                target.answer = answer;
+                (target.answer, target.joiner) = (answer, Some(sender.boot));
                 // With the nonce 0, this node may send one more hello to this address. So each hello from there permits
                 // one in return.
                 target.nonce = 0;

@@ -190,9 +190,6 @@ pub(in crate::node) struct Joining {
     /// The last name conflict that was reported: the boot id of the other instance with this node's name, and whether
     /// this node keeps the name.
     pub reported_conflict: Option<(BootId, bool)>,
-    /// The address of the node that has kept this node's name, if it is a seed only for that reason. No other node may
-    /// answer there.
-    pub name_holder: Option<SocketAddr>,
     /// Whether any node from which a datagram has arrived holds replicated state.
     pub cluster_has_state: bool,
     /// The time from which on all members should know that this node is a member.
@@ -356,7 +353,6 @@ impl Joining {
             known_from: now,
             reported_conflict: None,
             cluster_has_state: false,
-            name_holder: None,
             predecessors: introductions::Predecessors::default(),
             successors: other_clusters::Successors::default(),
         }

@@ -108,11 +108,7 @@ impl Node {
         self.members.join.namesake = None;
         // The earlier answers of the seeds are outdated. With them, this node might found a cluster of its own.
         self.members.join.targets.iter_mut().for_each(|target| target.answer = None);
-        let join = &mut self.members.join;
-        if !join.targets.is_seed(by) {
-            join.name_holder = Some(by);
-        }
-        join.targets.add(by, TargetKind::Seed);
+        self.members.join.targets.add_name_holder(by);
         // This node continues to send hellos to the node that keeps the name, which refuses each of them. Report only
         // the first refusal.
         if is_first || was_member {

@@ -78,19 +78,20 @@ impl Members {
         })
     }
 
-    /// Whether a cookie comes from a node that this one was told to join, or that has belonged to its cluster.
+    /// Whether a cookie comes from a node that this one was told to join, that has asked to join this one, or that has
+    /// belonged to its cluster.
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.join.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
         if knows_this_node || self.forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot) {
             return true;
         }
-        match self.join.targets.by_nonce(cookie.nonce).map(|target| (target.kind, target.addr)) {
-            Some((TargetKind::Seed, addr)) if self.join.name_holder == Some(addr) => sender.id == cx.me.id,
-            Some((TargetKind::Seed | TargetKind::Joiner, _)) => true,
-            Some((TargetKind::Namesake, _)) => sender.id == cx.me.id,
-            Some((TargetKind::Lost, addr)) => self.accepts_successor(cx, sender, addr, cookie),
-            None => cx.phase == Phase::Joining,
+        let Some(target) = self.join.targets.by_nonce(cookie.nonce).copied() else { return cx.phase == Phase::Joining };
+        match target.kind {
+            TargetKind::Seed => !target.is_name_holder || sender.id == cx.me.id,
+            TargetKind::Joiner => target.joiner == Some(sender.boot),
+            TargetKind::Namesake => sender.id == cx.me.id,
+            TargetKind::Lost => self.accepts_successor(cx, sender, target.addr, cookie),
         }
     }
 
