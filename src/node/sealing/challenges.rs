@@ -156,6 +156,7 @@ impl Node {
         }
         if let Some(cookie) = cookie {
             self.look_for_reused_boot_id(&cookie);
+            self.cx.sealer.iter_mut().for_each(|sealer| sealer.choice.note_accepted(sender));
         }
         Ok(true)
     }

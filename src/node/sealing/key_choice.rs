@@ -3,12 +3,18 @@
 //! Such a node opens the datagrams of the others, but they refuse its own. A member answers a hello that it cannot open
 //! with a whois, whose header names the member's key. If this node has that key, it sends a challenge with it. Once the
 //! answer proves that a running member seals with the key, this node adopts it, until it is given keys again.
+//!
+//! That member may be the one that has missed the change. So the node then notes the keys of the members that it hears,
+//! and takes the adoption back if most of them seal with its former key.
 
 use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
 
 use crate::error::DropReason;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
+use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::sealing::challenges::Purpose;
 use crate::node::{Node, Phase};
@@ -22,6 +28,8 @@ const ASK_EVERY: Span = Span::secs(1);
 /// A stranger gets the question in place of the answer to its hello. Once one has accepted this node's key, no stranger
 /// is asked for this time.
 const STRANGERS_SPARED_FOR: Span = Span::secs(60);
+/// The number of members whose keys a node remembers after an adoption.
+const HEARD_MAX: usize = 16;
 
 /// The state of the search for a key that the other members accept.
 #[derive(Debug, Default)]
@@ -30,14 +38,22 @@ pub(super) struct KeyChoice {
     pub adopted: Option<KeyId>,
     /// One bit for the id of each key that this node has stopped sealing with, or has removed.
     retired: [u64; 4],
-    /// The last peer that was asked whether it accepts this node's key, and when.
-    asked: Option<(NodeId, SocketAddr, Instant)>,
+    /// The key that this node has sealed with before its last adoption.
+    former: Option<KeyId>,
+    /// The last members that were heard since that adoption, with their keys, the latest last.
+    heard: ArrayVec<(NodeId, Option<KeyId>), HEARD_MAX>,
+    /// The last peer that was asked whether it accepts this node's key, until it has accepted it.
+    asked: Option<(NodeId, SocketAddr)>,
+    /// When a peer was last asked.
+    asked_at: Option<Instant>,
     /// When a stranger has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and where.
     untried: Option<(KeyId, SocketAddr)>,
-    /// The last key that was tried, and when.
-    tried: Option<(KeyId, Instant)>,
+    /// The last key that was tried, and where.
+    tried: Option<(KeyId, SocketAddr)>,
+    /// When a key was last tried.
+    tried_at: Option<Instant>,
 }
 
 impl KeyChoice {
@@ -48,6 +64,39 @@ impl KeyChoice {
     fn set_retired(&mut self, key: KeyId, is_retired: bool) {
         let (word, bit) = (&mut self.retired[usize::from(key.get() / 64)], 1 << (key.get() % 64));
         *word = if is_retired { *word | bit } else { *word & !bit };
+    }
+
+    /// Notes the key of an authentic datagram.
+    #[inline]
+    pub(super) fn note_key(&mut self, sender: &Sender, key: Option<KeyId>) {
+        if self.former.is_some() && sender.slot.is_some() {
+            self.note_heard(sender.id, key);
+        }
+    }
+
+    #[cold]
+    fn note_heard(&mut self, id: NodeId, key: Option<KeyId>) {
+        self.heard.retain(|(other, _)| *other != id);
+        if self.heard.is_full() {
+            self.heard.remove(0);
+        }
+        self.heard.push((id, key));
+    }
+
+    /// Ends the search at a peer that has accepted this node's key. Its whois was no refusal: a member also sends one
+    /// for a datagram whose sender it does not know.
+    pub(super) fn note_accepted(&mut self, sender: &Sender) {
+        self.asked.take_if(|(id, _)| *id == sender.id);
+        self.untried.take_if(|(_, to)| *to == sender.addr);
+        self.tried.take_if(|(_, to)| *to == sender.addr);
+    }
+
+    /// Whether the last adoption has replaced `key`, although more of the members that are up seal with it than with
+    /// `present`.
+    fn was_mistaken(&self, members: &Members, key: KeyId, present: Option<KeyId>) -> bool {
+        let is_up = |id: NodeId| members.table.find(id).is_some_and(|slot| members.is_reachable(slot));
+        let count = |key: Option<KeyId>| self.heard.iter().filter(|(id, used)| *used == key && is_up(*id)).count();
+        self.former == Some(key) && count(Some(key)) > count(present)
     }
 
     /// Notes that the settings change. A node that is no member yet may only be trying its keys in turn.
@@ -82,7 +131,7 @@ impl Node {
         let (now, chooses) = (self.cx.now, self.chooses_key() && self.cx.phase == Phase::Joined);
         let Some(sealer) = self.cx.sealer.as_mut().filter(|_| chooses) else { return Ok(()) };
         let choice = &mut sealer.choice;
-        if choice.asked.is_some_and(|(_, _, at)| now.since(at) < ASK_EVERY) {
+        if choice.asked_at.is_some_and(|at| now.since(at) < ASK_EVERY) {
             return Ok(());
         }
         // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
@@ -93,14 +142,16 @@ impl Node {
             None if is_greeting && !is_spared => (sender.addr, Err(DropReason::UnknownSender)),
             None => return Ok(()),
         };
-        choice.asked = Some((sender.id, to, now));
+        (choice.asked, choice.asked_at) = (Some((sender.id, to)), Some(now));
         self.cx.challenge(to, Purpose::PresentKey, None);
         outcome
     }
 
     /// Notes that a peer accepts the datagrams of this node as they are sealed now.
     pub(super) fn on_present_key_accepted(&mut self, sender: &Sender) {
-        if let Some(sealer) = self.cx.sealer.as_mut().filter(|_| sender.slot.is_none()) {
+        let Some(sealer) = &mut self.cx.sealer else { return };
+        sealer.choice.note_accepted(sender);
+        if sender.slot.is_none() {
             sealer.choice.stranger_accepted_at = Some(self.cx.now);
         }
     }
@@ -111,8 +162,8 @@ impl Node {
     pub(super) fn on_hello_refused(&mut self, from: SocketAddr, datagram: &Datagram<'_>) {
         let (now, chooses) = (self.cx.now, self.chooses_key());
         let (Some(key), Some(sealer), true) = (datagram.sealed_by(), &mut self.cx.sealer, chooses) else { return };
-        let to = match sealer.choice.asked {
-            Some((id, to, at)) if id == datagram.header.sender && now.since(at) <= ASK_EVERY * 2 => to,
+        let to = match sealer.choice.asked.zip(sealer.choice.asked_at) {
+            Some(((id, to), at)) if id == datagram.header.sender && now.since(at) <= ASK_EVERY * 2 => to,
             Some(_) | None if self.members.awaits_cookie_from(from) => from,
             Some(_) | None => return,
         };
@@ -120,7 +171,7 @@ impl Node {
         // A node that was cut off probes rarely. So a member gets the challenge at once, unless one has just left.
         let table = &self.members.table;
         let is_member = table.find(datagram.header.sender).is_some_and(|slot| table.addr(slot) == to);
-        if is_member && sealer.choice.tried.is_none_or(|(_, at)| now.since(at) >= ASK_EVERY) {
+        if is_member && sealer.choice.tried_at.is_none_or(|at| now.since(at) >= ASK_EVERY) {
             self.try_other_key();
         }
     }
@@ -131,7 +182,7 @@ impl Node {
     pub(in crate::node) fn try_other_key(&mut self) {
         let Some(sealer) = &mut self.cx.sealer else { return };
         if let Some((key, to)) = sealer.choice.untried.take() {
-            sealer.choice.tried = Some((key, self.cx.now));
+            (sealer.choice.tried, sealer.choice.tried_at) = (Some((key, to)), Some(self.cx.now));
             self.cx.challenge(to, Purpose::OtherKey, Some(key));
         }
     }
@@ -139,7 +190,7 @@ impl Node {
     /// Adopts the key that was tried, because a member has answered with it.
     ///
     /// A member that lacks the new key must not make the others return to the old one. So a retired key is adopted only
-    /// from a larger part of the cluster, which does not count this node as up.
+    /// from a larger part of the cluster, which does not count this node as up, or to take a mistaken adoption back.
     pub(super) fn on_other_key_accepted(&mut self, datagram: &Datagram<'_>, sender: &Sender, cookie: &Cookie) {
         let (present, chooses) = (self.cx.sender_key_id(), self.chooses_key());
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
@@ -153,9 +204,13 @@ impl Node {
         }
         let is_outnumbered =
             cookie.members > self.members.up_count() && !cookie.held.is_some_and(|held| held.state.is_up());
-        if sealer.choice.is_retired(key) && !is_outnumbered {
+        if sealer.choice.is_retired(key) && !is_outnumbered && !sealer.choice.was_mistaken(&self.members, key, present)
+        {
             return;
         }
+        sealer.choice.former = present;
+        sealer.choice.heard.clear();
+        sealer.choice.note_heard(sender.id, Some(key));
         if let Some(present) = present {
             sealer.choice.set_retired(present, true);
         }

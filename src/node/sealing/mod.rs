@@ -202,6 +202,9 @@ impl Node {
         if !self.check_freshness(datagram, (sender, counter), sections)? {
             return Ok(None);
         }
+        if let Some(sealer) = &mut self.cx.sealer {
+            sealer.choice.note_key(sender, datagram.sealed_by());
+        }
         if datagram.sealed_by() != self.cx.sender_key_id() {
             self.on_other_key(sender, sections)?;
         }
