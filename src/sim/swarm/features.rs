@@ -16,6 +16,8 @@ const LARGE_ZONE: usize = 3;
 pub struct Features {
     /// The numbers of the zones, assigned to the nodes in turn; `None` is no zone. If empty, [`Plan::zones`] applies.
     pub zones: Vec<Option<u8>>,
+    /// Whether the nodes without a zone are close to all zones. Otherwise they are at a site of their own.
+    pub has_shortcuts: bool,
     /// The time after which the members of an unreachable zone count as dead, if it is not the default.
     pub down_after: Option<Span>,
     /// Whether the nodes encrypt. This needs the feature `seal`.
@@ -50,7 +52,7 @@ impl Features {
             Build::default().with_protocol(protocol).with_loops(loops)
         };
         let builds = (0..plan.nodes).map(draw_build).collect();
-        Self { zones, down_after, encrypted, fence, builds, seeds: None }
+        Self { zones, has_shortcuts: plan.seed % 4 < 2, down_after, encrypted, fence, builds, seeds: None }
     }
 
     /// Returns the number of the zone of a node.

@@ -238,11 +238,9 @@ impl<'a> Player<'a> {
         self.stage.world.network.set_all(within);
         self.script.push_command(&format!("link {}", link_options(&within)));
         let between = Link { latency: self.plan.between, ..within };
-        // The hosts without a zone are at a site of their own. If they were close to all zones, the way between two zones
-        // would be shorter through them than directly, which no network does.
+        let has_own_site = self.features.zones.contains(&None) && !self.features.has_shortcuts;
         let numbered = (0..self.features.zone_count(self.plan)).map(|zone| Some(zone as u8));
-        let sites: Vec<String> =
-            numbered.chain(self.features.zones.contains(&None).then_some(None)).map(zone_name).collect();
+        let sites: Vec<String> = numbered.chain(has_own_site.then_some(None)).map(zone_name).collect();
         for (a, b) in sites.iter().flat_map(|a| sites.iter().map(move |b| (a, b))).filter(|(a, b)| a != b) {
             self.stage.world.network.set_zones(a, b, between);
             let [a, b] = [a, b].map(|name| if name.is_empty() { "none" } else { name });
