@@ -43,8 +43,8 @@ pub struct Probe {
     pub stage: ProbeStage,
     /// Whether the probe has asked a second group of helpers, because some helpers of the first group did not respond.
     pub asked_second_group: bool,
-    /// Whether this node accuses the target even if the target is in another zone. Usually only the members of that
-    /// zone accuse it.
+    /// Whether this node accuses the target even if the target is in another zone, or has enough accusers. Usually only
+    /// the members of that zone accuse it.
     pub accuses_far: bool,
     /// Whether only an ack ends the probe, because it tests the way to another zone in both directions.
     pub needs_ack: bool,

@@ -399,7 +399,7 @@ impl Node {
             }
         }
         if let Some(slot) = self.members.find_profiles_to_send(listing) {
-            self.members.probe_unknown_far(&mut self.cx, slot);
+            self.members.probe_to_accuse(&mut self.cx, slot);
         }
         // The rate of listings is limited, and each listing causes a bounded number of datagrams. So the datagrams
         // below need no rate limit of their own.

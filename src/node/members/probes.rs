@@ -94,7 +94,7 @@ impl Members {
             self.end_probe(cx, index);
             return;
         }
-        if self.has_enough_accusers(cx, target) && !probe.port_closed {
+        if self.has_enough_accusers(cx, target) && !probe.port_closed && !probe.accuses_far {
             // Enough members have confirmed the suspicion already, and the ping contained the accusation, so that the
             // suspect can refute it. Indirect probes would add nothing.
             self.end_probe(cx, index);
@@ -122,9 +122,8 @@ impl Members {
         let Some(nonce) = self.probes.nonce(index, ProbeStep::Helpers) else { return timeout };
         let mut longest = None;
         for helper in helpers.iter().copied() {
-            // The way from a far helper to the target is at most as long as the way through this node.
             let to_helper = self.ack_timeout(cx, helper);
-            let detour = if self.is_far(helper) { to_helper } else { Span::ZERO };
+            let detour = self.detour(cx, helper, target);
             longest = longest.max(Some(to_helper + detour));
             cx.counters.ping_requests += 1;
             cx.push(self.outgoing(helper, Message::PingRequest { target, nonce, budget: timeout + detour }));

@@ -194,8 +194,9 @@ impl Members {
             // timeout. A failed probe of this node shortens it.
             self.probe(cx, slot);
         }
-        if is_doubtful && is_new && held.0 == State::Alive {
-            self.probe(cx, slot);
+        if is_doubtful && is_new && !self.accuses(cx, slot) {
+            // If the claim is true, its zone has finished with the member, so only a probe of this node is evidence.
+            self.probe_to_accuse(cx, slot);
         }
         let claim = match is_death.then(|| self.hearsay_accuser(cx, source, is_doubtful)).flatten() {
             Some(accuser) => {

@@ -140,10 +140,10 @@ impl Members {
         }
     }
 
-    /// Probes a member of another zone that a peer does not know, and accuses it if it does not answer. Usually only
-    /// the members of that zone accuse each other. But they may have forgotten the dead member while this node was
-    /// paused, and would then never report its death.
-    pub(in crate::node) fn probe_unknown_far(&mut self, cx: &mut Context, slot: u32) {
+    /// Probes a member whose death its zone may never report to this node, and accuses it if it does not answer. Usually
+    /// only the members of that zone accuse each other. But they may have forgotten the dead member while this node was
+    /// paused, or their verdict has come through an older member, and counts only as a suspicion.
+    pub(in crate::node) fn probe_to_accuse(&mut self, cx: &mut Context, slot: u32) {
         if self.is_unreachable(slot) {
             return;
         }

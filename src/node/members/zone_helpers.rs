@@ -1,14 +1,18 @@
 //! Chooses helpers in other zones for indirect probes.
 //!
 //! If two sites have no link, all helpers in the prober's zone share its fault, and would confirm the death of a live
-//! member. A helper in a third zone may reach both sites.
+//! member. A helper in a third zone may reach both sites. If only the prober or the target has lost its route, another
+//! member at its site still has one. The members without a zone count as one site.
 
 use arrayvec::ArrayVec;
 
 use crate::config::HELPERS_MAX;
+use crate::id::NodeId;
+use crate::membership::ring::first_from;
 use crate::membership::{Evidence, LOCAL_SLOT, Probe, Route, ZONES_MAX};
 use crate::node::context::Context;
 use crate::node::members::Members;
+use crate::time::Span;
 use crate::wire::State;
 
 /// The slots of the helpers that a probe asks together.
@@ -27,6 +31,20 @@ impl Members {
         (self.table.at(helper).is_some() && self.can_help(helper, target) && is_reached).then_some(helper)
     }
 
+    /// Returns how much longer than this node a helper may have to wait for an ack of `target`.
+    pub(super) fn detour(&self, cx: &Context, helper: u32, target: u32) -> Span {
+        let site = self.zones.position(helper);
+        if self.is_far(helper) {
+            // Its way to the target is hardly longer than the way through this node.
+            self.ack_timeout(cx, helper)
+        } else if site != self.zones.position(LOCAL_SLOT) && site != self.zones.position(target) {
+            // This node may be close to two sites that are far from each other.
+            self.ack_timeout(cx, helper).max(cx.params.ack_prior)
+        } else {
+            Span::ZERO
+        }
+    }
+
     /// Adds helpers in other zones to the near ones that were chosen for a probe which may end in an accusation.
     pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
         let target = probe.target;
@@ -43,6 +61,21 @@ impl Members {
         // be slower with another far helper.
         if lacks_helpers || is_elsewhere && self.suspicion(target).evidence != Evidence::LastProbe {
             self.add_helper_in_third_zone(cx, target, helpers);
+        }
+        if is_elsewhere && !self.is_far(target) {
+            // The near members are at several sites, and the random ones may all share one bad route.
+            for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
+                self.add_helper_at(cx, site, target, helpers);
+            }
+        }
+    }
+
+    /// Adds a random helper in the zone with the index `site`, or without a zone, unless there is one.
+    fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: u32, helpers: &mut Helpers) {
+        let is_there =
+            |slot: u32| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
+        if !helpers.iter().copied().any(is_there) {
+            push_new(helpers, first_from(&self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
         }
     }
 

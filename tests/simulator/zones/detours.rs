@@ -4,6 +4,12 @@ use bruit::sim::{Build, Death, HostId};
 use bruit::{Class, Notice, Publication, SharedOp, SharedWrite, Span, Topic};
 
 use super::sites::{Sites, cut, params, see_down, sites, spec, zone_notices};
+use super::support::link;
+
+/// Returns how many probes of all members have ended in an accusation.
+fn accusations(world: &Sites) -> u64 {
+    world.running().map(|(_, node)| node.counters().accusations).sum()
+}
 
 /// Checks that a rumor and a write of each of `origins` reach all members.
 fn assert_data_flows(world: &mut Sites, origins: [HostId; 2]) {
@@ -87,5 +93,68 @@ fn a_link_that_fails_one_way_is_reported_once() {
     for host in eu.iter().chain(&us) {
         assert!(see_down(&world, &[*host], &[]));
         assert_eq!(zone_notices(&world, *host), ["zone_unreachable", "zone_reachable"]);
+    }
+}
+
+#[test]
+fn a_near_member_with_a_bad_route_is_reached_through_its_own_site() {
+    for (seed, site) in ["", "edge"].into_iter().enumerate() {
+        for is_outward in [true, false] {
+            let (mut world, [eu, edge]) = sites(seed as u64, [("eu", 12), (site, 2)], &params(20));
+            if is_outward {
+                cut(&mut world, &edge[..1], &eu)
+            } else {
+                cut(&mut world, &eu, &edge[..1])
+            }
+            world.run_for(Span::secs(60));
+            assert_eq!(accusations(&world), 0, "at {site:?}, outward: {is_outward}");
+        }
+    }
+}
+
+#[test]
+fn members_without_a_zone_serve_as_a_third_site() {
+    let (mut world, [eu, edge, _]) = sites(1, [("eu", 12), ("edge", 1), ("", 1)], &params(20));
+    cut(&mut world, &edge, &eu);
+    world.run_for(Span::secs(60));
+    assert_eq!(accusations(&world), 0);
+}
+
+#[test]
+fn a_distant_helper_gets_time_for_its_way() {
+    // In the second case, the way from b to c is shorter through a than directly.
+    for (seed, a_to_c) in [(0, 60), (1, 2)] {
+        let (mut world, [a, b, _]) = sites(seed, [("a", 1), ("b", 1), ("c", 1)], &params(20));
+        for (from, to, latency_ms) in [("a", "b", 2), ("a", "c", a_to_c), ("b", "c", 60)] {
+            world.network.set_zones(from, to, link(latency_ms, 0));
+            world.network.set_zones(to, from, link(latency_ms, 0));
+        }
+        world.run_for(Span::secs(120));
+        let before = accusations(&world);
+        cut(&mut world, &a, &b);
+        world.run_for(Span::secs(60));
+        assert_eq!((accusations(&world), world.observer.failures), (before, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_death_that_older_members_forward_is_confirmed_at_once() {
+    for seed in 0..6 {
+        let params = params(20);
+        let (mut world, [eu, _, _]) = sites(seed, [("eu", 4), ("us", 1), ("ap", 1)], &params);
+        for (zone, nth) in ["us", "ap"].into_iter().flat_map(|zone| (0..4).map(move |nth| (zone, nth))) {
+            let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
+            world.start_build(&spec(&format!("old-{zone}-{nth}"), zone, &params), older, &seeds).expect("a good spec");
+        }
+        world.run_for(Span::secs(20));
+        // Traffic carries the suspicion to the other zones before the verdict.
+        let (dead, all) = (eu[3], world.hosts().filter(|host| *host != eu[3]).collect::<Vec<_>>());
+        world.crash(dead, Death::Silent);
+        for _ in 0..32 {
+            let publication = Publication { topic: Topic::new("t"), class: Class::Normal, payload: b"x" };
+            world.publish(eu[0], publication).expect("room");
+            world.run_for(Span::millis(200));
+        }
+        assert!(see_down(&world, &all, &[dead]), "seed {seed}");
     }
 }
