@@ -85,6 +85,15 @@ impl ForgottenOrigins {
         set.iter().find(|entry| entry.is_of(id, boot)).map_or(0, |entry| entry.complete)
     }
 
+    /// Returns the watermark of a forgotten origin if its last rumor was published before a time, and otherwise 0.
+    #[must_use]
+    pub fn watermark_before(&self, id: NodeId, boot: u32, time: Instant) -> u64 {
+        let set = &self.entries[self.set(id, boot)];
+        set.iter()
+            .find(|entry| entry.is_of(id, boot) && { entry.published_at } < time)
+            .map_or(0, |entry| entry.complete)
+    }
+
     /// Remembers that all rumors of an origin up to the sequence number `complete` have arrived or were given up,
     /// and when the last one was published.
     pub fn remember(&mut self, id: NodeId, boot: u32, complete: u64, published_at: Instant) {

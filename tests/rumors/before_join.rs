@@ -229,3 +229,29 @@ fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
     assert_eq!(world.node(namesake).expect("it runs").members_up(), 2);
     assert_eq!(outcome(&world, namesake, 0).1, []);
 }
+
+#[test]
+fn members_answer_for_an_origin_that_the_newcomer_has_never_met() {
+    for seed in 0..8 {
+        let config = config(RumorStart::Now);
+        let (mut world, hosts) = cluster_with(seed, 4, &config, &limits(), 0, Order::Arrival);
+        let origin = hosts[0];
+        publish_many(&mut world, origin, 3, 100);
+        world.run_for(Span::secs(10));
+        world.network.partition(&[&[origin, hosts[1]]]);
+        world.run_for(Span::secs(30));
+        let spec = Spec::new("late", Params::new(&config, &limits()).expect("consistent"));
+        let late = world.start(&spec, &[world.addr(hosts[2])]).expect("a good spec");
+        world.subscribe(late, None, Order::Origin).expect("room");
+        world.run_for(Span::secs(30));
+        // The member that returns still holds the origin as up, and sends digests of it. It cannot be asked at first.
+        let returned = hosts[1];
+        world.meddle(Some(Box::new(
+            move |passing| if passing.from == returned { drop_answers(passing) } else { Fate::Pass },
+        )));
+        world.network.heal();
+        world.network.partition(&[&[origin]]);
+        world.run_for(Span::secs(60));
+        assert_eq!(outcome(&world, late, 0).1, [], "seed {seed}");
+    }
+}

@@ -28,7 +28,7 @@ const ANSWER_WAIT: u32 = 2;
 /// If the origin is known to answer, they wait at least for the retention time divided by this number.
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
 /// The protocol version from which on members answer.
-const ANSWERS_VERSION: u8 = 4;
+pub(super) const ANSWERS_VERSION: u8 = 4;
 /// The rates of two clocks differ by at most one part in this many. NTP slews each by at most half as much.
 const CLOCK_RATE_PART: u32 = 1_000;
 
@@ -153,14 +153,20 @@ impl Rumors {
         if sender.slot.is_none() {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
-        let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
+        if !cx.handles(id) {
+            return;
+        }
         let at = cx.now - request.ago();
         let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
-        let record = self.origins.get(origin);
-        let are_all_earlier = record.last_published.max(self.skipped_at) < at;
-        let received = if are_all_earlier { record.window.complete() } else { self.last_stored_before(origin, at) };
-        let sequence = received.max(remembered);
-        if let Err(reason) = cx.answer(sender, request.answer(sequence).into()) {
+        let received = match self.origins.find(id, boot) {
+            Some(origin) if self.origins.get(origin).last_published.max(self.skipped_at) < at => {
+                self.origins.get(origin).window.complete()
+            }
+            Some(origin) => self.last_stored_before(origin, at),
+            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at),
+            None => 0,
+        };
+        if let Err(reason) = cx.answer(sender, request.answer(received.max(remembered)).into()) {
             cx.counters.count_drop(reason);
         }
     }

@@ -11,6 +11,7 @@ use crate::node::events::Events;
 use crate::node::extensions::rumor_start::StartRequest;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
+use crate::node::rumors::before_join::ANSWERS_VERSION;
 use crate::node::timers::Timer;
 use crate::rumor::{Origin, Start};
 
@@ -29,6 +30,13 @@ pub(super) fn report_lost(events: &mut Events, counters: &mut Counters, record: 
         counters.rumors_lost += to - from + 1;
         events.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from, to }, counters);
     }
+}
+
+/// Returns a random member that answers questions about other origins.
+fn random_witness(cx: &mut Context, members: &Members) -> Option<u32> {
+    let mut drawn = [0; 1];
+    let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION && members.is_reachable(slot);
+    (members.roster.sample_all(&mut cx.rng, &mut drawn, answers) > 0).then_some(drawn[0])
 }
 
 impl Rumors {
@@ -54,14 +62,14 @@ impl Rumors {
         }
     }
 
-    /// Whether an origin is expected to answer a question. One that this node has never held as a member is, if its
-    /// rumors arrive: they can be faster than its profile.
+    /// Whether a question about an origin may be answered. If the origin is not up, it may come back, or another member
+    /// may know the age of its rumors.
     fn may_yet_answer(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
-        let is_stranger = members.table.find(record.id).is_none() && members.forgotten.get(record.id).is_none();
-        self.answering_slot(cx, members, record).is_some() || is_stranger && record.retained > 0
+        self.answering_slot(cx, members, record).is_some() || !self.is_up(cx, members, record)
     }
 
-    /// Asks the origins of the deferred losses again, if that is due. Reports the losses of those that do not answer.
+    /// Asks the origins of the deferred losses again if that is due, or other members in place of origins that are not up.
+    /// Reports the losses of those that do not answer.
     pub(super) fn send_due_inquiries(&mut self, cx: &mut Context, members: &Members) {
         if self.next_inquiries.is_none_or(|due| cx.now < due) {
             return;
@@ -75,9 +83,11 @@ impl Rumors {
                 self.report_deferred(cx, origin);
                 continue;
             }
-            if let Some(receiver) = slot {
+            let is_sent = slot.or_else(|| random_witness(cx, members)).is_some_and(|receiver| {
                 let request = StartRequest { origin, receiver, supplied_after: None };
-                let is_sent = cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()));
+                cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()))
+            });
+            if slot.is_some() {
                 (inquiry.questions, inquiry.absences) = (inquiry.questions + u8::from(is_sent), 0);
             } else {
                 inquiry.absences += 1;
