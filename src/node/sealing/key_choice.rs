@@ -123,14 +123,32 @@ impl Node {
         matches!(self.cx.phase, Phase::Joining | Phase::Joined) && !self.cx.division.only_rumors
     }
 
+    /// Whether this node may take the key of a node that is still joining. It may if it is the last member, and the other
+    /// one has restarted: no member is left that could tell it of a change of keys, or lack the key.
+    fn may_follow_joiner(&self, sender: &Sender) -> bool {
+        let has_restarted = |slot| slot != LOCAL_SLOT && sender.slot.is_none();
+        self.cx.phase == Phase::Joined
+            && self.members.up_count() == 1
+            && self.members.table.find(sender.id).is_some_and(has_restarted)
+    }
+
     /// Asks the sender of an authentic datagram with another key whether it accepts this node's key. It does during an
     /// orderly change of keys. Returns an error if the datagram must get no other answer.
     #[cold]
-    pub(super) fn on_other_key(&mut self, sender: &Sender, sections: Sections<'_>) -> Result<(), DropReason> {
+    pub(super) fn on_other_key(
+        &mut self,
+        sender: &Sender,
+        key: Option<KeyId>,
+        sections: Sections<'_>,
+    ) -> Result<(), DropReason> {
+        let follows = self.may_follow_joiner(sender);
         // A joining node sends hellos anyway.
         let (now, chooses) = (self.cx.now, self.chooses_key() && self.cx.phase == Phase::Joined);
         let Some(sealer) = self.cx.sealer.as_mut().filter(|_| chooses) else { return Ok(()) };
         let choice = &mut sealer.choice;
+        if let Some(key) = key.filter(|key| follows && !choice.is_retired(*key)) {
+            choice.untried = Some((key, sender.addr));
+        }
         if choice.asked_at.is_some_and(|at| now.since(at) < ASK_EVERY) {
             return Ok(());
         }
@@ -193,9 +211,10 @@ impl Node {
     /// from a larger part of the cluster, which does not count this node as up, or to take a mistaken adoption back.
     pub(super) fn on_other_key_accepted(&mut self, datagram: &Datagram<'_>, sender: &Sender, cookie: &Cookie) {
         let (present, chooses) = (self.cx.sender_key_id(), self.chooses_key());
+        let is_witness = cookie.status != SeedStatus::Joining || self.may_follow_joiner(sender);
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.cx.sealer) else { return };
         let was_tried = sealer.choice.tried.is_some_and(|(tried, _)| tried == key);
-        if !chooses || !was_tried || present == Some(key) || cookie.status == SeedStatus::Joining {
+        if !chooses || !was_tried || present == Some(key) || !is_witness {
             return;
         }
         // A node that has never been a member has missed nothing. Its settings are wrong, and the operator is told so.

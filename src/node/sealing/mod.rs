@@ -206,7 +206,7 @@ impl Node {
             sealer.choice.note_key(sender, datagram.sealed_by());
         }
         if datagram.sealed_by() != self.cx.sender_key_id() {
-            self.on_other_key(sender, sections)?;
+            self.on_other_key(sender, datagram.sealed_by(), sections)?;
         }
         Ok(Some(sections))
     }
