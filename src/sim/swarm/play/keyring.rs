@@ -49,6 +49,19 @@ impl Player<'_> {
         self.edit_files(&stuck, |file| file.sort_by_key(|key| *key != first))
     }
 
+    /// Repeats `use` at a member if all agents that had followed it have restarted without the old key. Nobody else can
+    /// tell the members of the change. A single member follows by itself.
+    pub(super) fn repeat_lost_use(&mut self) -> Option<()> {
+        let (keys, world) = (self.keys.as_ref()?, &self.stage.world);
+        let node = |number: &u32| self.host_if(*number, &[ProcessState::Up]).and_then(|host| world.node(host));
+        let in_phase = |phase| self.hosts.keys().filter(move |number| node(number).is_some_and(|n| n.phase() == phase));
+        let has_only_newest = |number: &u32| keys.files[number] == [keys.newest];
+        let is_lost = in_phase(Phase::Joining).any(has_only_newest) && !in_phase(Phase::Joined).any(has_only_newest);
+        let by = in_phase(Phase::Joined).find(|number| keys.files[*number][0] != keys.newest)?;
+        (is_lost && in_phase(Phase::Joined).count() > 1).then_some(())?;
+        self.use_key(*by)
+    }
+
     /// Changes the key files of some hosts. A key that a node has adopted by itself moves to the front before, as in an
     /// agent.
     fn edit_files(&mut self, hosts: &[u32], edit: impl Fn(&mut Vec<u8>)) -> Option<()> {

@@ -439,6 +439,7 @@ impl<'a> Player<'a> {
                 return (Some(since.since(began)), violations);
             }
             self.try_other_keys();
+            self.repeat_lost_use();
             self.run_to(now.since(Instant::ZERO) + check_every);
         }
     }
