@@ -100,7 +100,7 @@ fn report(args: &Args, machine: &Machine, memory: &[Memory]) -> Report {
         table.row([u64::to_string(&member)].into_iter().chain(sizes).chain(rest));
     }
     report.table(&table);
-    report.line(&format!("goal: below 5 MB resident; memberlist: {} MB", reference::RESIDENT_MB));
+    report.line(&format!("for comparison, memberlist: {} MB resident", reference::RESIDENT_MB));
     report.key("nodes", args.nodes);
     report.key("profile", args.profile.name());
     report.key("agents", memory.iter().map(json_of).collect::<Value>());

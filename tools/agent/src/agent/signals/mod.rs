@@ -14,7 +14,7 @@ pub use windows::listen;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
     /// Read the configuration again.
-    #[cfg_attr(windows, expect(dead_code, reason = "Windows has no signal for this"))]
+    #[cfg_attr(windows, allow(dead_code, reason = "Windows has no signal for this"))]
     Reload,
     /// End, and leave the cluster if the settings say so.
     End,
