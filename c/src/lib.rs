@@ -16,9 +16,13 @@ mod failure;
 mod key_text;
 mod keys;
 mod node;
+#[path = "../../tools/terminal/src/opened.rs"]
+mod opened;
 mod sans_io;
 mod shared_keys;
 mod tags;
+#[path = "../../tools/terminal/src/text.rs"]
+mod text;
 mod voters;
 
 // The agent reads key files by the same code, in which the library has its own name.

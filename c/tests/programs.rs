@@ -9,6 +9,8 @@ mod arguments;
 mod failure;
 
 use std::ffi::CStr;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -54,6 +56,40 @@ fn two_nodes_exchange_messages_and_keys() {
 fn cores_without_sockets_form_a_cluster() {
     let program = compile("core", &["tests/core.c"], &["-lbruit"]);
     run(&program, &[]);
+}
+
+#[test]
+fn key_files_have_limits_of_size_and_time() {
+    const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+    let program = compile("key_file", &["tests/key_file.c"], &["-lbruit"]);
+    let path = program.with_extension("key");
+    let check = |path: &Path, said: &str| {
+        let printed = run(&program, &[path.to_str().expect("a plain path")]);
+        assert!(printed.contains(said), "{said}: {printed}");
+    };
+    // An earlier run has left a pipe there.
+    let _ = fs::remove_file(&path);
+    let of_len = |len: usize| KEY.to_owned() + &"\n".repeat(len - KEY.len());
+    let cases = [
+        (of_len(65_536), "started"),
+        (of_len(65_537), "more than 65536 bytes"),
+        (format!("# old line ends\r{KEY}\r"), "started"),
+        (format!("\u{feff}# two files\n\u{feff}{KEY}\n"), "started"),
+    ];
+    for (text, said) in cases {
+        fs::write(&path, text).expect("our own file");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("our own file");
+        check(&path, said);
+    }
+    fs::remove_file(&path).expect("our own file");
+    assert!(Command::new("mkfifo").args(["-m", "600"]).arg(&path).status().expect("mkfifo(1)").success());
+    check(&path, "a pipe to which nothing was written");
+    let pipe = path.clone();
+    std::thread::spawn(move || fs::write(pipe, KEY));
+    check(&path, "started");
+    check(Path::new("/dev/zero"), "more than 65536 bytes");
+    check(Path::new("/dev/null"), "there is no key");
+    check(program.parent().expect("a folder"), "Is a directory");
 }
 
 #[test]

@@ -3,18 +3,12 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use crate::failure::{Code, Failure};
+pub use crate::opened::Opened;
 
 /// The name of standard input in messages.
 pub const STANDARD: &str = "standard input";
-/// How long a named pipe may be without a writer.
-const WRITER_WITHIN: Duration = Duration::from_secs(2);
-/// How long a pipe or a device may take to deliver all of its content. Its writer may have to ask for a password.
-const END_WITHIN: Duration = Duration::from_secs(30);
-/// The pause between two attempts to read a pipe that is empty.
-const PAUSE: Duration = Duration::from_millis(5);
 
 /// A kind of input, with its limit.
 #[derive(Clone, Copy, Debug)]
@@ -27,16 +21,6 @@ pub struct Input<'a> {
     pub advice: &'a str,
     /// The exit code of all failures.
     pub code: Code,
-}
-
-/// A file that never makes its reader wait for ever, although it may be a pipe or a device.
-#[derive(Debug)]
-pub struct Opened {
-    /// The file itself.
-    pub file: File,
-    since: Instant,
-    /// Whether this is a pipe that has shown no sign of a writer yet.
-    lacks_writer: bool,
 }
 
 impl Input<'_> {
@@ -56,7 +40,7 @@ impl Input<'_> {
     pub fn open(&self, path: &Path) -> Result<Opened, Failure> {
         let file = if path.is_dir() { Err(io::Error::other("it is a folder")) } else { open_at_once(path) };
         let file = file.map_err(|error| self.unreadable(&path.display().to_string(), &error))?;
-        Ok(Opened { file, since: Instant::now(), lacks_writer: is_pipe(path) })
+        Ok(Opened::new(file, is_pipe(path)))
     }
 
     /// Reads a stream to its end, into an empty vector. The vector does not grow if it has room for one byte more than
@@ -92,30 +76,6 @@ impl Input<'_> {
             _ => self.advice,
         };
         Failure::new(self.code, format_args!("cannot read the {} {name}: {error}", self.what)).advise(advice)
-    }
-}
-
-impl Read for Opened {
-    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        loop {
-            match self.file.read(buf) {
-                Ok(0) if self.lacks_writer => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.lacks_writer = false,
-                result => {
-                    self.lacks_writer = false;
-                    return result;
-                }
-            }
-            let (limit, what) = if self.lacks_writer {
-                (WRITER_WITHIN, "it is a pipe to which nothing was written")
-            } else {
-                (END_WITHIN, "it has not ended")
-            };
-            if self.since.elapsed() >= limit {
-                return Err(io::Error::new(ErrorKind::TimedOut, format!("{what} within {} s", limit.as_secs())));
-            }
-            std::thread::sleep(PAUSE);
-        }
     }
 }
 

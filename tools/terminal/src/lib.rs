@@ -4,6 +4,7 @@
 pub mod failure;
 pub mod input;
 pub mod memory;
+mod opened;
 pub mod output;
 pub mod plain_file;
 pub mod plot;
