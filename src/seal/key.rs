@@ -169,11 +169,9 @@ mod text {
         /// be derived from one.
         #[must_use]
         pub fn from_bytes(bytes: &[u8; KEY_LEN]) -> Self {
-            let mut secret = Arc::new(Secret::Aegis(Aegis::default()));
-            if let Some(Secret::Aegis(key)) = Arc::get_mut(&mut secret) {
-                key.set(bytes);
-            }
-            Self { id: KeyId::of(aegis::id_byte(bytes)), secret }
+            let key = derive_aegis(bytes);
+            wipe_stack();
+            key
         }
 
         /// Returns the key for a cipher with these bytes. They must be as random as those for [`Key::from_bytes`], and
@@ -196,6 +194,16 @@ mod text {
         }
     }
 
+    /// Returns the key for AEGIS-128L. Leaves copies of it on the stack, below the frame of the caller.
+    #[inline(never)]
+    fn derive_aegis(bytes: &[u8; KEY_LEN]) -> Key {
+        let mut secret = Arc::new(Secret::Aegis(Aegis::default()));
+        if let Some(Secret::Aegis(key)) = Arc::get_mut(&mut secret) {
+            key.set(bytes);
+        }
+        Key { id: KeyId::of(aegis::id_byte(bytes)), secret }
+    }
+
     /// Returns the key for AES-256-GCM. Leaves copies of it on the stack, below the frame of the caller.
     #[cfg(feature = "aes")]
     #[inline(never)]
@@ -206,7 +214,6 @@ mod text {
 
     /// Overwrites the stack that the last call has used. A later value with unused bytes could otherwise carry a copy of
     /// a key from there into the heap, where it would outlast the key.
-    #[cfg(feature = "aes")]
     #[inline(never)]
     fn wipe_stack() {
         const WORDS: usize = 4_096;

@@ -23,6 +23,56 @@ fn a_node_keeps_no_key_of_its_start() {
     assert_eq!(ids, [key(1).id()]);
 }
 
+/// Runs `work` on a new thread, and returns the part of the stack that it has used.
+#[cfg(target_os = "linux")]
+fn stack_after(work: impl FnOnce() + Send) -> Vec<u8> {
+    use std::hint::black_box;
+    use std::os::unix::fs::FileExt;
+
+    /// Runs `work` so deep in the stack that the later calls of the caller overwrite none of its frames. Returns an
+    /// address above them.
+    #[inline(never)]
+    fn far_below(work: impl FnOnce()) -> u64 {
+        let gap = [0_u8; 16 << 10];
+        let above = black_box(&gap).as_ptr() as u64 + gap.len() as u64;
+        black_box(Box::new(work) as Box<dyn FnOnce()>)();
+        black_box(&gap);
+        above
+    }
+
+    let read = || {
+        let (memory, mut stack) = (std::fs::File::open("/proc/self/mem").expect("Linux has it"), vec![0; 256 << 10]);
+        let from = far_below(work) - stack.len() as u64;
+        memory.read_exact_at(&mut stack, from).expect("the stack is larger");
+        stack
+    };
+    std::thread::scope(|scope| scope.spawn(read).join().expect("no panic"))
+}
+
+/// A later value with unused bytes could carry a copy from the stack into the heap, where it would outlast the key.
+#[test]
+#[cfg(target_os = "linux")]
+fn making_a_key_leaves_no_copy_on_the_stack() {
+    use bruit::seal::{Cipher, Key};
+
+    // Each case has other bytes, because a thread may get the stack of an earlier one.
+    let random = || -> Box<[u8; 32]> {
+        let bytes: Vec<u8> = (0..4).flat_map(|_| BootId::random().as_u64().to_le_bytes()).collect();
+        bytes.try_into().expect("32 bytes")
+    };
+    let halves_in = |stack: Vec<u8>, bytes: &[u8; 32]| {
+        stack.windows(16).filter(|found| bytes.chunks(16).any(|half| half == *found)).count()
+    };
+    for cipher in [Cipher::Aegis128L, Cipher::Aes256Gcm] {
+        let (bytes, mut key) = (random(), None);
+        let stack = stack_after(|| key = Key::for_cipher(cipher, &bytes).ok());
+        assert_eq!((key.map(|key| key.cipher()), halves_in(stack, &bytes)), (Some(cipher), 0));
+    }
+    let bytes = random();
+    let stack = stack_after(|| _ = std::hint::black_box(&[*bytes; 64]));
+    assert!(halves_in(stack, &bytes) > 0, "this test finds a copy if there is one");
+}
+
 #[test]
 fn boot_ids_that_are_not_random_are_reported() {
     let cases = [
