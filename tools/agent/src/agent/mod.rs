@@ -336,7 +336,7 @@ impl Agent {
         keyring::start(&shared, join_patience(&settings), &log).map_err(no_thread)?;
         let listened = Arc::clone(&shared);
         thread("rumors", move || listen(&listened)).map_err(no_thread)?;
-        seeds::keep_resolving(&settings, &addrs, orders, &shared, &log)?;
+        seeds::keep_resolving(&settings, (found, &addrs), orders, &shared, &log)?;
         advertising::follow(&shared, &log).map_err(no_thread)?;
         // A reload compares with the configured address, not with the chosen one.
         settings.bind = resolved.settings.bind;

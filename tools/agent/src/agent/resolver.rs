@@ -58,6 +58,8 @@ impl fmt::Debug for Resolver {
 pub struct Found {
     /// The addresses, in the order of the names.
     pub addrs: Vec<SocketAddr>,
+    /// The name that has led to each of `addrs`, in the same order.
+    pub sources: Vec<Seed>,
     /// The names without an address, with the reason.
     pub failed: Vec<(Seed, String)>,
     /// The names for which the resolver has not answered yet.
@@ -116,7 +118,10 @@ impl Resolver {
                 }
             };
             match answer {
-                Some(Ok(addrs)) => found.addrs.extend(addrs),
+                Some(Ok(addrs)) => {
+                    found.addrs.extend(addrs);
+                    found.sources.resize(found.addrs.len(), seed.clone());
+                }
                 Some(Err(why)) => found.failed.push((seed.clone(), why)),
                 None => found.waiting.push(seed.clone()),
             }
@@ -226,7 +231,7 @@ mod tests {
         drop(resolver.0.answered.wait_while(resolver.names(), under_way).expect("no panic"));
         // The second lookup hangs as well, so the late answer to the first one is used.
         let second = resolver.resolve(&asked[..1], Duration::from_millis(50));
-        assert_eq!(second, Found { addrs: vec![at("10.0.0.2:7")], ..Found::default() });
+        assert_eq!(second, Found { addrs: vec![at("10.0.0.2:7")], sources: vec![seed("slow:7")], ..Found::default() });
         release.send(()).expect("it waits");
     }
 

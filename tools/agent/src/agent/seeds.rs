@@ -211,7 +211,7 @@ impl Seeds {
 /// If the system does not start the thread.
 pub fn keep_resolving(
     settings: &Settings,
-    given: &[SocketAddr],
+    (found, given): (&Found, &[SocketAddr]),
     orders: Orders,
     shared: &Arc<Shared>,
     log: &Log,
@@ -222,11 +222,30 @@ pub fn keep_resolving(
         seeds: of(settings),
         max: settings.limits.seeds as usize,
         given: given.iter().copied().collect(),
-        named: given.iter().copied().collect(),
+        named: Named::default().after(found),
         said: Said::default(),
         pause: PAUSE_MIN,
     };
     thread("seeds", move || keeper.run(&orders.0)).map(drop).map_err(no_thread)
+}
+
+/// Addresses of seeds, each with the names that lead to it.
+#[derive(Debug, Default)]
+struct Named(BTreeMap<SocketAddr, BTreeSet<Seed>>);
+
+impl Named {
+    /// Returns the addresses that are seeds after a lookup. A name whose lookup has failed keeps its addresses.
+    fn after(&self, found: &Found) -> Self {
+        let is_open = |seed: &Seed| found.waiting.contains(seed) || found.failed.iter().any(|(name, _)| name == seed);
+        let before = self.0.iter().flat_map(|(addr, seeds)| seeds.iter().map(move |seed| (addr, seed)));
+        let mut after = Self::default();
+        for (addr, seed) in before.filter(|(_, seed)| is_open(seed)).chain(found.addrs.iter().zip(&found.sources)) {
+            if after.0.len() < NAMED_MAX || after.0.contains_key(addr) {
+                after.0.entry(*addr).or_default().insert(seed.clone());
+            }
+        }
+        after
+    }
 }
 
 struct Keeper {
@@ -239,7 +258,7 @@ struct Keeper {
     /// to it any more.
     given: BTreeSet<SocketAddr>,
     /// The addresses to which the seeds have resolved, and which the node was not told to forget.
-    named: BTreeSet<SocketAddr>,
+    named: Named,
     said: Said,
     pause: Duration,
 }
@@ -305,17 +324,19 @@ impl Keeper {
 
     /// Whether a member that is down had the address of a seed. The name of that seed may soon lead elsewhere.
     fn has_lost_a_seed(&self) -> bool {
-        self.shared.handle.members().iter().any(|m| !m.state.is_up() && self.named.contains(&m.addr))
+        self.shared.handle.members().iter().any(|m| !m.state.is_up() && self.named.0.contains_key(&m.addr))
     }
 
-    /// Makes the node forget the addresses to which no seed resolves any more. A lookup that has failed proves nothing.
+    /// Makes the node forget the addresses to which no seed resolves any more.
     fn forget_stale(&mut self, found: &Found) {
-        let stale: Vec<SocketAddr> = self.named.iter().filter(|addr| !found.addrs.contains(addr)).copied().collect();
-        let is_certain = found.failed.is_empty() && found.waiting.is_empty();
-        if is_certain && self.shared.handle.forget_seeds(&stale).is_ok() {
-            self.named.clear();
+        let mut named = self.named.after(found);
+        let stale: Vec<SocketAddr> = self.named.0.keys().filter(|addr| !named.0.contains_key(addr)).copied().collect();
+        if self.shared.handle.forget_seeds(&stale).is_err() {
+            // A node that is still joining refuses. These addresses are stale again at the next attempt.
+            let room = NAMED_MAX.saturating_sub(named.0.len());
+            named.0.extend(stale.into_iter().take(room).map(|addr| (addr, BTreeSet::new())));
         }
-        self.named.extend(found.addrs.iter().take(NAMED_MAX.saturating_sub(self.named.len())));
+        self.named = named;
     }
 
     fn have_most_gone(&self) -> bool {
@@ -374,4 +395,31 @@ pub fn join(shared: &Shared, addrs: &[SocketAddr]) -> Result<Vec<SocketAddr>, Co
         shared.handle.join(&others)?;
     }
     Ok(others)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_name_that_fails_keeps_its_addresses() {
+        let seeds: [Seed; 2] = ["a:1", "b:1"].map(|name| name.parse().expect("a seed"));
+        // The last bytes of the addresses of both names, and of those that are seeds then. A name without any fails.
+        let steps: [([&'static [u8]; 2], &[u8], &str); 4] = [
+            ([&[1, 2], &[2, 3]], &[1, 2, 3], "both answer"),
+            ([&[4], &[]], &[2, 3, 4], "only the name that answers loses an address"),
+            ([&[], &[]], &[2, 3, 4], "the resolver is down"),
+            ([&[], &[3]], &[3, 4], "the second name is back"),
+        ];
+        let mut named = Named::default();
+        for (answers, expected, why) in steps {
+            let resolver = Resolver::new(move |host, port| {
+                Ok(answers[usize::from(host == "b")].iter().map(|last| ([10, 0, 0, *last], port).into()).collect())
+            });
+            let mut tries = (0..100).map(|_| resolver.resolve(&seeds, ANSWER_WITHIN));
+            named = named.after(&tries.find(|found| found.waiting.is_empty()).expect("both lookups end"));
+            let expected = expected.iter().map(|last| SocketAddr::from(([10, 0, 0, *last], 1)));
+            assert!(named.0.keys().copied().eq(expected), "{why}: {named:?}");
+        }
+    }
 }

@@ -1,4 +1,7 @@
-//! Tests that agents keep their keys when they restart, and that they change their label without a restart.
+//! Tests that agents keep their keys when they restart, and that they change their label and their seeds without a
+//! restart.
+
+use std::net::UdpSocket;
 
 use crate::support::{Agent, command, scratch, until};
 
@@ -49,4 +52,32 @@ fn reloads_change_the_label_in_steps() {
             assert_eq!(agent.ask(&["set", "step", label, "--wait", "100%"]).code, 0, "both still answer");
         }
     }
+}
+
+#[test]
+fn an_address_that_is_no_seed_any_more_gets_no_hellos() {
+    let dir = scratch("stale-seeds");
+    let (file, founder) = (dir.join("a.toml"), Agent::start(&dir, "founder", &[]));
+    let [stale, kept] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a free port"));
+    let addr = |socket: &UdpSocket| socket.local_addr().expect("it is bound").to_string();
+    let configure = |seeds: [&str; 3]| std::fs::write(&file, format!("join = {seeds:?}")).expect("a file");
+    let hellos = |socket: &UdpSocket| {
+        socket.set_nonblocking(true).expect("a socket");
+        std::iter::from_fn(|| socket.recv(&mut [0; 1_500]).ok()).count()
+    };
+    configure([&founder.addr, &addr(&kept), &addr(&stale)]);
+    let a = Agent::start_with(&dir, "a", &[], &["--config", file.to_str().expect("a plain path")]);
+    a.wait(&["--members", "2"]);
+    hellos(&stale);
+    until("a member greets its silent seeds", || hellos(&stale) > 0);
+
+    // The new name has no address, and needs no name server to find that out.
+    configure([&founder.addr, &addr(&kept), "no..name"]);
+    a.signal("HUP");
+    // After a reload, a seed gets ten hellos at once. Later, all seeds are greeted in turn.
+    let mut in_succession = 0;
+    until("only the remaining seed is greeted", || {
+        in_succession = (in_succession + hellos(&kept)) * usize::from(hellos(&stale) == 0);
+        in_succession >= 15
+    });
 }
