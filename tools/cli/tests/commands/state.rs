@@ -370,6 +370,23 @@ fn watchers_see_state_then_changes() {
 }
 
 #[test]
+fn watchers_get_the_attributes_of_an_owner_that_was_gone_at_their_start() {
+    let dir = scratch("state-watch-late");
+    let [mut a, b] = crate::support::cluster(&dir);
+    done(&b, &["set", "load", "1", "--mine"]);
+    until("a has the attribute", || a.ask(&["get", "load", "--of", "b"]).code == 0);
+    b.signal("STOP");
+    a.log("failed");
+    let mut watcher = Watcher::start(&a, &["lo"]);
+    assert_eq!(watcher.next()["keys"], 0);
+    b.signal("CONT");
+    a.log("refuted");
+    done(&a, &["set", "lock", "x", "--mine"]);
+    let seen = watcher.next();
+    assert_eq!((&seen["event"], &seen["key"], &seen["owner"]), (&json!("changed"), &json!("load"), &json!("b")));
+}
+
+#[test]
 fn slow_watchers_resume_with_current_state() {
     const ROUNDS: u32 = 60;
     const KEYS: u32 = 40;

@@ -11,7 +11,7 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bruit::net::{Change, CommandError};
+use bruit::net::{Change, CommandError, Handle};
 use bruit::{Event, NodeId, Refusal, StateRef};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
@@ -205,8 +205,25 @@ pub struct Watcher<'a> {
     shared_keys: BTreeMap<u64, u64>,
     /// The memory reserved for `shared_keys`.
     room: Room<'a>,
-    /// The members that are not up.
-    gone: BTreeSet<NodeId>,
+    gone: Gone,
+}
+
+/// The members that are not up, as far as one client knows. It needs their ephemeral attributes when they are back.
+#[derive(Debug, Default)]
+struct Gone(BTreeSet<NodeId>);
+
+impl Gone {
+    /// Returns the members whose ephemeral attributes a listing lacks.
+    fn now(handle: &Handle) -> Self {
+        Self(handle.members().iter().filter(|member| !member.state.is_up()).map(|member| member.id).collect())
+    }
+
+    /// Adds a member, and removes the forgotten ones. Their attributes were dropped, and arrive as changes if they come
+    /// back.
+    fn add(&mut self, owner: NodeId, who: &Who) {
+        self.0.retain(|gone| who.member(*gone).is_some());
+        self.0.insert(owner);
+    }
 }
 
 impl Drop for Watcher<'_> {
@@ -236,7 +253,7 @@ impl<'a> Watcher<'a> {
             told: BTreeSet::new(),
             shared_keys: BTreeMap::new(),
             room,
-            gone: BTreeSet::new(),
+            gone: Gone::default(),
         };
         shared.watchers.tell_node(shared).map_err(answers::refused)?;
         watcher.begin(None)?;
@@ -304,6 +321,7 @@ impl<'a> Watcher<'a> {
         self.listing = None;
         self.told.clear();
         self.shared_keys.clear();
+        self.gone = Gone::now(&self.shared.handle);
         let told = &mut self.told;
         self.listing = Some(Listing::new(self.shared, &self.prefix, |value| {
             told.insert((value.owner, value.life, value.version));
@@ -380,9 +398,7 @@ impl<'a> Watcher<'a> {
     /// it.
     fn gone(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
         let who = Who::now(&self.shared.handle);
-        // The attributes of a forgotten member are dropped. If it comes back, each of them arrives as a change.
-        self.gone.retain(|gone| who.member(*gone).is_some());
-        self.gone.insert(owner);
+        self.gone.add(owner, &who);
         let fields = [("owner", who.name(owner).into()), ("owner_id", owner.to_string().into())];
         let mut lines = vec![line("owner_gone", fields)];
         if who.member(owner).is_some_and(|member| member.state.is_up()) {
@@ -394,7 +410,7 @@ impl<'a> Watcher<'a> {
     /// Reports the ephemeral attributes of an owner that is up again. Such attributes do not outlive their owner, but
     /// they still exist if it had only been declared dead by mistake.
     fn came(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
-        if !self.gone.remove(&owner) {
+        if !self.gone.0.remove(&owner) {
             return Ok(Vec::new());
         }
         let handle = &self.shared.handle;
@@ -444,4 +460,21 @@ fn hash(key: &Key) -> u64 {
         key.writers.iter().map(|writer| said(&writer.said)).collect::<Vec<_>>().hash(&mut hasher);
     }
     hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use bruit::net::Builder;
+
+    use super::*;
+
+    #[test]
+    fn a_watcher_keeps_no_forgotten_owners() {
+        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(handle.wait_joined(Duration::from_secs(120)));
+        let (who, mut gone) = (Who::now(&handle), Gone::default());
+        let owners = [handle.id(), NodeId::from_name("forgotten"), NodeId::from_name("last")];
+        owners.iter().for_each(|owner| gone.add(*owner, &who));
+        assert_eq!(gone.0, BTreeSet::from([owners[0], owners[2]]));
+    }
 }
