@@ -93,7 +93,7 @@ pub fn id(text: &str) -> Option<KeyId> {
 /// [`Code::Usage`] if it is no id. The error does not repeat the text, which may be the key itself.
 pub fn given_id(text: &str) -> Result<KeyId, Failure> {
     id(text).ok_or_else(|| {
-        Failure::new(Code::Usage, "the id of a key has two hexadecimal digits, such as 7a")
+        Failure::new(Code::Usage, "the id of a key has two hexadecimal digits, from 01 to ff")
             .advise("`bruit keyring list` shows the ids")
     })
 }
