@@ -118,4 +118,49 @@ mod tests {
         assert_eq!(slow.note_all_sent(&all), 0b10);
         assert_eq!(send(5_000), 5_000);
     }
+
+    #[test]
+    #[cfg(all(target_os = "linux", feature = "seal"))]
+    fn a_sealing_loop_waits_for_a_preempted_one() {
+        use std::time::{Duration, Instant};
+
+        use crate::net::{Loop, Loops, Options, start};
+        use crate::seal::{Key, Keyring, Sealing};
+        use crate::{BootId, Class, Config, Identity, Limits, Params, Profile, Topic};
+
+        const PATIENCE: Duration = Duration::from_secs(120);
+        let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
+        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("consistent");
+        let params = params.with_sealing(Sealing::new(keys)).expect("rumors are short enough");
+        let options = Options { bind: ([127, 0, 0, 1], 0).into(), ..Options::default() };
+        let identity = |name: &str| {
+            let name = name.parse().expect("a name");
+            Identity { name, cluster: "lead", addr: options.bind, boot: BootId::random(), zone: "", tags: &[] }
+        };
+        let seed = start(params.clone(), &identity("seed"), &[], &options).expect("a free port");
+        let two = Loops::new(2).expect("few");
+        let (mut loops, node) = Loop::divided(two, params, &identity("a"), &[seed.addr()], &options).expect("a port");
+        let group = Arc::clone(&loops[1].first().and_then(|end| end.grouped.as_ref()).expect("one of two").group);
+        // The second event loop has begun a datagram, and gets no processor time.
+        let (all, mut preempted) = (&group.counters, Lead::new(1));
+        assert!(preempted.begin_datagram(all));
+        let first = loops.remove(0);
+        let thread = std::thread::spawn(move || first.run());
+        assert!(node.wait_joined(PATIENCE));
+        let publish_until = |is_done: &dyn Fn() -> bool| {
+            let began = Instant::now();
+            while !is_done() {
+                assert!(began.elapsed() < PATIENCE, "the counter is at {}", all.last.load(SeqCst));
+                // A node that holds too many unsent rumors refuses further ones.
+                let _ = node.publish(Topic::from_u64(1), Class::Urgent, &[0; 1_000]);
+            }
+        };
+        let is_beyond_window = || all.last.load(SeqCst) > 960;
+        publish_until(&|| all.waiting.load(SeqCst) != 0 || is_beyond_window());
+        assert_eq!(preempted.note_all_sent(all), 0b01, "the first event loop waits");
+        publish_until(&is_beyond_window);
+        node.stop();
+        drop(loops);
+        thread.join().expect("no panic").expect("the selector works");
+    }
 }

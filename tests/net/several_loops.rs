@@ -297,3 +297,29 @@ fn all_event_loops_take_a_new_label() {
     }
     nodes.iter().for_each(|node| read_all(node, 2));
 }
+
+#[test]
+fn all_event_loops_seal_with_an_adopted_key() {
+    let key = |first: u8| Key::from_bytes(&core::array::from_fn(|n| first + n as u8));
+    let sealing = |firsts: &[u8]| Sealing::new(Keyring::new(firsts.iter().copied().map(key)).expect("different ids"));
+    let nodes = cluster(true, &[4, 1, 1, 1, 1]);
+    let (late, others) = (&nodes[0], &nodes[1..]);
+    nodes.iter().for_each(|node| node.set_sealing(sealing(&[0, 1])).expect("it has keys"));
+    for step in [&[1, 0][..], &[1]] {
+        others.iter().for_each(|node| node.set_sealing(sealing(step)).expect("it has keys"));
+    }
+    until("it adopts the key of the others", || late.adopted_key() == Some(key(1).id()));
+    let total = |nodes: &[Handle], name: &str| -> u64 {
+        let counters = nodes.iter().flat_map(|node| node.stats().counters);
+        counters.filter(|(counter, _)| *counter == name).map(|(_, count)| count).sum()
+    };
+    // The rumor loops forward the rumors of the others. Datagrams with the old key may still be on their way at first.
+    until("many datagrams in succession are accepted", || {
+        let (refused, sent) = (total(others, "seal_unknown_key"), io(late, "sent"));
+        until("it sends", || {
+            others.iter().for_each(|node| _ = node.publish(Topic::new("t"), Class::Urgent, b"x"));
+            io(late, "sent") > sent + 100
+        });
+        total(others, "seal_unknown_key") == refused
+    });
+}

@@ -6,6 +6,7 @@
 
 mod capacity;
 mod detection;
+mod families;
 mod full_size;
 pub mod graphs;
 mod histories;

@@ -1,12 +1,14 @@
 //! An attacker without the key records datagrams, and sends them again later or to other nodes.
 
 use core::net::SocketAddr;
+use std::sync::Arc;
 
 use bruit::seal::SealDrop;
 use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Datagram;
-use bruit::{Event, Phase, Span};
+use bruit::{Event, Identity, Instant, Node, Phase, Span};
 
+use crate::pair::{Pair, addr};
 use crate::{Recorded, params, record_all, sealing};
 
 fn start(world: &mut World, name: &str, seeds: &[SocketAddr]) -> HostId {
@@ -152,4 +154,27 @@ fn an_echo_founds_no_cluster() {
         let node = world.node(host).expect("it runs");
         assert!(node.phase() == Phase::Joining && node.counters().dropped_total() > 10, "{:?}", node.phase());
     }
+}
+
+#[test]
+fn a_datagram_that_another_event_loop_passes_on_late_is_no_replay() {
+    let params = params(sealing(&[0]));
+    let mut pair = Pair::joined(&params, 1, Instant::ZERO + Span::secs(1), |_| ());
+    let mut sent = Vec::new();
+    while sent.len() < 1_200 {
+        pair.step(|from, bytes| sent.extend((from == 1).then(|| bytes.to_vec())));
+    }
+    let (now, first) = (pair.now, &pair.nodes[0]);
+    let own = first.members().find(|member| member.addr == addr(0)).expect("it lists itself");
+    let name = own.name.parse().expect("a name");
+    let identity = Identity { name, cluster: "pair", addr: own.addr, boot: own.boot, zone: "", tags: &[] };
+    let mut second = Node::new(params, &identity, 1, now).expect("an identity");
+    second.divide(1, 2, Arc::default());
+    first.members().for_each(|member| second.copy_member(now, None, Some((&member, 0))));
+    second.follow(now, Phase::Joined, (0, 0));
+    // The two are further apart than a replay window is long.
+    for nth in [1_199, 100] {
+        second.on_passed_datagram(now, addr(1), &sent[nth]);
+    }
+    assert_eq!((second.seal_drops().of(SealDrop::Replayed), second.counters().dropped_total()), (0, 0));
 }

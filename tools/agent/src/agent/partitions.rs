@@ -162,6 +162,7 @@ fn sentence(back: &[String], lasted: Duration, keys: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bruit::net::Builder;
     use bruit::{Incarnation, Name};
 
     use super::*;
@@ -197,5 +198,17 @@ mod tests {
             assert_eq!(parted.note(&Event::Refuted(member("b", 1)), now, |_| false), with_zone);
         }
         assert_eq!(parted.healing.map(|healing| healing.back.len()), Some(1));
+    }
+
+    #[test]
+    fn forgotten_members_are_dropped_after_lost_events() {
+        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(handle.wait_joined(Duration::from_secs(120)));
+        let partitions = Partitions::default();
+        let (listed, forgotten) = (member("a", 1), member("forgotten", 1));
+        for event in [Event::Failed(listed), Event::Failed(forgotten), Event::Resync { lost: 1 }] {
+            partitions.note(&event, &handle);
+        }
+        assert_eq!(partitions.with(|parted| Vec::from_iter(parted.gone.keys().copied())), [handle.id()]);
     }
 }

@@ -9,10 +9,10 @@ use crate::support::{Agent, PATIENCE, bruit, cluster, scratch, until};
 
 /// The response to a request.
 #[derive(Debug)]
-struct Answer {
-    status: u16,
+pub struct Answer {
+    pub status: u16,
     head: String,
-    body: String,
+    pub body: String,
 }
 
 /// Sends the bytes to the agent, and returns its response.
@@ -27,11 +27,11 @@ fn send(addr: &str, request: &str) -> Answer {
     Answer { status, head: head.to_owned(), body: body.to_owned() }
 }
 
-fn get(addr: &str, path: &str) -> Answer {
+pub fn get(addr: &str, path: &str) -> Answer {
     send(addr, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"))
 }
 
-fn address(agent: &Agent) -> String {
+pub fn address(agent: &Agent) -> String {
     agent.started["http"].as_str().expect("the agent listens").to_owned()
 }
 

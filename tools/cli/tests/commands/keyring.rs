@@ -6,14 +6,15 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::http;
 use crate::support::{Agent, Outcome, TIMEOUT, bruit, scratch, until};
 
 /// Two keys for different ciphers, as lines of a key file.
-const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
+pub const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
 const NEW: &str = "aes-256-gcm f00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
 
 /// Writes a file that only its owner may read, and returns its path.
-fn key_file(dir: &Path, name: &str, text: &str) -> String {
+pub fn key_file(dir: &Path, name: &str, text: &str) -> String {
     let file = dir.join(name);
     fs::write(&file, text).expect("our own file");
     fs::set_permissions(&file, Permissions::from_mode(0o600)).expect("our own file");
@@ -26,7 +27,7 @@ fn cluster<const N: usize>(dir: &Path, text: &str) -> [Agent; N] {
     for name in ["a", "b", "c"].into_iter().take(N) {
         let file = key_file(dir, &format!("{name}.key"), text);
         let seeds: Vec<&str> = agents.iter().take(1).map(|agent| agent.addr.as_str()).collect();
-        let agent = Agent::start_with(dir, name, &seeds, &["--key-file", &file]);
+        let agent = Agent::start_with(dir, name, &seeds, &["--key-file", &file, "--http", "127.0.0.1:0"]);
         agents.push(agent);
     }
     let n = N.to_string();
@@ -45,7 +46,7 @@ fn listed(agent: &Agent) -> Value {
 }
 
 /// Returns the id of the key with which all agents encrypt, once they do.
-fn present_key(agent: &Agent) -> String {
+pub fn present_key(agent: &Agent) -> String {
     let mut found = None;
     until("all encrypt with one key", || {
         let doc = listed(agent);
@@ -145,6 +146,7 @@ fn wrong_keys_are_explained() {
     let plain = Agent::start(&dir, "plain", &[]);
     check(&plain.ask(&["keyring", "list"]), 1, "start the agents with --key-file");
     check(&a.ask(&["keyring", "use", NEW.trim()]), 2, "two hexadecimal digits");
+    check(&a.ask(&["keyring", "use", "00"]), 2, "from 01 to ff");
     let unknown = ["01", "02"].into_iter().find(|id| *id != present_key(&a)).expect("one of them");
     check(&a.ask(&["keyring", "use", unknown]), 1, "no member has a key with the id");
     check(&a.ask(&["keyring", "remove", unknown]), 1, "these keys exist");
@@ -172,8 +174,56 @@ fn agents_that_were_away_follow_or_say_that_they_are_locked_out() {
     let info = |agent: &Agent| agent.ask(&["info", "--json"]).json();
     until("b follows the commands", || info(b)["seal"]["keys"] == json!([id]));
     until("c says which key it lacks", || info(c)["missing_key"] == json!(id));
+    let ready = http::get(&http::address(c), "/readyz");
+    assert!(ready.status == 503 && ready.body.contains("is locked out"), "{ready:?}");
     assert_eq!([a, b].map(|agent| info(agent)["missing_key"].clone()), [Value::Null, Value::Null]);
     check(&c.ask(&["keyring", "install", &new]), 0, "members have the key");
     until("c follows too", || info(c)["seal"]["keys"] == json!([id]) && info(c)["missing_key"].is_null());
     agents.iter().for_each(|agent| agent.wait(&["--members", "3"]));
+}
+
+/// Returns the heap of an agent.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn heap_of(agent: &Agent) -> Vec<u8> {
+    use std::os::unix::fs::FileExt;
+
+    let maps = fs::read_to_string(format!("/proc/{}/maps", agent.pid())).expect("it runs");
+    let memory = fs::File::open(format!("/proc/{}/mem", agent.pid())).expect("a child of this process");
+    let mut heap = Vec::new();
+    for line in maps.lines().filter(|line| line.ends_with("[heap]")) {
+        let mut bounds = line.split(['-', ' ']).map(|hex| u64::from_str_radix(hex, 16).expect("an address"));
+        let (from, to, len) = (bounds.next().expect("a start"), bounds.next().expect("an end"), heap.len());
+        heap.resize(len + (to - from) as usize, 0);
+        memory.read_exact_at(&mut heap[len..], from).expect("the heap never shrinks");
+    }
+    heap
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn removed_keys_leave_the_heap() {
+    // An agent keeps the bytes of keys for AES as they are, so they can be found.
+    let digits = ["7be1c90a5d3f4862", "c4087f2e91b6d35a", "39d5a8f0176ce2b4"].map(|part| part.repeat(4));
+    let lines = digits.each_ref().map(|digits| format!("aes-256-gcm {digits}\n"));
+    let dir = scratch("keyring-heap");
+    let (file, control) = (key_file(&dir, "a.key", &lines[0]), format!("{}/a.sock", dir.display()));
+    let mut command = crate::support::command(&["agent", "--bind", "127.0.0.1:0", "--log-format", "json"]);
+    command.args(["--profile", "local", "--loops", "2", "--key-file", &file, "--control", &control]);
+    // With these settings, glibc puts all allocations of all threads into one mapping, and returns none of it.
+    command.envs([("MALLOC_ARENA_MAX", "1"), ("MALLOC_MMAP_MAX_", "0"), ("MALLOC_TRIM_THRESHOLD_", "1000000000")]);
+    let a = Agent::run(command, control);
+    for line in &lines[1..] {
+        let old = present_key(&a);
+        check(&a.ask(&["keyring", "install", &key_file(&dir, "new.key", line)]), 0, "has the keys");
+        check(&a.ask(&["keyring", "use", &other_key(&a, &old), "--timeout", TIMEOUT]), 0, "all 1 members");
+        check(&a.ask(&["keyring", "remove", &old, "--timeout", TIMEOUT]), 0, "none of 1 members");
+    }
+    let is_in = |heap: &[u8], digits: &str| {
+        let bytes = u128::from_str_radix(&digits[..32], 16).expect("digits").to_be_bytes();
+        heap.windows(16).any(|found| found == bytes || found == &digits.as_bytes()[..16])
+    };
+    until("only the present key is in the heap", || {
+        let heap = heap_of(&a);
+        digits.each_ref().map(|digits| is_in(&heap, digits)) == [false, false, true]
+    });
 }

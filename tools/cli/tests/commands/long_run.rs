@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use serde_json::Value;
 
-use crate::support::{Agent, cluster, command, command_of, copy_binary, run, scratch, until};
+use crate::support::{Agent, PATIENCE, cluster, command, command_of, copy_binary, run, scratch, until};
 
 /// Opens a pseudo-terminal. Returns the side of the terminal emulator, and the side of the programs that run in the
 /// terminal.
@@ -45,7 +45,9 @@ struct Client(BufReader<UnixStream>);
 
 impl Client {
     fn new(agent: &Agent) -> Self {
-        Self(BufReader::new(UnixStream::connect(&agent.control).expect("the agent's socket")))
+        let stream = UnixStream::connect(&agent.control).expect("the agent's socket");
+        stream.set_read_timeout(Some(PATIENCE)).expect("not zero");
+        Self(BufReader::new(stream))
     }
 
     fn send(&mut self, request: &str) {

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, bruit, scratch, until};
+use crate::keyring::{OLD, key_file, present_key};
+use crate::support::{Agent, TIMEOUT, bruit, scratch, until};
 
 #[test]
 fn stopped_zones_are_unreachable_but_not_dead() {
@@ -10,8 +11,9 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     let config = dir.join("zones.toml");
     std::fs::write(&config, "[zones]\ninterval = \"500ms\"\n").expect("a file");
     let config = config.to_str().expect("a plain path");
+    let keys = key_file(&dir, "all.key", OLD);
     let start = |name: &str, zone: &str, join: &[&str]| {
-        let more = ["--zone", zone, "--voters", "6", "--config", config];
+        let more = ["--zone", zone, "--voters", "6", "--config", config, "--key-file", &keys];
         Agent::start_with(&dir, name, join, &more)
     };
     let mut a = start("eu-1", "eu", &[]);
@@ -51,6 +53,8 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     Agent::signal_all(&others[2..], "STOP");
     until("they are lost again", || counts(&a.ask(&["zones", "--json"]).json()) == [Some(0), Some(0), Some(3)]);
     until("their attributes do not count", || loads() == 1);
+    let used = a.ask(&["keyring", "use", &present_key(&a), "--timeout", TIMEOUT]);
+    assert!(used.code == 0 && used.stdout.contains("not reached: us-1, us-2, us-3;"), "{used:?}");
     assert_eq!(a.ask(&["remove", "us-1"]).code, 0);
     assert_eq!(a.ask(&["remove", "--zone", "us", "--json"]).json()["removed"], json!(["us-2", "us-3"]));
     let is_clean = |zones: Value| counts(&zones) == [Some(0); 3] && zones["zones"][1]["unreachable_ms"].is_null();
