@@ -403,9 +403,10 @@ mod tests {
 
     #[test]
     fn only_a_name_that_fails_keeps_its_addresses() {
+        type Hosts = &'static [u8];
         let seeds: [Seed; 2] = ["a:1", "b:1"].map(|name| name.parse().expect("a seed"));
         // The last bytes of the addresses of both names, and of those that are seeds then. A name without any fails.
-        let steps: [([&'static [u8]; 2], &[u8], &str); 4] = [
+        let steps: [([Hosts; 2], Hosts, &str); 4] = [
             ([&[1, 2], &[2, 3]], &[1, 2, 3], "both answer"),
             ([&[4], &[]], &[2, 3, 4], "only the name that answers loses an address"),
             ([&[], &[]], &[2, 3, 4], "the resolver is down"),
