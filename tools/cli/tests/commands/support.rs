@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -13,6 +14,8 @@ pub const PATIENCE: Duration = Duration::from_secs(300);
 /// The value of `--timeout` for commands that must succeed. It ends before [`PATIENCE`], so that the command can still
 /// say what is missing.
 pub const TIMEOUT: &str = "280s";
+/// The longest time for which a test waits for a line in the log of an agent.
+const LOG_WAIT: Duration = Duration::from_secs(280);
 
 /// The exit code and the output of a command.
 #[derive(Debug)]
@@ -197,21 +200,32 @@ impl Agent {
 
     /// Returns the next log line of the agent with this event, and skips the lines before it.
     pub fn log(&mut self, event: &str) -> Value {
-        let mut line = String::new();
-        while self.lines.read_line(&mut line).expect("a line") > 0 {
-            let doc: Value = serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"));
-            if doc["event"] == event {
-                return doc;
-            }
-            line.clear();
-        }
-        panic!("the log has ended without `{event}`")
+        let parse = |line: String| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"));
+        let found = self.read_log(|log| {
+            log.lines().map(|line| parse(line.expect("a line"))).find(|doc: &Value| doc["event"] == event)
+        });
+        found.unwrap_or_else(|| panic!("the log has ended without `{event}`"))
     }
 
     /// Reads the rest of the log. Returns when the agent has ended.
     pub fn log_end(&mut self) {
-        let mut rest = String::new();
-        self.lines.read_to_string(&mut rest).expect("text");
+        self.read_log(|log| log.read_to_string(&mut String::new())).expect("text");
+    }
+
+    /// Lets `read` wait for the log. Kills the agent and panics if that takes longer than [`LOG_WAIT`].
+    fn read_log<T>(&mut self, read: impl FnOnce(&mut dyn BufRead) -> T) -> T {
+        let (child, (done, is_done)) = (&mut self.child, mpsc::channel::<()>());
+        std::thread::scope(|scope| {
+            let watchdog = scope.spawn(move || {
+                is_done.recv_timeout(LOG_WAIT) == Err(mpsc::RecvTimeoutError::Timeout) && child.kill().is_ok()
+            });
+            let result = {
+                let _done = done;
+                read(&mut self.lines)
+            };
+            assert!(!watchdog.join().expect("it does not panic"), "the log has not come within {LOG_WAIT:?}");
+            result
+        })
     }
 
     /// Waits until the condition of `bruit wait` is met, such as a number of members. Panics after [`TIMEOUT`].
