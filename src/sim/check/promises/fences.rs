@@ -41,11 +41,14 @@ fn looks_new(world: &CheckedWorld, conditions: &Conditions, host: HostId) -> boo
         && declared_at_start.min().is_some_and(|declared| declared < voters(world, conditions))
 }
 
-/// Returns the number of voters that have started and not left.
+/// Returns the number of voters that have started and not left. Without seats, a member that was cut off never learns
+/// that a voter has left meanwhile, so such a voter counts too.
 fn voters(world: &CheckedWorld, conditions: &Conditions) -> u32 {
+    let has_no_seats = conditions.members(world).all(|(_, node)| node.seated_voters().is_empty());
+    let was_cut_at = |at: Instant| conditions.cut.since(at) && has_no_seats;
     let remains = |host: &HostId| {
         let last = conditions.instances.iter().rfind(|one| one.host == *host);
-        last.is_some_and(|last| last.ended_at.is_none() || last.has_crashed)
+        last.is_some_and(|last| last.ended_at.is_none_or(was_cut_at) || last.has_crashed)
     };
     world.hosts().filter(remains).filter(|host| is_voter(world, *host)).count() as u32
 }
