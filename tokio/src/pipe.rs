@@ -17,6 +17,10 @@ use crate::look;
 #[derive(Debug)]
 pub(crate) struct Pipe(AsyncFd<OwnedFd>);
 
+// A panic cannot leave a registered descriptor half changed. Tokio says so for its sockets, but not for `AsyncFd`.
+impl std::panic::UnwindSafe for Pipe {}
+impl std::panic::RefUnwindSafe for Pipe {}
+
 impl Pipe {
     #[allow(deprecated, reason = "it is sound for an owned descriptor, and older versions of tokio have no other way")]
     pub(crate) fn new(handle: &Handle) -> io::Result<Self> {

@@ -427,3 +427,9 @@ fn the_pipe_wakes_readers_on_several_threads() {
 fn the_helper_thread_wakes_readers_on_several_threads() {
     readers_on_several_threads_miss_no_wake_up(Node::with_thread);
 }
+
+#[test]
+fn a_node_can_be_shared_and_used_after_a_panic() {
+    fn check<T: Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    check::<bruit_tokio::Node>();
+}
