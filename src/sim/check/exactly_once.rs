@@ -39,6 +39,8 @@ pub(super) struct ExactlyOnce {
     subscribers: BTreeMap<HostId, Subscriber>,
     /// The processes that are members of the cluster now.
     members: BTreeSet<Publisher>,
+    /// The names that two hosts have had. An instance with such a name may have run beside the present one.
+    shared_names: BTreeSet<NodeId>,
     /// Whether the test promises that no process is ever cut off, paused or slow, so that stricter rules apply.
     undisturbed: bool,
     /// The number of rumors of each publisher that [`ExactlyOnce::overdue`] has dealt with.
@@ -115,7 +117,14 @@ impl ExactlyOnce {
 
     /// Notes a new process.
     pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
-        let publisher = Some(publisher_of(node));
+        let (publisher, id) = (Some(publisher_of(node)), node.me().id);
+        if self
+            .subscribers
+            .iter()
+            .any(|(other, one)| *other != host && one.publisher.is_some_and(|(name, _)| name == id))
+        {
+            self.shared_names.insert(id);
+        }
         self.subscribers.insert(host, Subscriber { started_at: at, publisher, deaf_loops: 1, ..Subscriber::default() });
         self.has_older |= node.params().newest_protocol < NEWEST_PROTOCOL;
     }
@@ -253,7 +262,8 @@ impl ExactlyOnce {
         // not hold as up from one that has crashed, whose losses it must report without an answer.
         let is_held_up =
             node.member(publisher.0).is_some_and(|held| held.boot.tag() == publisher.1 && held.state.is_up());
-        let is_knowable = self.members.contains(&publisher) && is_held_up || publisher.0 == node.me().id;
+        let is_predecessor = publisher.0 == node.me().id && !self.shared_names.contains(&publisher.0);
+        let is_knowable = self.members.contains(&publisher) && is_held_up || is_predecessor;
         let is_early = is_early && is_knowable && node.params().rumor_start == RumorStart::Now;
         let mut wrong = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
         for n in from..=to {
