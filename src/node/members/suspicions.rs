@@ -74,6 +74,9 @@ impl Members {
             });
         }
         self.arm_suspicion(cx, slot);
+        if let Some(helper) = self.silent_helper_at_third_site(probe) {
+            self.probe(cx, helper);
+        }
         if !already_accused {
             if !probe.no_helper_nacked() {
                 self.probe_after_accusation(cx);
@@ -241,7 +244,7 @@ impl Members {
         let before = self.suspicion(probe.target).evidence;
         match before {
             Evidence::Hearsay | Evidence::ProbeFailed => Evidence::ProbeFailed,
-            Evidence::LastProbe if self.may_be_cut_off(cx, probe) => {
+            Evidence::LastProbe if self.may_be_cut_off(cx, probe) || self.lacks_route_to_third_site(probe) => {
                 cx.counters.probes_unheard += 1;
                 Evidence::LastProbe
             }
@@ -293,6 +296,11 @@ impl Members {
             cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
             return;
         }
+        if self.leaves_verdict_to_zone(cx, slot) {
+            self.check_silent_zone(cx, slot);
+            cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
+            return;
+        }
         self.declare_dead(cx, slot);
     }
 
@@ -319,6 +327,7 @@ impl Members {
         cx.counters.last_questions += 1;
         self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::LastProbe);
         self.probe(cx, slot);
+        self.check_silent_zone(cx, slot);
     }
 
     /// Declares a member dead. Announces this to the others, unless this node cannot reach the member's zone itself.

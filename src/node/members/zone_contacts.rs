@@ -130,7 +130,14 @@ impl Members {
     /// Probes two more members of the zone of a member that this node has accused, if that is another large zone. If
     /// the whole zone is lost, no member of a large zone reports it, so members outside of them must find out themselves.
     pub(super) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: u32) {
-        let Some(at) = self.zones.position(accused).filter(|_| self.is_near_in_large_zone(accused)) else { return };
+        if self.is_near_in_large_zone(accused) {
+            self.probe_two_beside(cx, accused);
+        }
+    }
+
+    /// Probes two other members of the zone of a member.
+    pub(super) fn probe_two_beside(&mut self, cx: &mut Context, accused: u32) {
+        let Some(at) = self.zones.position(accused) else { return };
         for _ in 0..2 {
             let is_untried =
                 |slot: u32| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();

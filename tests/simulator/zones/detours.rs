@@ -158,3 +158,22 @@ fn a_death_that_older_members_forward_is_confirmed_at_once() {
         assert!(see_down(&world, &all, &[dead]), "seed {seed}");
     }
 }
+
+#[test]
+fn two_bad_routes_at_once_kill_nobody() {
+    for seed in 0..9 {
+        let (mut world, [eu, us, ap]) =
+            sites(seed, [("eu", 2 + seed as usize % 3), ("us", 2), ("ap", 2)], &params(3_600));
+        cut(&mut world, &eu, &ap);
+        cut(&mut world, &ap, &eu);
+        world.run_for(Span::secs(30));
+        // The only path between this host and `ap` then has two detours, so they accuse each other.
+        cut(&mut world, &eu[..1], &us);
+        world.run_for(Span::secs(60));
+        assert!(accusations(&world) > 0, "seed {seed}");
+        assert_eq!(world.observer.failures, 0, "seed {seed}");
+        world.crash(eu[0], Death::Silent);
+        let others = [&eu[1..], &us, &ap].concat();
+        assert!(world.run_until(Span::secs(20), |world| see_down(world, &others, &eu[..1])).is_some(), "seed {seed}");
+    }
+}

@@ -1,0 +1,49 @@
+//! Holds back the verdict on a near member of another zone if this node may only have lost its route there.
+//!
+//! An indirect probe takes one detour. If two routes are bad at once, a live member can be out of the reach of all
+//! helpers, although the cluster is connected. For far zones, `zone_contacts` finds that out.
+
+use crate::membership::{LOCAL_SLOT, Probe, Zone};
+use crate::node::context::Context;
+use crate::node::members::Members;
+
+/// For this many probe intervals after a helper has reached a near zone, that zone is taken to be alive.
+const HELPER_NEWS_INTERVALS: u32 = 3;
+
+impl Members {
+    /// Returns the zone of a near suspect, if it is another one and nothing has arrived from it during the suspicion.
+    fn silent_zone_of(&self, suspect: u32) -> Option<&Zone> {
+        let is_near_elsewhere = !self.is_far(suspect) && !self.zones.is_own(suspect);
+        self.zones.get(suspect).filter(|zone| is_near_elsewhere && zone.heard_at < self.suspicion(suspect).since)
+    }
+
+    /// Finds out whether helpers reach the zone of a suspect, if this node hears nothing from there.
+    pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: u32) {
+        if self.silent_zone_of(suspect).is_some() {
+            self.probe_two_beside(cx, suspect);
+        }
+    }
+
+    /// Whether only helpers reach the zone of a suspect. The members there are alive, and can judge it better.
+    pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: u32) -> bool {
+        let lately = cx.now - cx.params.probe_interval * HELPER_NEWS_INTERVALS;
+        self.silent_zone_of(suspect).is_some_and(|zone| zone.heard_by_helper_at > zone.heard_at.max(lately))
+    }
+
+    /// Returns a helper at a third site that has not responded, if the zone of the target is silent and only helpers at
+    /// this node's own site have confirmed that. These may share the bad route.
+    pub(super) fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<u32> {
+        self.silent_zone_of(probe.target)?;
+        let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));
+        let is_confirmed = probe.nack_senders().any(|helper| self.zones.position(helper) != own);
+        let is_third = |helper: &u32| ![own, theirs].contains(&self.zones.position(*helper));
+        let is_up = |helper: &u32| self.table.at(*helper).is_some_and(|member| member.state.is_up());
+        probe.silent_helpers().filter(is_up).find(is_third).filter(|_| !is_confirmed)
+    }
+
+    /// Whether the zone of such a helper is alive. The requests of this node have then not reached it.
+    pub(super) fn lacks_route_to_third_site(&self, probe: &Probe) -> bool {
+        let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
+        zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)
+    }
+}
