@@ -1,0 +1,18 @@
+//! A model of shared keys with eras and checkpoints, for the model checker `stateright`. `README.md` in this package
+//! explains the design, and what the model leaves out.
+//!
+//! - `rule`: the rules of the design. Each can be switched off, to show that it is needed.
+//! - `records`: writes and checkpoints, and the value that follows from them.
+//! - `replica`: what one member holds, and how it takes and folds writes.
+//! - `cluster`: three members, the network between them, restarts and disks.
+//! - `promises`: the properties that the checker verifies in every state.
+
+mod cluster;
+mod promises;
+mod records;
+mod replica;
+mod rule;
+
+pub use cluster::{Bounds, Cluster, Design, Step};
+pub use promises::Promise;
+pub use rule::Rule;
