@@ -29,6 +29,7 @@ impl Members {
 impl Members {
     /// Begins a probe of a member, unless one is in flight already, or too many other probes are.
     pub(in crate::node) fn probe(&mut self, cx: &mut Context, slot: u32) {
+        debug_assert_ne!(slot, crate::membership::LOCAL_SLOT, "a node probes others only");
         let now = cx.now;
         let member = self.table.get(slot);
         if member.probe.is_some() || cx.division.only_rumors {

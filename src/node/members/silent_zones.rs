@@ -13,7 +13,8 @@ const HELPER_NEWS_INTERVALS: u32 = 3;
 impl Members {
     /// Returns the zone of a near suspect, if it is another one and nothing has arrived from it during the suspicion.
     fn silent_zone_of(&self, suspect: u32) -> Option<&Zone> {
-        let is_near_elsewhere = !self.is_far(suspect) && !self.zones.is_own(suspect);
+        let is_elsewhere = self.zones.position(suspect) != self.zones.position(LOCAL_SLOT);
+        let is_near_elsewhere = is_elsewhere && !self.is_far(suspect);
         self.zones.get(suspect).filter(|zone| is_near_elsewhere && zone.heard_at < self.suspicion(suspect).since)
     }
 
