@@ -108,6 +108,8 @@ pub struct Zone {
     /// The number of members in the member table, in any state.
     listed: u32,
     /// The time at which the last datagram from any member of the zone arrived.
+    pub received_at: Instant,
+    /// The same, or the time at which the zone became far if that is later. Its silence is measured from this time.
     pub heard_at: Instant,
     /// The round-trip time to the members of the zone, if they are far.
     pub rtt: Rtt,
@@ -491,6 +493,7 @@ impl Zones {
             up_count: 0,
             entered: 0,
             listed: 0,
+            received_at: now,
             heard_at: now,
             rtt: Rtt::UNKNOWN,
             reach: Reach::default(),
@@ -617,7 +620,7 @@ impl Zones {
     /// Counts a datagram from a member. Returns whether the member's zone has left several pings unanswered.
     pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> bool {
         let Some(zone) = self.count_received(slot, len) else { return false };
-        zone.heard_at = now;
+        (zone.received_at, zone.heard_at) = (now, now);
         zone.reach.note_datagram();
         zone.reach.is_doubtful()
     }

@@ -24,7 +24,7 @@
 //! - `families`: spares members to whose address family this node cannot send.
 //! - `zone_helpers`: chooses helpers in other zones.
 //! - `zone_contacts`: pings the other zones, and finds out whether they can be reached.
-//! - `silent_zones`: holds back verdicts on near members of other zones that may rest on bad routes.
+//! - `silent_zones`: holds back verdicts on members of other zones that may rest on bad routes.
 //! - `unreachable`: treats the members of an unreachable zone as down, at this node only.
 //! - `suspicions`: declares suspects dead, and refutes claims about this node.
 //! - `reachability`: checks the address that this node advertises.

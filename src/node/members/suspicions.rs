@@ -74,9 +74,7 @@ impl Members {
             });
         }
         self.arm_suspicion(cx, slot);
-        if let Some(helper) = self.silent_helper_at_third_site(probe) {
-            self.probe(cx, helper);
-        }
+        self.check_third_site(cx, probe);
         if !already_accused {
             if !probe.no_helper_nacked() {
                 self.probe_after_accusation(cx);

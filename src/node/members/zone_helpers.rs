@@ -58,8 +58,10 @@ impl Members {
             push_new(helpers, self.proven_helper(target));
         }
         // The earlier probes have found a helper that reaches the target, if there is one. The last probe would only
-        // be slower with another far helper.
-        if lacks_helpers || is_elsewhere && self.suspicion(target).evidence != Evidence::LastProbe {
+        // be slower with another far helper, unless a near zone is silent.
+        let is_last = self.suspicion(target).evidence == Evidence::LastProbe;
+        let is_near_and_silent = !self.is_far(target) && self.silent_zone_of(target).is_some();
+        if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
             self.add_helper_in_third_zone(cx, target, helpers);
         }
         if is_elsewhere && !self.is_far(target) {
@@ -67,6 +69,9 @@ impl Members {
             for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
                 self.add_helper_at(cx, site, target, helpers);
             }
+        } else if is_elsewhere && self.zones.route(target) == Route::Direct {
+            // The target may have lost its route to all of this node's zone.
+            self.add_helper_at(cx, self.zones.position(target), target, helpers);
         }
     }
 

@@ -177,3 +177,23 @@ fn two_bad_routes_at_once_kill_nobody() {
         assert!(world.run_until(Span::secs(20), |world| see_down(world, &others, &eu[..1])).is_some(), "seed {seed}");
     }
 }
+
+#[test]
+fn a_zone_that_is_small_for_a_moment_loses_no_member_to_bad_routes() {
+    for seed in 0..12 {
+        let (mut world, [eu, us, ap]) = sites(seed, [("eu", 3), ("us", 3), ("ap", 3)], &params(3_600));
+        cut(&mut world, &eu, &ap);
+        cut(&mut world, &ap, &eu);
+        world.run_for(Span::secs(20));
+        cut(&mut world, &eu[..1], &us);
+        for pause in [300, 1_000, 2_000] {
+            world.run_for(Span::secs(6));
+            world.leave(eu[1]).expect("it is a member");
+            world.run_for(Span::millis(pause));
+            world.restart(eu[1], None, &[world.addr(us[0])]).expect("the same spec");
+        }
+        world.run_for(Span::secs(10));
+        let deaths_heard = |host: &HostId| world.node(*host).expect("it runs").counters().deaths_heard;
+        assert_eq!(eu.iter().chain(&us).map(deaths_heard).sum::<u64>(), 0, "seed {seed}");
+    }
+}
