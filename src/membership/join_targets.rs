@@ -22,6 +22,8 @@ pub enum TargetKind {
     Seed,
     /// Another joining node has sent a hello from the address, while this node was not a member yet either.
     Joiner,
+    /// A member has greeted this node from the address, while no seed has let it join.
+    Greeter,
     /// A live node with this node's own name was seen at the address.
     Namesake,
     /// A member that is dead or was removed from the member table had the address. It may have come back.
@@ -162,7 +164,9 @@ impl JoinTargets {
                 let replaceable = |target: &Option<JoinTarget>| {
                     target.is_some_and(|target| match kind {
                         TargetKind::Seed => target.kind != TargetKind::Seed,
-                        TargetKind::Joiner | TargetKind::Namesake | TargetKind::Lost => target.kind == TargetKind::Lost,
+                        TargetKind::Joiner | TargetKind::Greeter | TargetKind::Namesake | TargetKind::Lost => {
+                            target.kind == TargetKind::Lost
+                        }
                     })
                 };
                 let index = free.or_else(|| self.targets.iter().position(replaceable))?;

@@ -425,6 +425,8 @@ impl Node {
         self.members.join.targets.retain(|target| match target.kind {
             TargetKind::Seed => true,
             TargetKind::Joiner => target.answer.is_some_and(|(_, at, _)| now.since(at) <= answers_count_for),
+            // Each greeting permits one hello in return.
+            TargetKind::Greeter => target.nonce == 0 && target.answer.is_none(),
             TargetKind::Namesake | TargetKind::Lost => false,
         });
         let is_joining = |target: &JoinTarget| {
@@ -486,6 +488,8 @@ impl Node {
                 target.nonce = 0;
             }
             self.members.note_other_joiner(&mut self.cx);
+        } else if status == SeedStatus::Joining {
+            self.members.note_greeter(&self.cx, sender.addr);
         }
         if !self.cx.admit_stranger(sender.addr) {
             return Err(DropReason::OverBudget);

@@ -78,6 +78,16 @@ impl Members {
         })
     }
 
+    /// Notes that a member has greeted this joining node. If the seeds have had their time, this node asks that member,
+    /// and joins through it if it remembers this node's name at this address. So a node can restart while its seeds are away.
+    pub(super) fn note_greeter(&mut self, cx: &Context, addr: SocketAddr) {
+        let is_new = !self.join.targets.iter().any(|target| target.addr == addr);
+        let has_room = !self.join.targets.iter().any(|target| target.kind == TargetKind::Greeter);
+        if is_new && has_room && cx.now.since(self.join.started_at) >= cx.params.cold_start_wait {
+            self.join.targets.add(addr, TargetKind::Greeter);
+        }
+    }
+
     /// Whether a cookie comes from a node that this one was told to join, that has asked to join this one, or that has
     /// belonged to its cluster.
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
@@ -90,6 +100,7 @@ impl Members {
         match target.kind {
             TargetKind::Seed => !target.is_name_holder || sender.id == cx.me.id,
             TargetKind::Joiner => target.joiner == Some(sender.boot),
+            TargetKind::Greeter => cookie.held.is_some_and(|held| held.addr == Some(self.table.addr(LOCAL_SLOT))),
             TargetKind::Namesake => sender.id == cx.me.id,
             TargetKind::Lost => self.accepts_successor(cx, sender, target.addr, cookie),
         }
