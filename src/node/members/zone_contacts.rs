@@ -69,6 +69,9 @@ impl Members {
         }
         if let Some(slot) = preferred.or_else(|| self.random_in(&mut cx.rng, at, |_| true)) {
             self.contact(cx, at, slot);
+            if self.zones.all()[at].reach.unreachable_since().is_some() {
+                cx.ask_about_key(self.table.get(slot).id, self.table.addr(slot));
+            }
         }
     }
 

@@ -14,6 +14,7 @@ use arrayvec::ArrayVec;
 use crate::error::DropReason;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
+use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::sealing::challenges::Purpose;
@@ -114,6 +115,20 @@ impl KeyChoice {
             self.set_retired(key.id(), false);
         }
         *self = Self { retired: self.retired, ..Self::default() };
+    }
+}
+
+impl Context {
+    /// Asks a member that does not answer whether it accepts this node's key. It may have restarted with another one, and
+    /// then sends nothing by itself.
+    pub(in crate::node) fn ask_about_key(&mut self, id: NodeId, addr: SocketAddr) {
+        let Some(sealer) = self.sealer.as_mut().filter(|sealer| sealer.settings.keys().ids().count() > 1) else {
+            return;
+        };
+        if sealer.choice.asked_at.is_none_or(|at| self.now.since(at) >= ASK_EVERY) {
+            (sealer.choice.asked, sealer.choice.asked_at) = (Some((id, addr)), Some(self.now));
+            self.challenge(addr, Purpose::PresentKey, None);
+        }
     }
 }
 
