@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, Design, Step};
 use crate::records::{Set, Value};
 use crate::replica::Replica;
 
-/// What users may rely on.
+/// A guarantee that the design gives to users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// No addition counts twice, whatever happens.

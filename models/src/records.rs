@@ -90,7 +90,7 @@ pub struct Write {
     pub unset: Option<Unset>,
 }
 
-/// What an unset removes.
+/// The additions that an unset removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Unset {
     /// The checkpoint of its writer. Everything in it is removed.

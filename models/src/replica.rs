@@ -1,4 +1,4 @@
-//! What one member holds of the key, and how it writes, takes the writes of others, and folds an era.
+//! One member's copy of the key: it writes, takes the writes of others, and folds an era.
 
 use crate::records::{Checkpoint, Era, NO_CHECKPOINT, Records, Set, Unset, Value, Write};
 use crate::rule::{Rule, Rules};

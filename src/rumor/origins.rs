@@ -28,7 +28,7 @@ pub struct Gap {
     pub highest: NonZeroU64,
 }
 
-/// What a node knows about the first rumor of an origin that was published after it joined.
+/// The state of a node's search for the first rumor that an origin has published after the node joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     /// Missing rumors wait for the origin to say which of them are from before the join.

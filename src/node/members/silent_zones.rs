@@ -24,8 +24,8 @@ impl Members {
         }
     }
 
-    /// Whether only helpers reach the zone of a suspect, and it has a member that this node does not accuse. That member
-    /// can judge the suspect better.
+    /// Whether only helpers reach the zone of a suspect, and that zone has a member that this node does not accuse. That
+    /// member can judge the suspect better.
     pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: u32) -> bool {
         let is_witness = |slot: u32| {
             let (state, is_there) =
@@ -48,14 +48,14 @@ impl Members {
         probe.silent_helpers().filter(is_up).find(is_third).filter(|_| !is_confirmed)
     }
 
-    /// Probes such a helper, to find out whether its site is alive.
+    /// Probes a silent helper at a third site, to find out whether that site is alive.
     pub(super) fn check_third_site(&mut self, cx: &mut Context, probe: &Probe) {
         if let Some(helper) = self.silent_helper_at_third_site(probe) {
             self.probe(cx, helper);
         }
     }
 
-    /// Whether the zone of such a helper is alive. The requests of this node have then not reached it.
+    /// Whether a helper at a third site was silent although its zone is alive. The ping-request has then not reached it.
     pub(super) fn lacks_route_to_third_site(&self, probe: &Probe) -> bool {
         let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
         zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)

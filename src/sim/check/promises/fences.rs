@@ -15,7 +15,7 @@ const SLOWEST_TTL_PERMILLE: u64 = 1_500;
 /// stop binding, and they must ask again.
 const VALID_AFTER_TTLS: u32 = 3;
 
-/// What the promises of fences depend on.
+/// The past events on which the promises of fences depend.
 #[derive(Debug, Default)]
 pub(super) struct Fences {
     /// The last time at which the cluster was calm, and all members had valid fences.
