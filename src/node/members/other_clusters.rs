@@ -4,6 +4,9 @@
 //! knows this instance of this node or its predecessor, or this node knows its instance. If neither does, it may be the *successor* of the
 //! lost member: a new instance with its name at its address. A successor counts if it is alone, or if its generation is
 //! above that of the lost member, which shows that it has joined through a member that remembered it.
+//!
+//! In the other direction, a joining node follows a member that greets it only if that member remembers its name at its
+//! address.
 
 use core::net::SocketAddr;
 
