@@ -270,6 +270,8 @@ fn no_loop_reports_losses_from_before_the_start() {
         publisher.publish(Topic::new("t"), Class::Urgent, b"before").expect("a member publishes");
         publishers.push(publisher);
     }
+    // A rumor counts as earlier than a start only if clock drift and travel time cannot explain the difference.
+    std::thread::sleep(RETENTION / 3);
     let late = start("late", loopback(), &[], params, 4);
     late.subscribe(None, Order::Origin).expect("room");
     // The rumors expire. After so long, only the answers of their origins show that they are older than the node.
