@@ -3,8 +3,9 @@
 use stateright::{Model, Property};
 
 use crate::cluster::{Cluster, Design, Step};
-use crate::records::{Set, Value};
+use crate::records::Records;
 use crate::replica::Replica;
+use crate::set::Set;
 
 /// A guarantee that the design gives to users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,29 +33,51 @@ impl Promise {
     }
 }
 
-fn at_all_members(design: &Design, cluster: &Cluster, holds: impl Fn(&Replica, Value) -> bool) -> bool {
-    let replicas = cluster.members.iter().map(|member| &member.replica);
-    replicas.into_iter().all(|replica| holds(replica, replica.value(design.rules, &cluster.records)))
+/// What the user of an unset expects. Members never look at this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Unset {
+    /// The additions that counted at its member. It must remove them.
+    seen: Set,
+    /// The writes that had reached its member.
+    reached: Set,
+    /// The writes that had reached a member whose pledge its member had inherited. It may remove them too.
+    heard_of: Set,
 }
 
-/// Returns the additions that the unsets among these writes had seen.
-fn removed_by(cluster: &Cluster, writes: Set) -> Set {
-    cluster.records.unsets(writes).fold(Set::EMPTY, |removed, unset| removed | unset.seen)
+impl Unset {
+    pub fn at(replica: &Replica, records: &Records) -> Self {
+        Self { seen: replica.value(records), reached: replica.reached, heard_of: replica.heard_of - replica.reached }
+    }
 }
 
-fn nothing_twice(design: &Design, cluster: &Cluster) -> bool {
-    at_all_members(design, cluster, |_, value| value.total() == value.all().len())
+fn nothing_twice(_: &Design, Cluster { records, members, .. }: &Cluster) -> bool {
+    members.iter().map(|member| &member.replica).all(|replica| {
+        let in_accounts: u32 = replica.counting(records).iter().map(|entry| records.write(entry).account.len()).sum();
+        replica.sum(records).len() + in_accounts == replica.value(records).len()
+    })
 }
 
-fn nothing_lost(design: &Design, cluster: &Cluster) -> bool {
-    let removed = removed_by(cluster, cluster.records.all_writes());
-    let lost = |replica: &Replica, value: Value| cluster.records.additions(replica.reached) - removed - value.all();
-    cluster.is_told || at_all_members(design, cluster, |replica, value| lost(replica, value).is_empty())
+fn nothing_lost(_: &Design, Cluster { records, members, unsets, is_told, .. }: &Cluster) -> bool {
+    let removed = unsets.iter().flatten().fold(Set::EMPTY, |removed, unset| removed | unset.reached | unset.heard_of);
+    let additions = |writes: Set| writes.filter(|write| unsets[usize::from(write)].is_none());
+    let has_all = |replica: &Replica| additions(replica.reached - removed).is_within(replica.value(records));
+    *is_told || members.iter().all(|member| has_all(&member.replica))
 }
 
-fn nothing_back(design: &Design, cluster: &Cluster) -> bool {
-    let back = |replica: &Replica, value: Value| removed_by(cluster, replica.reached) & value.all();
-    cluster.is_told || at_all_members(design, cluster, |replica, value| back(replica, value).is_empty())
+fn nothing_back(_: &Design, cluster: &Cluster) -> bool {
+    let records = &cluster.records;
+    let stays_removed = |replica: &Replica| {
+        // A write that the unset had not seen keeps its writer's whole account.
+        let removed = |seen: Set, reached: Set| seen - records.accounts(replica.reached - reached);
+        let by_unsets = replica.reached.flat_map(|write| {
+            cluster.unsets[usize::from(write)].map_or(Set::EMPTY, |unset| removed(unset.seen, unset.reached))
+        });
+        // After an accident, only a member that holds the unset can report it.
+        let absent = if cluster.has_had_accident { Set::EMPTY } else { replica.seen_gone };
+        let by_absence = absent.flat_map(|write| removed(records.write(write).account, records.write(write).versions));
+        ((by_unsets | by_absence) & replica.value(records)).is_empty()
+    };
+    cluster.is_told || cluster.members.iter().all(|member| stays_removed(&member.replica))
 }
 
 impl Model for Design {

@@ -3,62 +3,89 @@
 /// One rule of the design. The comment of each variant says what members do if it is switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// A restarted member uses the stamps of its former process again.
-    WriterIsInstance,
-    /// A member forgets an unset or an expired write by a timer.
-    RemovalsStay,
-    /// A member takes a write without taking its era.
-    HighestEra,
-    /// A member that has met nobody begins in the first era.
+    /// A process goes on writing a log that it finds on its disk.
+    WriterIsProcess,
+    /// A member that has met nobody may write in any era.
     FounderUsesClock,
-    /// A member takes writes of an era that its checkpoint has folded.
-    FoldedErasAreVoid,
-    /// A member takes any checkpoint that arrives.
-    LaterCheckpointWins,
-    /// A leader writes its checkpoint without waiting for a member that has not been away for long.
-    AllConfirm,
-    /// A member goes on writing in an era that it has confirmed.
-    ConfirmationEndsEra,
-    /// A member confirms although it knows other processes than the leader.
-    ConfirmSameInstances,
-    /// A member confirms what it has not stored on its disk.
-    ConfirmOnlyStored,
-    /// A confirmation does not cover the unsets of later eras that name what will be added up.
-    ConfirmOldUnsets,
-    /// A member takes late datagrams of a process whose successor it knows.
-    RefuseFormerInstances,
-    /// A checkpoint adds up the writes of its own era at once.
-    KeepStampsOnce,
-    /// An unset that names a checkpoint does not apply to the next one.
-    UnsetReachesChild,
-    /// A member takes an unset before the checkpoint that it names.
+    /// A member drops an overwritten entry even if that entry names others.
+    UnsetsStay,
+    /// A member takes writes of a log that its checkpoint has folded.
+    FoldedLogsAreVoid,
+    /// A member installs any checkpoint that arrives.
+    HigherCheckpointWins,
+    /// A member takes an unset before it has a checkpoint as late as that of the writer.
     CheckpointBeforeUnset,
-    /// A member looks for dropped writes by comparing the value before and after a checkpoint.
-    TellByStamps,
+    /// A member takes late datagrams of a process whose successor it knows.
+    RefuseFormerProcesses,
+    /// A leader does not wait for a member that has been away for a short time.
+    AllConfirm,
+    /// A member confirms although it has other versions of the logs to be folded.
+    SameLogs,
+    /// A member confirms although it holds an unset of a later era that the leader lacks.
+    SameUnsets,
+    /// A member confirms although it has dropped an entry that the leader holds.
+    SameEntries,
+    /// A member confirms although it knows other processes than the leader.
+    SameProcesses,
+    /// A leader keeps its votes when it gets another version of a log to be folded.
+    NewLogsVoidVotes,
+    /// A leader keeps its votes when it meets a new process.
+    NewProcessesVoidVotes,
+    /// A checkpoint folds a log with an unset whose target it does not fold.
+    KeepUnsetsOfLiveLogs,
+    /// A member goes on writing in an era that it has pledged.
+    PledgeEndsEra,
+    /// A member replaces an entry with an unset from before a pledge or a checkpoint.
+    PledgeEndsLogWithUnset,
+    /// An unset does not name the checkpoints that its writer has pledged.
+    UnsetNamesPledges,
+    /// A member forgets its other pledges when it installs a checkpoint.
+    PledgesOutliveRivals,
+    /// A member confirms before its pledge is on its disk.
+    PledgesAreStored,
+    /// A new process does not get the pledges of the members that it meets.
+    PledgesAreInherited,
+    /// A member drops an entry because of an unset that names a pledge.
+    PledgedUnsetsDropNothing,
+    /// A member silently drops a write that the manifest does not list.
+    TellBeyondManifest,
     /// A member does not report an unset that came too late for its checkpoint.
     TellLateUnsets,
+    /// A member silently drops a checkpoint that is not the parent of the new one.
+    TellRivals,
+    /// A member reports a rival although the manifest of the winner lists all that the rival has folded.
+    CoveredRivalIsNoLoss,
 }
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 17] = [
-        Self::WriterIsInstance,
-        Self::RemovalsStay,
-        Self::HighestEra,
+    pub const ALL: [Self; 26] = [
+        Self::WriterIsProcess,
         Self::FounderUsesClock,
-        Self::FoldedErasAreVoid,
-        Self::LaterCheckpointWins,
-        Self::AllConfirm,
-        Self::ConfirmationEndsEra,
-        Self::ConfirmSameInstances,
-        Self::ConfirmOnlyStored,
-        Self::ConfirmOldUnsets,
-        Self::RefuseFormerInstances,
-        Self::KeepStampsOnce,
-        Self::UnsetReachesChild,
+        Self::UnsetsStay,
+        Self::FoldedLogsAreVoid,
+        Self::HigherCheckpointWins,
         Self::CheckpointBeforeUnset,
-        Self::TellByStamps,
+        Self::RefuseFormerProcesses,
+        Self::AllConfirm,
+        Self::SameLogs,
+        Self::SameUnsets,
+        Self::SameEntries,
+        Self::SameProcesses,
+        Self::NewLogsVoidVotes,
+        Self::NewProcessesVoidVotes,
+        Self::KeepUnsetsOfLiveLogs,
+        Self::PledgeEndsEra,
+        Self::PledgeEndsLogWithUnset,
+        Self::UnsetNamesPledges,
+        Self::PledgesOutliveRivals,
+        Self::PledgesAreStored,
+        Self::PledgesAreInherited,
+        Self::PledgedUnsetsDropNothing,
+        Self::TellBeyondManifest,
         Self::TellLateUnsets,
+        Self::TellRivals,
+        Self::CoveredRivalIsNoLoss,
     ];
 }
 
