@@ -50,7 +50,8 @@ fn check_valid(request: &Request) {
     assert_eq!(parse(&written).as_ref().ok(), Some(request), "{written}");
     let bytes = match request {
         Request::Set(asked) => asked.key(),
-        Request::Get(asked) | Request::Unset(asked) | Request::Trace(asked) => asked.key(),
+        Request::Get(asked) | Request::Trace(asked) => asked.key(),
+        Request::Unset(asked) => asked.named().key(),
         Request::Agg(asked) => asked.key(),
         Request::Estimate(asked) | Request::Withdraw(asked) => asked.key(),
         Request::Contribute(asked) => asked.key(),

@@ -400,11 +400,24 @@ impl Handle {
     #[must_use]
     pub fn unreachable_members(&self) -> Vec<NodeId> {
         let mut ids = Vec::new();
-        self.0
-            .shared
-            .snapshot
-            .visit_with_reach(|member, is_unreachable| ids.extend(is_unreachable.then_some(member.id)));
+        self.0.shared.snapshot.visit_with_flags(|member, flags| {
+            ids.extend((flags & super::snapshot::UNREACHABLE != 0).then_some(member.id));
+        });
         ids
+    }
+
+    /// Returns the members that are up and speak a version of the protocol below 4. While there are any, shared keys
+    /// have weaker guarantees: after a partition, an addition may count twice, and a removed value may come back. Reads
+    /// the same snapshot as [`Handle::members`].
+    #[must_use]
+    pub fn older_members(&self) -> Vec<Name> {
+        let mut names = Vec::new();
+        self.0.shared.snapshot.visit_with_flags(|member, flags| {
+            if flags & super::snapshot::OLDER != 0 && member.state.is_up() {
+                names.extend(Name::new(member.name));
+            }
+        });
+        names
     }
 
     /// Tells the others that this node leaves. Returns as soon as the node has begun to leave; [`Event::LeaveDone`]

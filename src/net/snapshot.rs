@@ -46,7 +46,11 @@ const IS_SELF: u64 = 1 << 2;
 const HAS_RTT: u64 = 1 << 3;
 /// The flag for a member of an unreachable zone. It follows the four bits of the state. Handles see such a member as
 /// dead, while other event loops copy the state that it has in the protocol.
-const UNREACHABLE: u64 = 1 << 8;
+pub(super) const UNREACHABLE: u64 = 1 << 8;
+/// The flag for a member that does not speak [`CHECKPOINTS_VERSION`].
+pub(super) const OLDER: u64 = 1 << 9;
+/// The first version of the protocol in which a write of a shared key counts exactly once.
+const CHECKPOINTS_VERSION: u8 = 4;
 
 const _: () = {
     assert!(HAS_RTT < 1 << 4 && State::ALL.len() <= 1 << 4, "the flags and the state take four bits each");
@@ -139,11 +143,11 @@ impl Snapshot {
 
     /// Calls `visit` with every member. Allocates nothing.
     pub(super) fn visit(&self, mut visit: impl FnMut(&MemberView<'_>)) {
-        self.visit_with_reach(|view, _| visit(view));
+        self.visit_with_flags(|view, _| visit(view));
     }
 
-    /// Calls `visit` with every member, and with whether it is dead only because its zone is unreachable.
-    pub(super) fn visit_with_reach(&self, mut visit: impl FnMut(&MemberView<'_>, bool)) {
+    /// Calls `visit` with every member, and with its flags, such as [`UNREACHABLE`].
+    pub(super) fn visit_with_flags(&self, mut visit: impl FnMut(&MemberView<'_>, u64)) {
         let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
         let record = &mut record[..self.stride - 1];
         for place in self.places.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize) {
@@ -157,7 +161,7 @@ impl Snapshot {
                 let is_unreachable = record[PACKED] & UNREACHABLE != 0;
                 visit(
                     &MemberView { state: if is_unreachable { State::Dead } else { view.state }, ..view },
-                    is_unreachable,
+                    record[PACKED],
                 );
             }
         }
@@ -240,7 +244,7 @@ fn fitting<'a>(m: &MemberView<'a>, room: usize) -> (&'a str, &'a [u8]) {
 /// Writes the record of a member. Returns the number of words that it takes.
 fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let (fixed, text) = record.split_at_mut(FIXED);
-    let Some(&MemberEntry { member: ref m, counter, is_unreachable }) = member else {
+    let Some(&MemberEntry { member: ref m, counter, is_unreachable, protocol }) = member else {
         fixed[PACKED] = 0;
         return FIXED;
     };
@@ -256,6 +260,7 @@ fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let flags = PRESENT
         | if m.verified { VERIFIED } else { 0 }
         | if is_unreachable { UNREACHABLE } else { 0 }
+        | if protocol < CHECKPOINTS_VERSION { OLDER } else { 0 }
         | if m.is_self { IS_SELF } else { 0 }
         | if m.rtt.is_some() { HAS_RTT } else { 0 };
     fixed.copy_from_slice(&[
@@ -383,7 +388,7 @@ mod tests {
         }
 
         fn entry(&self) -> MemberEntry<'_> {
-            MemberEntry { member: self.view(), counter: 0, is_unreachable: false }
+            MemberEntry { member: self.view(), counter: 0, is_unreachable: false, protocol: 1 }
         }
 
         fn member(&self) -> Member {

@@ -64,6 +64,9 @@ pub(crate) struct MemberEntry<'a> {
     /// Whether the member is in a zone that cannot be reached.
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
     pub is_unreachable: bool,
+    /// The newest version of the protocol that the member speaks.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
+    pub protocol: u8,
 }
 
 impl Members {
@@ -190,6 +193,7 @@ impl Node {
             member: members.entry(slot),
             counter: member.counter,
             is_unreachable: members.is_unreachable(slot),
+            protocol: member.protocol.1,
         });
         Some((slot, entry))
     }

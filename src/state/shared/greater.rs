@@ -1,5 +1,21 @@
 //! Compares the values of shared keys for the rules "max" and "min".
 
+use crate::merge_rule::MergeRule;
+
+impl MergeRule {
+    /// Whether a write of `new` changes a key with this rule that has the value `held`. Only [`MergeRule::Max`] and
+    /// [`MergeRule::Min`] compare values: two numbers as numbers, and other values as bytes, which are below all numbers.
+    /// With the other rules, this is `false`.
+    #[must_use]
+    pub fn prefers(self, new: &[u8], held: &[u8]) -> bool {
+        match self {
+            Self::Max => greater(new, held),
+            Self::Min => greater(held, new),
+            Self::Conflict | Self::Latest | Self::Counter | Self::Set => false,
+        }
+    }
+}
+
 /// Whether `a` is greater than `b`. Two numbers are compared as numbers, and other values as bytes. Numbers are greater
 /// than everything else, so this is a total order.
 #[must_use]

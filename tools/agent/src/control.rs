@@ -128,7 +128,9 @@ pub enum Request {
     /// Return the value of a key.
     Get(asked::Named),
     /// Remove the value of a key.
-    Unset(asked::Named),
+    Unset(asked::Unset),
+    /// Wait until members hold all writes that the agent has made so far.
+    WaitHeld(asked::WaitHeld),
     /// List all keys with a prefix.
     Keys(asked::Keys),
     /// Send all keys with a prefix, and then every change of them, one per line, until either side closes the

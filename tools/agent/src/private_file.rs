@@ -24,7 +24,7 @@ pub fn create(path: &Path) -> io::Result<File> {
 
 /// Gives a file the owner and the permissions of another one.
 #[cfg(unix)]
-pub(crate) fn copy_access(file: &File, like: &Metadata) -> io::Result<()> {
+pub fn copy_access(file: &File, like: &Metadata) -> io::Result<()> {
     let made = file.metadata()?;
     if (made.uid(), made.gid()) != (like.uid(), like.gid()) {
         fchown(file, Some(like.uid()), Some(like.gid()))?;
@@ -34,12 +34,12 @@ pub(crate) fn copy_access(file: &File, like: &Metadata) -> io::Result<()> {
 
 /// Does nothing: the new file is in the folder of the other one, and has the permissions of the folder.
 #[cfg(windows)]
-pub(crate) const fn copy_access(_file: &File, _like: &Metadata) -> io::Result<()> {
+pub const fn copy_access(_file: &File, _like: &Metadata) -> io::Result<()> {
     Ok(())
 }
 
 /// Has the system write the names of the files in a folder to the disk. Windows does this without being asked.
-pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 

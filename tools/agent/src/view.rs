@@ -237,6 +237,12 @@ pub struct Info {
     /// The id of the key that the agent lacks, if it is locked out of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key: Option<String>,
+    /// The members that are up and speak a version of the protocol below 4. Missing in answers from earlier builds.
+    #[serde(default)]
+    pub older_members: Option<Vec<String>>,
+    /// The setting `limits.state_value`. Missing in answers from earlier builds.
+    #[serde(default)]
+    pub state_value_max: Option<u32>,
 }
 
 /// How an agent encrypts and authenticates its datagrams.

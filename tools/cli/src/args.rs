@@ -5,9 +5,9 @@ use bruit_experiments::{plan, sim};
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    agg, completions, config_check, conflicts, decode, demo, doctor, events, get, info, join, keygen, keyring, keys,
-    leave, load, man, members, publish, remove, reset_state, set, stat, subscribe, tags, top, trace, unset, views,
-    wait, watch, zones,
+    agg, completions, config_check, conflicts, decode, demo, doctor, events, export, get, import, info, join, keygen,
+    keyring, keys, leave, load, man, members, publish, remove, reset_state, set, stat, subscribe, tags, top, trace,
+    unset, views, wait, watch, zones,
 };
 use crate::deferred::Deferred;
 
@@ -51,6 +51,8 @@ pub enum Command {
     Keys(keys::Args),
     Watch(watch::Args),
     Conflicts(conflicts::Args),
+    Export(export::Args),
+    Import(import::Args),
     Agg(agg::Args),
     Trace(trace::Args),
     Views(views::Args),

@@ -5,9 +5,11 @@
 #![forbid(unsafe_code)]
 
 mod args;
+mod backup;
 mod commands;
 mod deferred;
 mod demo;
+mod holding;
 mod input;
 mod keys;
 mod load;

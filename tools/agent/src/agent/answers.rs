@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use bruit::net::CommandError;
+use bruit::net::{CommandError, Handle};
 use bruit::seal::Sealing;
 use bruit::wire::State;
 use bruit::{Class, NodeId, Phase, Publication, Refusal, RumorId, Topic};
@@ -56,6 +56,7 @@ pub fn size_at_most(request: &Request, shared: &Shared) -> usize {
         | Request::Set(_)
         | Request::Get(_)
         | Request::Unset(_)
+        | Request::WaitHeld(_)
         | Request::Keys(_)
         | Request::Watch(_)
         | Request::Agg(_)
@@ -193,7 +194,16 @@ pub fn info(shared: &Shared) -> Info {
         fence: shared.has_fence.then(|| fence(shared.handle.fence())),
         seal: shared.sealing().as_ref().map(seal),
         missing_key: shared.handle.missing_key().map(|key| key.to_string()),
+        older_members: Some(older_members(&shared.handle)),
+        state_value_max: Some(shared.value_max),
     }
+}
+
+/// Returns the sorted names of the members that are up and speak an older version of the protocol.
+pub fn older_members(handle: &Handle) -> Vec<String> {
+    let mut names: Vec<String> = handle.older_members().iter().map(ToString::to_string).collect();
+    names.sort_unstable();
+    names
 }
 
 /// Returns the JSON document that says how the agent encrypts its datagrams.

@@ -188,7 +188,8 @@ fn answer_to(request: &Request, shared: &Shared, asker: Asker<'_>) -> String {
         Request::Tags { set, unset } => tags::change(shared, set, unset).map(|doc| output::json(&doc)),
         Request::Set(asked) => state::set(shared, asker, asked).map(|doc| output::json(&doc)),
         Request::Get(asked) => state::get(shared, asked).map(|doc| output::json(&doc)),
-        Request::Unset(asked) => state::unset(shared, asked).map(|doc| output::json(&doc)),
+        Request::Unset(asked) => state::unset(shared, asker, asked).map(|doc| output::json(&doc)),
+        Request::WaitHeld(asked) => state::wait_held(shared, asker, *asked).map(|doc| output::json(&doc)),
         Request::Agg(asked) => state::agg(shared, asked).map(|doc| output::json(&doc)),
         Request::Estimate(asked) => state::estimate(shared, asked).map(|doc| output::json(&doc)),
         Request::Contribute(asked) => state::contribute(shared, asked).map(|doc| output::json(&doc)),
@@ -197,8 +198,8 @@ fn answer_to(request: &Request, shared: &Shared, asker: Asker<'_>) -> String {
         Request::Views(asked) => state::views(shared, asker, asked).map(|doc| output::json(&doc)),
         Request::ResetState(asked) => state::reset(shared, asker, asked).map(|doc| output::json(&doc)),
         Request::Keyring {} => keyring::list(shared).map(|doc| output::json(&doc)),
-        Request::UseKey { key } => keyring::use_key(shared, key).map(|doc| output::json(&doc)),
-        Request::RemoveKey { key } => keyring::remove_key(shared, key).map(|doc| output::json(&doc)),
+        Request::UseKey { key } => keyring::use_key(shared, asker, key).map(|doc| output::json(&doc)),
+        Request::RemoveKey { key } => keyring::remove_key(shared, asker, key).map(|doc| output::json(&doc)),
         Request::ReloadKeys {} => keyring::reload(shared).map(|doc| output::json(&doc)),
         Request::Publish(_)
         | Request::Keys(_)

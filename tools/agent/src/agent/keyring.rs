@@ -23,6 +23,7 @@ use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
+use super::asker::Asker;
 use super::log::Log;
 use super::{Message, Shared, answers, state, thread};
 use crate::event::Level;
@@ -30,6 +31,8 @@ use crate::key_edit;
 use crate::keyring::{self, HELD, Held, REMOVE, TTL, USE};
 use crate::state::asked::Rule;
 
+/// How long a command to all members waits until the agent is ready. The client waits longer for the answer.
+const READY_WITHIN: Duration = Duration::from_secs(4);
 /// How often to look for commands that the agent was not told of, for example because the node watches too many keys.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 /// When to try again if the event loop was too busy to answer.
@@ -400,8 +403,8 @@ pub fn list(shared: &Shared) -> Result<keyring::Keyring, Failure> {
 }
 
 /// Makes all members encrypt with a key, if all have it.
-pub fn use_key(shared: &Shared, key: &str) -> Result<keyring::Keyring, Failure> {
-    let doc = list(shared)?;
+pub fn use_key(shared: &Shared, asker: Asker<'_>, key: &str) -> Result<keyring::Keyring, Failure> {
+    let doc = list_when_ready(shared, asker)?;
     let found = found(&doc, key)?;
     if let Some(lacking) = lacking(&doc, &found.missing) {
         let cause = format!("{} of {} members have the key {key}: {lacking}", found.held, doc.members);
@@ -414,8 +417,8 @@ pub fn use_key(shared: &Shared, key: &str) -> Result<keyring::Keyring, Failure> 
 }
 
 /// Makes all members forget a key, if none encrypts with it.
-pub fn remove_key(shared: &Shared, key: &str) -> Result<keyring::Keyring, Failure> {
-    let doc = list(shared)?;
+pub fn remove_key(shared: &Shared, asker: Asker<'_>, key: &str) -> Result<keyring::Keyring, Failure> {
+    let doc = list_when_ready(shared, asker)?;
     let found = found(&doc, key)?;
     if found.encrypting > 0 {
         let cause = format!("the key {key} is in use: {} encrypt with it", output::count(found.encrypting, "member"));
@@ -433,6 +436,14 @@ pub fn remove_key(shared: &Shared, key: &str) -> Result<keyring::Keyring, Failur
     }
     write(shared, &format!("{REMOVE}{key}"), "1")?;
     Ok(doc)
+}
+
+/// Lists the keys for a command to all members. An agent that has just started may not know all of them yet.
+fn list_when_ready(shared: &Shared, asker: Asker<'_>) -> Result<keyring::Keyring, Failure> {
+    // An agent without a key file says so at once.
+    list(shared)?;
+    state::require_ready(&shared.handle, asker, std::time::Instant::now() + READY_WITHIN)?;
+    list(shared)
 }
 
 /// Returns what the document says about a key.

@@ -131,6 +131,8 @@ struct Shared {
     loops: usize,
     /// The size of the receive buffer that the settings ask for.
     recv_buffer: usize,
+    /// The setting `limits.state_value`.
+    value_max: u32,
     control: PathBuf,
     /// The address at which the agent answers HTTP requests, if it does.
     http: Option<SocketAddr>,
@@ -142,6 +144,8 @@ struct Shared {
     loads: Loads,
     examiner: Examiner,
     surveys: Surveys,
+    /// Held while a counter is brought to a total, so that two clients do not both add the difference.
+    totaling: Mutex<()>,
     standings: Standings,
     partitions: Partitions,
     departures: Departures,
@@ -292,6 +296,7 @@ impl Agent {
             profile: settings.profile,
             loops: settings.loops.count(),
             recv_buffer: settings.net.recv_buffer,
+            value_max: settings.limits.state_value,
             control: listening.sockets.path(),
             http: listening.http,
             monitor: Monitor::new(&settings),
@@ -302,6 +307,7 @@ impl Agent {
             loads: Loads::default(),
             examiner: Examiner::new(&settings),
             surveys: Surveys::default(),
+            totaling: Mutex::default(),
             standings: Standings::new(&settings),
             partitions: Partitions::default(),
             departures: Departures::default(),

@@ -64,7 +64,8 @@ pub fn admit(place: &Place, request: &Request) -> Result<(), Failure> {
         Request::Watch(asked) => (READERS, asked.prefix == REPLY_KEY),
         Request::Load(_) => (WAITERS, true),
         Request::Set(asked) if asked.wait.is_some() => (WAITERS, false),
-        Request::Trace(_) | Request::Views(_) | Request::ResetState(_) => (WAITERS, false),
+        Request::Unset(asked) if asked.wait.is_some() => (WAITERS, false),
+        Request::WaitHeld(_) | Request::Trace(_) | Request::Views(_) | Request::ResetState(_) => (WAITERS, false),
         Request::Examine { .. } | Request::Leave { .. } => {
             // These requests are never refused. They end by themselves, and a displaced connection still gets its answer.
             place.keep(RESERVE);

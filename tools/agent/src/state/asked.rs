@@ -38,7 +38,8 @@ impl From<Rule> for MergeRule {
     }
 }
 
-/// A request to write a key. Exactly one of `value`, `value_hex`, `add`, `insert` and `remove` must be present.
+/// A request to write a key. Exactly one of `value`, `value_hex`, `add`, `total`, `insert`, `insert_hex`, `remove` and
+/// `remove_hex` must be present.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Set {
@@ -57,9 +58,18 @@ pub struct Set {
     /// The amount to add to a counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add: Option<i64>,
+    /// The value that a counter shall have. The agent adds the difference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<i64>,
     /// The element to insert into a set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub insert: Option<String>,
+    /// The element to insert, as hexadecimal digits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub insert_hex: Option<String>,
+    /// The element to remove, as hexadecimal digits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remove_hex: Option<String>,
     /// The element to remove from a set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remove: Option<String>,
@@ -83,6 +93,41 @@ pub struct Set {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<f64>,
     /// How long to wait until these members hold the write, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u64>,
+}
+
+/// A request to remove the value of a key. Without `mine`, it names a shared key.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Unset {
+    /// The key, as text.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub key: String,
+    /// The key as hexadecimal digits, instead of `key`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_hex: Option<String>,
+    /// Whether the key is an attribute of the agent itself.
+    #[serde(default)]
+    pub mine: bool,
+    /// Another member. The agent refuses this with an explanation, since only its owner can remove an attribute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// As [`Set::wait`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<f64>,
+    /// As [`Set::timeout_ms`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u64>,
+}
+
+/// A request to wait until members hold all writes that the agent has made so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WaitHeld {
+    /// As [`Set::wait`].
+    pub wait: f64,
+    /// As [`Set::timeout_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
 }
@@ -203,6 +248,24 @@ impl Set {
     /// [`Code::Usage`] unless exactly one of `key` and `key_hex` is present, and it is valid.
     pub fn key(&self) -> Result<Vec<u8>, Failure> {
         key(&self.key, self.key_hex.as_deref())
+    }
+
+    /// Returns what the request waits for, if it does.
+    pub fn waits(&self) -> Option<WaitHeld> {
+        self.wait.map(|wait| WaitHeld { wait, timeout_ms: self.timeout_ms })
+    }
+}
+
+impl Unset {
+    /// Returns the fields that name the key.
+    pub fn named(&self) -> Named {
+        let Self { key, key_hex, mine, of, .. } = self.clone();
+        Named { key, key_hex, mine, of, timeout_ms: None }
+    }
+
+    /// Returns what the request waits for, if it does.
+    pub fn waits(&self) -> Option<WaitHeld> {
+        self.wait.map(|wait| WaitHeld { wait, timeout_ms: self.timeout_ms })
     }
 }
 

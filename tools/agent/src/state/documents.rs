@@ -87,6 +87,9 @@ pub struct Writer {
     pub said: Said,
     /// The time of the write by the writer's clock, in milliseconds since 1970. Null if the merge rule does not use it.
     pub written_at_ms: Option<u64>,
+    /// The milliseconds until this write expires. Missing if it has no time to live.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_ms: Option<u64>,
 }
 
 /// The answer to `bruit get`.
@@ -222,11 +225,24 @@ pub struct Written {
     pub held: Option<Held>,
 }
 
+/// The answer to the request `wait_held`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Waited {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// Which members hold all writes of the agent.
+    pub held: Held,
+}
+
 /// Which members hold a write.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Held {
     /// Whether as many members hold the write as the request demanded.
     pub met: bool,
+    /// Whether the agent was ready. If not, it may not know all members yet, and `met` is false. Missing in answers from
+    /// earlier builds.
+    #[serde(default)]
+    pub ready: Option<bool>,
     /// How many members hold the write. If the agent's configuration declares voters, only voters count.
     pub held: u32,
     /// How many members are up, or the number of voters if the agent's configuration declares any.
@@ -264,6 +280,9 @@ pub struct Unset {
     pub unset_hex: Option<String>,
     /// Whether this is a shared key, which all members may write.
     pub shared: bool,
+    /// Which members hold the removal, if the request waited for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<Held>,
 }
 
 /// The answer to `bruit trace`.

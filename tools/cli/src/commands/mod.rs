@@ -9,7 +9,9 @@ pub mod decode;
 pub mod demo;
 pub mod doctor;
 pub mod events;
+pub mod export;
 pub mod get;
+pub mod import;
 pub mod info;
 pub mod join;
 pub mod keygen;
@@ -62,6 +64,8 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::Keys(args) => keys::run(args),
         Command::Watch(args) => watch::run(&args),
         Command::Conflicts(args) => conflicts::run(&args),
+        Command::Export(args) => export::run(&args),
+        Command::Import(args) => import::run(&args),
         Command::Agg(args) => agg::run(&args),
         Command::Trace(args) => trace::run(&args),
         Command::Views(args) => views::run(&args),

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, micros};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output;
 
+use crate::holding::{self, Holding};
 use crate::input;
 use crate::keys::key;
-use bruit_agent::control::{ANSWER_WITHIN, Client, Control, Request};
+use bruit_agent::control::{Client, Control, Request};
 use bruit_agent::state::asked::{self, Rule};
-use bruit_agent::state::documents::{Held, Said, Written};
+use bruit_agent::state::documents::{Said, Written};
 use bruit_agent::state::spelling::{Spelled, shown};
 
 /// Write a shared key, or with --mine an attribute of this agent
@@ -53,22 +54,11 @@ pub struct Args {
     /// The merge rule for concurrent writes [default: the present rule of the key, or `conflict` for a new key]
     #[arg(long, value_enum, conflicts_with = "mine")]
     rule: Option<Rule>,
-    /// Wait until this share of the members holds the write, as in 100%. The whole is the number of voters that the
-    /// agent declares (see `bruit agent --voters`), or else the members that are up
-    #[arg(long, value_name = "SHARE", value_parser = share)]
-    wait: Option<f64>,
-    /// How long to wait with --wait
-    #[arg(long, value_name = "TIME", default_value = "5s")]
-    timeout: humantime::Duration,
+    #[command(flatten)]
+    holding: Holding,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
-}
-
-fn share(text: &str) -> Result<f64, String> {
-    let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok()).map(|n| n / 100.0);
-    let share = percent.or_else(|| text.parse().ok());
-    share.filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| "0% to 100%, or 0 to 1, is expected".to_owned())
 }
 
 /// Sends the request and prints the result.
@@ -76,6 +66,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let value = args.value.map(|value| input::given(value, "value")).transpose()?;
     let Said { value, value_hex } = value.map_or_else(Said::default, Said::of);
     let (key, key_hex) = args.key.fields();
+    let waits = args.holding.waits();
     let request = asked::Set {
         key,
         key_hex,
@@ -89,21 +80,22 @@ pub fn run(args: Args) -> Result<(), Failure> {
         ttl_ms: args.ttl.map(|ttl| millis(*ttl).max(1)),
         class: args.class,
         rule: args.rule,
-        wait: args.wait,
-        timeout_ms: args.wait.map(|_| millis(*args.timeout)),
+        wait: waits.map(|waits| waits.wait),
+        timeout_ms: waits.and_then(|waits| waits.timeout_ms),
+        ..asked::Set::default()
     };
     let mut client = Client::connect(&args.control)?;
-    client.patience(Some(ANSWER_WITHIN + *args.timeout))?;
+    client.patience(Some(args.holding.patience()))?;
     let written: Written = client.ask(&Request::Set(request))?;
     if args.json {
         output::print_json(&written)?;
     } else {
-        output::print(&text(&written))?;
+        let Written { owner, life, version, held, .. } = &written;
+        output::print(&format!("version {life}.{version} of {owner}\n{}", holding::text(held.as_ref())))?;
     }
-    match (&written.held, args.wait) {
-        (Some(held), Some(share)) if !held.met => Err(not_met(&written, held, share, args.timeout)),
-        _ => Ok(()),
-    }
+    let of = if written.shared { String::new() } else { format!(" --of {}", written.owner) };
+    let see = format!("bruit trace {}{of}", shown(&written.key, written.key_hex.as_deref()));
+    args.holding.judge(written.held.as_ref(), "the write", &see)
 }
 
 /// Converts a duration to milliseconds, for a request.
@@ -111,52 +103,7 @@ pub fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn text(written: &Written) -> String {
-    let Written { owner, life, version, .. } = written;
-    let mut text = format!("version {life}.{version} of {owner}\n");
-    if let Some(held) = &written.held {
-        let zones: Vec<String> =
-            held.by_zone.iter().map(|z| format!("{} {} of {}", zone(&z.zone), z.held, z.of)).collect();
-        // Show zones only if there are several.
-        let zones = if zones.len() > 1 { format!(" ({})", zones.join(", ")) } else { String::new() };
-        let (took, asked) = (micros((held.took_ms * 1e3) as u64), output::count(held.datagrams, "datagram"));
-        text += &format!("held by {} of {}{zones} after {took}; asked with {asked}\n", held.held, held.of);
-    }
-    text
-}
-
 /// Returns the name of a zone, or `no zone` if it is empty.
 pub fn zone(name: &str) -> &str {
     if name.is_empty() { "no zone" } else { name }
-}
-
-fn not_met(written: &Written, held: &Held, share: f64, timeout: humantime::Duration) -> Failure {
-    let cause =
-        format!("{} of {} members hold the write after {timeout}, and not {} %", held.held, held.of, share * 100.0);
-    let of = if written.shared { String::new() } else { format!(" --of {}", written.owner) };
-    let missing = if held.missing.is_empty() {
-        "the other voters are not up".to_owned()
-    } else {
-        format!("it is missing at {}", held.missing.join(", "))
-    };
-    let advice = format!(
-        "the write continues to spread; {missing}; see `bruit trace {}{of}`",
-        shown(&written.key, written.key_hex.as_deref())
-    );
-    Failure::new(Code::NotMet, cause).advise(advice)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shares_are_percentages_or_fractions() {
-        for (text, expected) in [("100%", 1.0), ("50 %", 0.5), ("0.25", 0.25), ("1", 1.0), ("0%", 0.0)] {
-            assert_eq!(share(text), Ok(expected), "{text}");
-        }
-        for text in ["", "%", "101%", "-1%", "100", "all", "nan", "NaN%"] {
-            assert!(share(text).is_err(), "{text}");
-        }
-    }
 }

@@ -3,6 +3,7 @@
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 
+use crate::holding::{self, Holding};
 use crate::keys::key;
 use bruit_agent::control::{Client, Control, Request};
 use bruit_agent::state::asked;
@@ -11,7 +12,7 @@ use bruit_agent::state::spelling::Spelled;
 
 /// Remove the value of a shared key, or with --mine of an attribute of this agent
 ///
-/// Exit code 1 if there is no value.
+/// Exit code 1 if there is no value. With --wait, exit code 4 if too few members hold the removal in time.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -22,6 +23,8 @@ pub struct Args {
     /// Remove an attribute of this agent
     #[arg(long)]
     mine: bool,
+    #[command(flatten)]
+    holding: Holding,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
@@ -31,7 +34,15 @@ pub struct Args {
 pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let (key, key_hex) = args.key.fields();
-    let named = asked::Named { key, key_hex, mine: args.mine, ..asked::Named::default() };
-    let unset: Unset = client.ask(&Request::Unset(named))?;
-    if args.json { output::print_json(&unset) } else { Ok(()) }
+    let waits = args.holding.waits();
+    let (wait, timeout_ms) = (waits.map(|waits| waits.wait), waits.and_then(|waits| waits.timeout_ms));
+    client.patience(Some(args.holding.patience()))?;
+    let request = asked::Unset { key, key_hex, mine: args.mine, of: None, wait, timeout_ms };
+    let unset: Unset = client.ask(&Request::Unset(request))?;
+    if args.json {
+        output::print_json(&unset)?;
+    } else {
+        output::print(&holding::text(unset.held.as_ref()))?;
+    }
+    args.holding.judge(unset.held.as_ref(), "the removal", "bruit views")
 }

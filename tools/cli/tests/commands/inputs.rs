@@ -30,6 +30,8 @@ fn endless_inputs_are_refused() {
         ("$0 keyring install - </dev/zero".to_owned(), 5, "too long for a key file"),
         ("$0 publish topic - </dev/zero".to_owned(), 1, "too long for a rumor"),
         ("$0 set key - </dev/zero".to_owned(), 1, "too long for a value"),
+        ("$0 import /dev/zero".to_owned(), 1, "too long for a file of keys"),
+        (format!("$0 import '{dir}/experiments.md'"), 1, "too long for a file of keys"),
         ("$0 decode /dev/zero".to_owned(), 1, "line 1 has more than 1048576 bytes"),
         (format!("$0 decode '{dir}/experiments.md'"), 1, "too long for a datagram"),
         (r"(printf '\377\376'; cat /dev/zero 2>&-) | $0 decode".to_owned(), 1, "too long for a text in UTF-16"),

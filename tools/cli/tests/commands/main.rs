@@ -10,6 +10,7 @@ mod datagrams_of_strangers;
 mod decode;
 mod demo;
 mod doctor;
+mod export;
 mod fence;
 mod fuzz_corpus;
 mod hosts;

@@ -3,7 +3,7 @@
 
 use std::net::UdpSocket;
 
-use crate::support::{Agent, command, scratch, until};
+use crate::support::{Agent, TIMEOUT, command, scratch, until};
 
 #[test]
 fn a_stopping_agent_hands_its_keys_to_a_restarted_seed() {
@@ -80,4 +80,35 @@ fn an_address_that_is_no_seed_any_more_gets_no_hellos() {
         in_succession = (in_succession + hellos(&kept)) * usize::from(hellos(&stale) == 0);
         in_succession >= 15
     });
+}
+
+#[test]
+fn a_restarted_founder_counts_its_former_cluster() {
+    let dir = scratch("founder-waits");
+    let config = dir.join("slow.toml");
+    std::fs::write(&config, "[protocol]\nrevive_interval = \"10m\"\n").expect("a file");
+    let alone = Agent::start_with(&dir, "alone", &[], &["--config", config.to_str().expect("a plain path")]);
+    for write in [&["set", "k", "v"][..], &["unset", "k"]] {
+        let out = alone.ask(&[write, &["--wait", "100%", "--timeout", "200ms", "--json"]].concat());
+        let held = &out.json()["held"];
+        assert!(out.code == 4 && held["met"] == false && held["of"] == 1, "{out:?}");
+        assert!(out.stderr.contains("the agent is not ready"), "{out:?}");
+    }
+    for command in [&["export"][..], &["reset-state", "--yes"]] {
+        let out = alone.ask(&[command, &["--timeout", "200ms"]].concat());
+        assert!(out.code == 4 && out.stdout.is_empty() && out.stderr.contains("not ready"), "{out:?}");
+    }
+
+    // The founder waits long enough for the other agent to find it, however busy the machine is.
+    std::fs::write(&config, "[protocol]\nrevive_interval = \"4s\"\n").expect("a file");
+    let a = Agent::start(&dir, "a", &[]);
+    let b = Agent::start(&dir, "b", &[&a.addr]);
+    b.wait(&["--members", "2"]);
+    assert_eq!(b.ask(&["set", "color", "old", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
+    let addr = a.addr.clone();
+    drop(a);
+    let a = Agent::start_with(&dir, "a", &[], &["--bind", &addr, "--config", config.to_str().expect("a plain path")]);
+    let held = &a.ask(&["set", "color", "new", "--wait", "100%", "--timeout", TIMEOUT, "--json"]).json()["held"];
+    assert!(held["met"] == true && held["held"] == 2, "{held}");
+    assert_eq!(b.ask(&["get", "color"]).stdout, "new\n");
 }

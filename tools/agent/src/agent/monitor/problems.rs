@@ -113,6 +113,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_members(status, &monitor.missing, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
+    of_shared_keys(snapshot, &mut found);
     let is_joining = status.agent.phase == "joining";
     let applies = |line: &Line| match line.event.as_str() {
         // An obstacle shows that a seed has answered.
@@ -339,6 +340,20 @@ fn of_data(status: &Status, found: &mut Found) {
             "kernel_drops",
             "The kernel drops datagrams, because the agent reads them too slowly".to_owned(),
             &format!("{:.1} a second. Raise net.recv_buffer, or give the agent more processor time", drops.per_s),
+        );
+    }
+}
+
+/// Finds the conditions under which shared keys are less safe than usual.
+fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
+    if !snapshot.older.is_empty() {
+        let (have, older) = (have(&snapshot.older), named(&snapshot.older));
+        found.add(
+            Severity::Warning,
+            "older_members",
+            format!("Shared keys have weaker guarantees, because {have} an older version of the protocol: {older}"),
+            "After a partition or a restart, an addition may count twice, a write may be lost, and a removed value may \
+             come back. Upgrade these members",
         );
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
 use bruit::{NodeId, SeenVoters};
 
-use super::super::Shared;
+use super::super::{Shared, answers};
 use super::lock;
 
 /// If the event loop has had no round for this long, it counts as standing still. An idle loop does not count as such,
@@ -38,6 +38,8 @@ pub struct Snapshot {
     pub suspicions: Vec<Suspicion>,
     /// The shared keys that are in conflict.
     pub conflicts: Vec<String>,
+    /// The members that are up and speak an older version of the protocol.
+    pub older: Vec<String>,
 }
 
 impl Snapshot {
@@ -60,6 +62,7 @@ impl Snapshot {
         Self {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { monitor.conflicts.still(handle) } else { monitor.conflicts.last() },
+            older: answers::older_members(handle),
             stats: handle.stats(),
             missing_key: handle.missing_key(),
             ranges: handle.ranges(),

@@ -198,12 +198,12 @@ fn merged(who: &Who, key: &[u8], found: SharedKey, written: impl Fn(&Contributed
         durable: true,
         age_ms: last.map(|(age, ..)| answers::millis(age)),
         ttl_ms: last.and_then(|(.., ttl)| ttl).map(answers::millis),
-        writers: standing.iter().map(|held| writer(who, rule, held)).collect(),
+        writers: standing.iter().map(|held| writer(who, rule, held, written(held))).collect(),
         ..named(who, key, one.map(|stamp| stamp.owner))
     })
 }
 
-fn writer(who: &Who, rule: MergeRule, held: &Contributed) -> Writer {
+fn writer(who: &Who, rule: MergeRule, held: &Contributed, written: Option<Written>) -> Writer {
     let said = match rule {
         _ if held.absent => Said::default(),
         MergeRule::Set => Said::default(),
@@ -221,6 +221,7 @@ fn writer(who: &Who, rule: MergeRule, held: &Contributed) -> Writer {
         absent: held.absent,
         said,
         written_at_ms: (held.wall_ms > 0).then_some(held.wall_ms),
+        left_ms: written.and_then(|(age, _, ttl)| Some(answers::millis(ttl?.saturating_sub(age)))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Asks the other members which writes they hold, and for the fingerprints of their data. A node can run only one such
 //! survey at a time, so requests take turns.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
@@ -11,12 +11,12 @@ use bruit::wire::Progress;
 use bruit_terminal::failure::{Code, Failure};
 
 use super::super::asker::Asker;
-use super::super::standing::Electorate;
 use super::super::{Shared, answers};
+use super::holding::require_ready;
 use super::reading::{missing, owner};
 use super::who::Who;
 use crate::state::asked;
-use crate::state::documents::{Fingerprints, Held, HeldInZone, Holder, Reset, Trace, Traced, View, Views};
+use crate::state::documents::{Fingerprints, Holder, Reset, Trace, Traced, View, Views};
 use crate::state::spelling;
 
 /// How long to wait for answers if the request sets no time limit.
@@ -69,7 +69,7 @@ impl Surveys {
     }
 
     /// Waits until no other survey runs. The next request can start when the returned guard is dropped.
-    fn turn<'a>(&'a self, handle: &'a Handle, asker: Asker<'a>, end: Instant) -> Result<Turn<'a>, Failure> {
+    pub(super) fn turn<'a>(&'a self, handle: &'a Handle, asker: Asker<'a>, end: Instant) -> Result<Turn<'a>, Failure> {
         loop {
             let guard = match self.0.try_lock() {
                 Ok(guard) => Some(guard),
@@ -89,26 +89,10 @@ impl Surveys {
             wait(asker)?;
         }
     }
-
-    /// Waits until the given share of the members holds this node's last write.
-    ///
-    /// If the agent's configuration declares voters, this is a share of the voters. Otherwise, it is a share of all
-    /// members that are up.
-    pub fn wait_held(
-        &self,
-        handle: &Handle,
-        asker: Asker<'_>,
-        (share, voters): (f64, Option<&Electorate>),
-        timeout: Duration,
-    ) -> Result<Held, Failure> {
-        let began = Instant::now();
-        let turn = self.turn(handle, asker, began + timeout)?;
-        let surveyed = turn.wait_held(share, voters)?;
-        Ok(held(&Who::now(handle), &surveyed, (share, voters), began.elapsed()))
-    }
 }
 
-fn wait(asker: Asker<'_>) -> Result<(), Failure> {
+/// Sleeps until the next check. Fails if the client no longer waits for the answer.
+pub(super) fn wait(asker: Asker<'_>) -> Result<(), Failure> {
     if asker.has_gone() {
         return Err(Failure::new(Code::Failed, "the client has closed its connection"));
     }
@@ -125,7 +109,7 @@ fn wait_until(end: Instant, asker: Asker<'_>) -> Result<(), Failure> {
 }
 
 /// The right to survey the members for one client until `end`. Dropping it ends the survey.
-struct Turn<'a> {
+pub(super) struct Turn<'a> {
     handle: &'a Handle,
     asker: Asker<'a>,
     end: Instant,
@@ -136,7 +120,11 @@ impl Turn<'_> {
     /// Asks all members whether they hold a write. `of` has the owner of the write, the owner's generation (which grows
     /// when it restarts), and the version of the write. With `None`, asks about this node's last write. Waits until
     /// `enough` accepts the answers, or until the time limit of the request has passed.
-    fn survey(&self, of: Option<(NodeId, u32, u64)>, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
+    pub(super) fn survey(
+        &self,
+        of: Option<(NodeId, u32, u64)>,
+        enough: impl Fn(&Surveyed) -> bool,
+    ) -> Result<Surveyed, Failure> {
         self.handle.survey(of).map_err(answers::refused)?;
         loop {
             let surveyed = self.handle.surveyed().map_err(answers::refused)?;
@@ -154,11 +142,6 @@ impl Turn<'_> {
     fn survey_views(&self, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
         self.survey(Some((self.handle.id(), 0, 0)), enough)
     }
-
-    fn wait_held(&self, share: f64, voters: Option<&Electorate>) -> Result<Surveyed, Failure> {
-        let enough = |surveyed: &Surveyed| is_met(counted(surveyed, voters), share);
-        self.survey(None, enough)
-    }
 }
 
 impl Drop for Turn<'_> {
@@ -168,40 +151,8 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Returns how many members hold the write that the survey was about, and how many members there are. With `voters`,
-/// counts only voters.
-fn counted(surveyed: &Surveyed, voters: Option<&Electorate>) -> (u32, u32) {
-    voters.map_or((surveyed.coverage.held, surveyed.coverage.of), |voters| voters.held(surveyed))
-}
-
-fn is_met((held, of): (u32, u32), share: f64) -> bool {
-    f64::from(held) >= (share * f64::from(of)).ceil()
-}
-
 fn all_answered(surveyed: &Surveyed) -> bool {
     surveyed.members.iter().all(|(_, progress)| progress.is_some())
-}
-
-fn held(who: &Who, surveyed: &Surveyed, (share, voters): (f64, Option<&Electorate>), took: Duration) -> Held {
-    let coverage = &surveyed.coverage;
-    let (count, whole) = counted(surveyed, voters);
-    let holds = |progress: &Option<Progress>| progress.is_some_and(|p| p.complete >= coverage.version);
-    let mut zones: BTreeMap<String, (u32, u32)> = BTreeMap::new();
-    for (id, progress) in &surveyed.members {
-        let (held, of) = zones.entry(who.zone(*id)).or_default();
-        *held += u32::from(holds(progress));
-        *of += 1;
-    }
-    let missing = surveyed.members.iter().filter(|(_, progress)| !holds(progress));
-    Held {
-        met: is_met((count, whole), share),
-        held: count,
-        of: whole,
-        by_zone: zones.into_iter().map(|(zone, (held, of))| HeldInZone { zone, held, of }).collect(),
-        missing: missing.map(|(id, _)| who.name(*id)).collect(),
-        took_ms: took.as_secs_f64() * 1e3,
-        datagrams: coverage.asked,
-    }
 }
 
 /// Finds out which members hold the current writes of a key.
@@ -320,11 +271,12 @@ pub fn reset(shared: &Shared, asker: Asker<'_>, asked: &asked::Reset) -> Result<
     let handle = &shared.handle;
     let began = Instant::now();
     let end = began + asked.timeout_ms.map_or(RESET_WAIT, Duration::from_millis);
+    require_ready(handle, asker, end)?;
     let turn = shared.surveys.turn(handle, asker, end)?;
     let before = bytes(handle);
     handle.reset_state().map_err(answers::refused)?;
     // The order to rebuild is this node's last write, so a member that holds this write has begun to rebuild.
-    let told = turn.wait_held(1.0, None)?;
+    let told = turn.survey(None, |surveyed| surveyed.coverage.held >= surveyed.coverage.of)?;
     // Fingerprints leave out recent writes, so at first they would be equal in any case. Wait until the writes are old
     // enough to be included.
     let settled = began + Duration::from(told.coverage.settle);

@@ -1,24 +1,23 @@
 //! Writes and removes keys. This module checks a request only for mistakes that a person can make. The node checks the
 //! rest.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::PoisonError;
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use bruit::net::CommandError;
+use bruit::net::{CommandError, Merged};
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 
 use super::super::asker::Asker;
 use super::super::{Shared, answers};
+use super::holding::Waiting;
 use super::reading;
 use super::who::Who;
 use crate::rumor;
 use crate::state::asked;
 use crate::state::documents::{Unset, Written};
 use crate::state::spelling;
-
-/// How long to wait for other members to hold a write if the request sets no time limit.
-const WAIT: Duration = Duration::from_secs(5);
 
 const TTL_ADVICE: &str =
     "only keys with the merge rule conflict or latest expire; unset this key when its time is over";
@@ -27,37 +26,35 @@ const TTL_MAX_MS: u64 = u32::MAX as u64;
 
 /// Writes a key. If the request asks for it, waits until enough members hold the write.
 pub fn set(shared: &Shared, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
-    let bytes = asked.value_hex.as_deref().map(rumor::from_hex);
-    let bytes = bytes.map(|hex| {
-        hex.ok_or_else(|| Failure::new(Code::Usage, "value_hex must consist of pairs of hexadecimal digits"))
-    });
-    let bytes = bytes.transpose()?;
+    let value = from_hex("value_hex", asked.value_hex.as_deref())?;
+    let insert = from_hex("insert_hex", asked.insert_hex.as_deref())?;
+    let remove = from_hex("remove_hex", asked.remove_hex.as_deref())?;
     let mut ops = [
         asked.value.as_deref().map(|text| SharedOp::Set(text.as_bytes())),
-        bytes.as_deref().map(SharedOp::Set),
+        value.as_deref().map(SharedOp::Set),
         asked.add.map(SharedOp::Add),
+        asked.total.map(SharedOp::Add),
         asked.insert.as_deref().map(|text| SharedOp::Insert(text.as_bytes())),
+        insert.as_deref().map(SharedOp::Insert),
         asked.remove.as_deref().map(|text| SharedOp::Remove(text.as_bytes())),
+        remove.as_deref().map(SharedOp::Remove),
     ]
     .into_iter()
     .flatten();
     let (Some(op), None) = (ops.next(), ops.next()) else {
         return Err(Failure::new(Code::Usage, "one of value, value_hex, add, insert and remove is expected"));
     };
-    if asked.wait.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
-        return Err(Failure::new(Code::Usage, "wait must be a share of the members, from 0 to 1"));
-    }
     if asked.ttl_ms == Some(0) {
         return Err(Failure::new(Code::Usage, "the time to live must be at least 1 ms"));
     }
-    let mut written = if asked.mine { set_own(shared, asked, op) } else { set_shared(shared, asked, op) }?;
-    if let Some(share) = asked.wait {
-        let timeout = asked.timeout_ms.map_or(WAIT, Duration::from_millis);
-        let voters = shared.standings.electorate(&shared.handle);
-        let enough = (share, voters.as_ref());
-        written.held = Some(shared.surveys.wait_held(&shared.handle, asker, enough, timeout)?);
-    }
-    Ok(written)
+    let waiting = asked.waits().map(|waits| Waiting::begin(shared, asker, waits)).transpose()?;
+    let written = if asked.mine { set_own(shared, asked, op) } else { set_shared(shared, asked, op) }?;
+    Ok(Written { held: waiting.map(|waiting| waiting.finish(shared)).transpose()?, ..written })
+}
+
+fn from_hex(field: &str, hex: Option<&str>) -> Result<Option<Vec<u8>>, Failure> {
+    let no_pairs = || Failure::new(Code::Usage, format!("{field} must consist of pairs of hexadecimal digits"));
+    hex.map(|hex| rumor::from_hex(hex).ok_or_else(no_pairs)).transpose()
 }
 
 fn set_own(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
@@ -97,7 +94,10 @@ fn set_shared(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<W
         return Err(Failure::new(Code::Usage, format!("{kind} cannot have a time to live")).advise(TTL_ADVICE));
     }
     let key = asked.key()?;
-    write_shared(shared, &key, op, (asked.class, asked.rule), ttl)?;
+    match asked.total {
+        Some(total) => bring_to(shared, &key, total, asked)?,
+        None => write_shared(shared, &key, op, (asked.class, asked.rule), ttl)?,
+    }
     let found = shared.handle.shared(&key).map_err(answers::refused)?;
     let own = |found: &bruit::net::SharedKey| {
         let own = found.contributions.iter().filter(|held| held.stamp.owner == shared.handle.id());
@@ -106,6 +106,28 @@ fn set_shared(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<W
     let (life, version) = found.as_ref().and_then(own).unwrap_or_default();
     let rule = found.map(|found| found.rule.name().to_owned());
     Ok(Written { shared: true, rule, ..written(shared, &key, life, version) })
+}
+
+/// Adds to a counter what it lacks to be `total`.
+fn bring_to(shared: &Shared, key: &[u8], total: i64, asked: &asked::Set) -> Result<(), Failure> {
+    // The mutex protects no data, so a panic cannot have left it inconsistent.
+    let _alone = shared.totaling.lock().unwrap_or_else(PoisonError::into_inner);
+    let write = |op| write_shared(shared, key, op, (asked.class, asked.rule), None);
+    let found = shared.handle.shared(key).map_err(answers::refused)?;
+    let Some(Merged::Number(present)) = found.map(|found| found.value) else { return write(SharedOp::Add(total)) };
+    if present == total {
+        return Ok(());
+    }
+    // A counter at an end of its range may hide a sum beyond it.
+    let difference = total.checked_sub(present).filter(|_| present != i64::MIN && present != i64::MAX);
+    let overflow = answers::refused(CommandError::Refused(Refusal::CounterOverflow)).cause;
+    match difference.map(|difference| write(SharedOp::Add(difference))) {
+        Some(Err(no)) if no.cause == overflow => {}
+        Some(result) => return result,
+        None => {}
+    }
+    write(SharedOp::Unset)?;
+    write(SharedOp::Add(total))
 }
 
 /// Writes a shared key, unless the agent refuses such writes in a minority.
@@ -148,12 +170,14 @@ fn written(shared: &Shared, key: &[u8], life: u32, version: u64) -> Written {
     }
 }
 
-/// Removes the value of a key.
-pub fn unset(shared: &Shared, asked: &asked::Named) -> Result<Unset, Failure> {
+/// Removes the value of a key. If the request asks for it, waits until enough members hold the removal.
+pub fn unset(shared: &Shared, asker: Asker<'_>, asked: &asked::Unset) -> Result<Unset, Failure> {
+    let (waits, asked) = (asked.waits(), &asked.named());
     if asked.of.is_some() {
         return Err(Failure::new(Code::Usage, "only its owner can remove an attribute")
             .advise("send the request to the agent that owns it"));
     }
+    let waiting = waits.map(|waits| Waiting::begin(shared, asker, waits)).transpose()?;
     let (who, key) = (Who::now(&shared.handle), asked.key()?);
     // If the key does not exist, this returns an error that names it.
     reading::get(shared, asked)?;
@@ -167,5 +191,6 @@ pub fn unset(shared: &Shared, asked: &asked::Named) -> Result<Unset, Failure> {
         write_shared(shared, &key, SharedOp::Unset, (RumorClass::Normal, None), None)?;
     }
     let (unset, unset_hex) = spelling::said(&key);
-    Ok(Unset { schema: 1, unset, unset_hex, shared: !asked.mine })
+    let held = waiting.map(|waiting| waiting.finish(shared)).transpose()?;
+    Ok(Unset { schema: 1, unset, unset_hex, shared: !asked.mine, held })
 }

@@ -41,7 +41,11 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ),
         ("voters", &["minority", "no_fence"], voters),
         ("limits", &["limit", "table_full", "setting_too_small"], with_node("no limit is nearly reached".into())),
-        ("state", &["conflict", "diverged", "state_incomplete"], with_node("no shared key is in conflict".into())),
+        (
+            "state",
+            &["conflict", "diverged", "state_incomplete", "older_members"],
+            with_node("no shared key is in conflict".into()),
+        ),
         ("network", &["narrow_path", "kernel_drops"], with_node("the agent's socket has not overflowed lately".into())),
     ];
     let mut checks = Vec::new();

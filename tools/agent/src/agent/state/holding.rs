@@ -1,0 +1,106 @@
+//! Waits until enough members hold the writes of this agent.
+//!
+//! An agent that has just started may be alone only because its former cluster has not found it yet. So members are
+//! counted only when the agent is ready.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bruit::Phase;
+use bruit::net::{Handle, Surveyed};
+use bruit::wire::Progress;
+use bruit_terminal::failure::{Code, Failure};
+
+use super::super::Shared;
+use super::super::asker::Asker;
+use super::super::standing::Electorate;
+use super::surveying::wait;
+use super::who::Who;
+use crate::state::asked::WaitHeld;
+use crate::state::documents::{Held, HeldInZone, Waited};
+
+/// How long to wait for other members to hold a write if the request sets no time limit.
+const WAIT: Duration = Duration::from_secs(5);
+
+/// A wait that has begun before its write, and ends after it.
+#[derive(Debug)]
+pub struct Waiting<'a> {
+    asked: WaitHeld,
+    asker: Asker<'a>,
+    began: Instant,
+    end: Instant,
+    is_ready: bool,
+}
+
+impl<'a> Waiting<'a> {
+    /// Waits until the agent is ready, so that the write replaces the values that the cluster has.
+    pub fn begin(shared: &Shared, asker: Asker<'a>, asked: WaitHeld) -> Result<Self, Failure> {
+        if !(0.0..=1.0).contains(&asked.wait) {
+            return Err(Failure::new(Code::Usage, "wait must be a share of the members, from 0 to 1"));
+        }
+        let began = Instant::now();
+        let end = began + asked.timeout_ms.map_or(WAIT, Duration::from_millis);
+        let is_ready = wait_ready(&shared.handle, asker, if asked.wait > 0.0 { end } else { began })?;
+        Ok(Self { asked, asker, began, end, is_ready })
+    }
+
+    /// Waits until the share holds the writes. It is a share of the voters if the agent's configuration declares any,
+    /// and otherwise of all members that are up.
+    pub fn finish(self, shared: &Shared) -> Result<Held, Failure> {
+        let turn = shared.surveys.turn(&shared.handle, self.asker, self.end)?;
+        let voters = shared.standings.electorate(&shared.handle);
+        let is_enough = |(held, of): (u32, u32)| f64::from(held) >= (self.asked.wait * f64::from(of)).ceil();
+        let surveyed = turn.survey(None, |surveyed| is_enough(counted(surveyed, voters.as_ref())))?;
+        let (held, of) = counted(&surveyed, voters.as_ref());
+        let who = Who::now(&shared.handle);
+        let holds = |progress: &Option<Progress>| progress.is_some_and(|p| p.complete >= surveyed.coverage.version);
+        let mut zones: BTreeMap<String, (u32, u32)> = BTreeMap::new();
+        for (id, progress) in &surveyed.members {
+            let (held, of) = zones.entry(who.zone(*id)).or_default();
+            *held += u32::from(holds(progress));
+            *of += 1;
+        }
+        let missing = surveyed.members.iter().filter(|(_, progress)| !holds(progress));
+        Ok(Held {
+            met: is_enough((held, of)) && (self.is_ready || self.asked.wait == 0.0),
+            ready: Some(self.is_ready),
+            held,
+            of,
+            by_zone: zones.into_iter().map(|(zone, (held, of))| HeldInZone { zone, held, of }).collect(),
+            missing: missing.map(|(id, _)| who.name(*id)).collect(),
+            took_ms: self.began.elapsed().as_secs_f64() * 1e3,
+            datagrams: surveyed.coverage.asked,
+        })
+    }
+}
+
+/// Returns how many members hold the write that the survey was about, and how many members there are. With `voters`,
+/// counts only voters.
+fn counted(surveyed: &Surveyed, voters: Option<&Electorate>) -> (u32, u32) {
+    voters.map_or((surveyed.coverage.held, surveyed.coverage.of), |voters| voters.held(surveyed))
+}
+
+/// Waits until members hold all writes that the agent has made so far.
+pub fn wait_held(shared: &Shared, asker: Asker<'_>, asked: WaitHeld) -> Result<Waited, Failure> {
+    Ok(Waited { schema: 1, held: Waiting::begin(shared, asker, asked)?.finish(shared)? })
+}
+
+/// Waits until the agent is ready, or until `end`. Returns whether it is.
+fn wait_ready(handle: &Handle, asker: Asker<'_>, end: Instant) -> Result<bool, Failure> {
+    while !handle.is_ready() {
+        if Instant::now() >= end || matches!(handle.phase(), Phase::Leaving | Phase::Left) {
+            return Ok(false);
+        }
+        wait(asker)?;
+    }
+    Ok(true)
+}
+
+/// Waits until the agent is ready, for a request that concerns all members. Fails if it is not ready at `end`.
+pub fn require_ready(handle: &Handle, asker: Asker<'_>, end: Instant) -> Result<(), Failure> {
+    if wait_ready(handle, asker, end)? {
+        return Ok(());
+    }
+    Err(Failure::new(Code::NotMet, "the agent is not ready, and may not know all members of its cluster")
+        .advise("try again in a few seconds; if this lasts, `bruit doctor` says why"))
+}

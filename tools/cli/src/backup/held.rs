@@ -1,0 +1,109 @@
+//! Reads all shared keys of an agent. Agents of every release answer these requests.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bruit_agent::control::{Client, NOT_STARTED, Request};
+use bruit_agent::rumor::from_hex;
+use bruit_agent::state::asked::{self, Rule};
+use bruit_agent::state::documents::{Key, Keys, Said};
+use bruit_agent::view::Info;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::progress::Line;
+
+use super::room::Size;
+use super::{Content, Expiry, Value, is_command, now_ms, rule_named, sort};
+
+/// The pause between two questions whether the agent is ready.
+const ASK_EVERY: Duration = Duration::from_millis(50);
+/// How long the agent may take to begin its list of keys.
+const LISTED_WITHIN: Duration = Duration::from_secs(60);
+
+/// The keys that an agent holds.
+#[derive(Debug, Default)]
+pub struct Held {
+    pub keys: BTreeMap<Vec<u8>, HeldKey>,
+    /// The room that the present values of all keys take, also those of attributes.
+    pub size: Size,
+}
+
+/// A shared key that an agent holds.
+#[derive(Debug)]
+pub struct HeldKey {
+    pub content: Content,
+    /// The time to live of the last write, in milliseconds.
+    pub ttl_ms: Option<u64>,
+}
+
+/// Waits until the agent holds the keys of its cluster, and returns its description.
+pub fn ready(client: &mut Client, timeout: humantime::Duration, progress: &Line) -> Result<Info, Failure> {
+    let began = Instant::now();
+    loop {
+        match client.ask::<Info>(&Request::Info {}) {
+            Ok(info) if info.ready.unwrap_or(info.phase == "joined") => return Ok(info),
+            Err(no) if !no.cause.starts_with(NOT_STARTED) => return Err(no),
+            Ok(_) | Err(_) => {}
+        }
+        if began.elapsed() >= *timeout {
+            let cause = format!("the agent is not ready after {timeout}, and may lack keys of its cluster");
+            return Err(Failure::new(Code::NotMet, cause).advise("nothing was written; `bruit doctor` says why"));
+        }
+        progress.show_text(|| "waiting until the agent is ready".to_owned());
+        std::thread::sleep(ASK_EVERY);
+    }
+}
+
+/// Reads the keys.
+pub fn read(client: &mut Client, progress: &Line) -> Result<Held, Failure> {
+    progress.show_text(|| "reading the keys of the agent".to_owned());
+    client.patience(Some(LISTED_WITHIN))?;
+    let now = now_ms();
+    let listed: Keys = client.ask(&Request::Keys(asked::Keys::default()))?;
+    let mut held = Held::default();
+    for key in listed.keys {
+        let name = key.key_hex.as_deref().and_then(from_hex).unwrap_or_else(|| key.key.clone().into_bytes());
+        if !key.shared {
+            held.size += Size { entries: 1, bytes: name.len() + bytes(&key.said).len() };
+            continue;
+        }
+        let content = content(&key, now).ok_or_else(|| {
+            Failure::new(Code::Failed, format_args!("this version cannot read the key {:?} of the agent", key.key))
+                .advise("use the `bruit` of the agent's version")
+        })?;
+        held.size += Size::of(&name, &content, key.writers.len());
+        if !is_command(&name) {
+            held.keys.insert(name, HeldKey { content, ttl_ms: key.ttl_ms });
+        }
+    }
+    Ok(held)
+}
+
+fn bytes(said: &Said) -> Vec<u8> {
+    let text = || said.value.clone().unwrap_or_default().into_bytes();
+    said.value_hex.as_deref().and_then(from_hex).unwrap_or_else(text)
+}
+
+/// Returns the content of a key that was listed at the time `now`.
+fn content(key: &Key, now: u64) -> Option<Content> {
+    let rule = rule_named(key.rule.as_deref()?)?;
+    match rule {
+        Rule::Counter => return Some(Content::Counter(key.said.value.as_deref()?.parse().ok()?)),
+        Rule::Set => return Some(Content::Set(key.elements.as_ref()?.iter().map(bytes).collect())),
+        Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min => {}
+    }
+    // Earlier builds give the time to live only for the last write.
+    let is_earlier_build = key.writers.iter().all(|writer| writer.left_ms.is_none());
+    let of_key = key.ttl_ms.filter(|_| is_earlier_build).map(|ttl| ttl.saturating_sub(key.age_ms.unwrap_or(0)));
+    let value = |said, left: Option<u64>| Value {
+        bytes: bytes(said),
+        expiry: left.or(of_key).map_or(Expiry::Never, |left| Expiry::At(now.saturating_add(left))),
+    };
+    let counting = key.writers.iter().filter(|writer| !writer.absent && (key.conflict || writer.said == key.said));
+    let mut values: Vec<Value> = counting.map(|writer| value(&writer.said, writer.left_ms)).collect();
+    if values.is_empty() {
+        values.push(value(&key.said, None));
+    }
+    sort(&mut values);
+    let has_unset = key.conflict && key.writers.iter().any(|writer| writer.absent);
+    Some(Content::Values { rule: Some(rule), values, has_unset })
+}

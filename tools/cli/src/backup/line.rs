@@ -1,0 +1,277 @@
+//! Parses one line of a file of shared keys. An error is the cause with its remedy.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bruit::KEY_MAX;
+use bruit_agent::rumor::from_hex;
+use bruit_agent::state::asked::Rule;
+use bruit_agent::state::spelling::spelled;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+
+use super::{Content, Expiry, FORMAT, Value, is_command, rule_name, rule_named, sort};
+use crate::commands::keys::shortened;
+use crate::commands::set::millis;
+
+/// The longest time to live of a shared key, in milliseconds: 49 days.
+pub const TTL_MAX_MS: u64 = u32::MAX as u64;
+/// The longest element of a set, in bytes.
+const ELEMENT_MAX: usize = 255;
+/// The highest value of `limits.state_value`.
+const VALUE_MAX: usize = 64_000;
+/// The most fields of one object.
+const FIELDS_MAX: usize = 32;
+
+const EXAMPLE: &str = r#"each line is one JSON object, such as {"key":"color","value":"red"}"#;
+const OF_VALUE: [&str; 4] = ["value", "value_hex", "expires", "ttl"];
+const OF_KEY: [&str; 9] = ["key", "key_hex", "rule", "value", "value_hex", "values", "elements", "expires", "ttl"];
+
+/// One line of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Line {
+    /// The first line of an export: the version of the format, and the number of keys that follow.
+    Head {
+        version: u64,
+        keys: u64,
+    },
+    Key(Vec<u8>, Content),
+}
+
+/// Parses a line that is not empty. `has_end` says whether a line feed has followed it.
+pub fn parse(text: &str, has_end: bool) -> Result<Line, String> {
+    if text.starts_with('[') {
+        return Err(format!("a list begins here, but {EXAMPLE}; `jq -c '.[]'` converts a list"));
+    }
+    if !text.starts_with('{') {
+        return Err(format!("`{}` is no JSON object; {EXAMPLE}", shortened(text)));
+    }
+    let fields: Fields<'_> = serde_json::from_str(text).map_err(|error| match (error.is_eof(), has_end) {
+        (true, false) => "the file is truncated in the middle of this line".to_owned(),
+        (true, true) => "the object does not end in this line; `jq -c .` puts each object on one line".to_owned(),
+        (false, _) => format!("{} in column {}; {EXAMPLE}", cause(&error), error.column()),
+    })?;
+    if let Some(format) = fields.get("format") {
+        return head(&fields, format);
+    }
+    fields.permit(&OF_KEY)?;
+    let key = fields.bytes("key")?.ok_or_else(|| format!("\"key\" is missing; {EXAMPLE}"))?;
+    if key.is_empty() || key.len() > KEY_MAX {
+        return Err(format!("the key has {} bytes; it can have 1 to {KEY_MAX}", key.len()));
+    }
+    if key[0] == 0 || is_command(&key) {
+        return Err(format!("the key `{}` is reserved for bruit itself; remove the line", spelled(&key)));
+    }
+    Ok(Line::Key(key, content(&fields)?))
+}
+
+/// Returns the text of an error without its position.
+fn cause(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    text.rsplit_once(" at line ").map_or(text.as_str(), |(cause, _)| cause).to_owned()
+}
+
+/// Parses the first line. It may have further fields, so that a later version of the format is recognized.
+fn head(fields: &Fields<'_>, format: &RawValue) -> Result<Line, String> {
+    let format = text("format", format)?;
+    if !format.trim().eq_ignore_ascii_case(FORMAT) {
+        return Err(format!("the format is `{}`, and not `{FORMAT}`", shortened(&format)));
+    }
+    let number = |name| -> Result<Option<u64>, String> {
+        let parsed = |text: String| text.trim().parse().map_err(|_| format!("\"{name}\" must be a whole number"));
+        fields.text(name)?.map(parsed).transpose()
+    };
+    let version = number("version")?.filter(|version| *version > 0).ok_or("\"version\" must be 1 or more")?;
+    Ok(Line::Head { version, keys: number("keys")?.unwrap_or(0) })
+}
+
+fn content(fields: &Fields<'_>) -> Result<Content, String> {
+    let unknown =
+        |name: &str| format!("there is no rule `{}`; use conflict, latest, max, min, counter or set", shortened(name));
+    let rule = fields.text("rule")?.map(|name| rule_named(&name).ok_or_else(|| unknown(&name))).transpose()?;
+    let given: Vec<&str> =
+        ["value", "value_hex", "values", "elements"].into_iter().filter(|name| fields.get(name).is_some()).collect();
+    let [given] = given[..] else {
+        return Err("exactly one of \"value\", \"value_hex\", \"values\" and \"elements\" is expected".to_owned());
+    };
+    let expiry = fields.expiry()?;
+    let can_expire = given != "elements" && matches!(rule, None | Some(Rule::Conflict | Rule::Latest));
+    if expiry != Expiry::Never && !can_expire {
+        return Err("only keys with the rule conflict or latest expire; remove \"expires\" or \"ttl\"".to_owned());
+    }
+    match (given, rule) {
+        ("elements", None | Some(Rule::Set)) => elements(fields),
+        ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
+        ("value", Some(Rule::Counter)) => {
+            let text = fields.text("value")?.unwrap_or_default();
+            // Spreadsheets and data frames write 3 as 3.0.
+            let whole = text.trim().strip_suffix(".0").unwrap_or(text.trim());
+            whole.parse().map(Content::Counter).map_err(|_| {
+                format!("a counter is a whole number from {} to {}, and not `{}`", i64::MIN, i64::MAX, shortened(&text))
+            })
+        }
+        ("value" | "value_hex", None | Some(Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min)) => {
+            Ok(Content::Values { rule, values: vec![value(fields, expiry)?], has_unset: false })
+        }
+        (given, rule) => {
+            let expected = if rule == Some(Rule::Set) { "elements" } else { "value" };
+            Err(format!("a key with the rule {} has \"{expected}\", and not \"{given}\"", rule.map_or("", rule_name)))
+        }
+    }
+}
+
+fn value(fields: &Fields<'_>, expiry: Expiry) -> Result<Value, String> {
+    let bytes = fields.bytes("value")?.ok_or("\"value\" or \"value_hex\" is missing")?;
+    if bytes.len() > VALUE_MAX {
+        return Err(format!("the value has {} bytes; no agent takes more than {VALUE_MAX}", bytes.len()));
+    }
+    Ok(Value { bytes, expiry })
+}
+
+/// Parses an item of a list: a text, or an object with the `permitted` fields.
+fn item(raw: &RawValue, permitted: &[&str], of_key: Expiry) -> Result<Value, String> {
+    let fields = if raw.get().starts_with('{') {
+        serde_json::from_str(raw.get()).map_err(|error| cause(&error))?
+    } else {
+        Fields(vec![("value".to_owned(), raw)])
+    };
+    fields.permit(permitted)?;
+    let own = fields.expiry()?;
+    value(&fields, if own == Expiry::Never { of_key } else { own })
+}
+
+fn elements(fields: &Fields<'_>) -> Result<Content, String> {
+    let mut elements = BTreeSet::new();
+    for (nth, raw) in (1..).zip(fields.list("elements")?) {
+        let element =
+            item(raw, &OF_VALUE[..2], Expiry::Never).map_err(|cause| format!("element {nth}: {cause}"))?.bytes;
+        if element.len() > ELEMENT_MAX {
+            return Err(format!("element {nth} has {} bytes; it can have up to {ELEMENT_MAX}", element.len()));
+        }
+        elements.insert(element);
+    }
+    Ok(Content::Set(elements))
+}
+
+fn conflict(fields: &Fields<'_>, expiry: Expiry) -> Result<Content, String> {
+    let (unsets, others): (Vec<_>, Vec<_>) = fields.list("values")?.into_iter().partition(|raw| raw.get() == "null");
+    let mut values = others.into_iter().map(|raw| item(raw, &OF_VALUE, expiry)).collect::<Result<Vec<_>, _>>()?;
+    if values.is_empty() {
+        return Err("\"values\" has no value; remove the line".to_owned());
+    }
+    sort(&mut values);
+    Ok(Content::Values { rule: Some(Rule::Conflict), values, has_unset: !unsets.is_empty() })
+}
+
+/// Returns a string, or a number or boolean exactly as it was typed.
+fn text(name: &str, raw: &RawValue) -> Result<String, String> {
+    match raw.get().as_bytes().first() {
+        Some(b'"') => serde_json::from_str(raw.get()).map_err(|error| format!("\"{name}\": {}", cause(&error))),
+        Some(b'[') if name == "value" => {
+            Err("\"value\" is a list; use \"elements\" for a set, or make it a string".into())
+        }
+        Some(b'[' | b'{') => Err(format!("\"{name}\" is a list or an object; make it a string")),
+        _ => Ok(raw.get().to_owned()),
+    }
+}
+
+/// Parses a time as in RFC 3339, and returns the milliseconds since 1970.
+fn time(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_uppercase();
+    let (local, offset) = match text.rfind(['+', '-']).filter(|at| *at > "2026-01-01".len()) {
+        Some(at) => (&text[..at], &text[at..]),
+        None => (text.strip_suffix('Z')?, "+00:00"),
+    };
+    let (hours, minutes) = offset[1..].split_once(':')?;
+    let minutes = u64::from(hours.parse::<u8>().ok()?) * 60 + u64::from(minutes.parse::<u8>().ok()?);
+    let local = humantime::parse_rfc3339_weak(local).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let shift = Duration::from_secs(minutes * 60);
+    Some(millis(if offset.starts_with('+') { local.saturating_sub(shift) } else { local + shift }))
+}
+
+/// The fields of a JSON object, with their names in lower case.
+struct Fields<'a>(Vec<(String, &'a RawValue)>);
+
+impl<'a> Fields<'a> {
+    /// Returns a field, unless it is missing or null.
+    fn get(&self, name: &str) -> Option<&'a RawValue> {
+        self.0.iter().find(|(found, raw)| found == name && raw.get() != "null").map(|(_, raw)| *raw)
+    }
+
+    fn permit(&self, known: &[&str]) -> Result<(), String> {
+        match self.0.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            Some((name, _)) => Err(format!("unknown field \"{}\"; these exist: {}", shortened(name), known.join(", "))),
+            None => Ok(()),
+        }
+    }
+
+    fn text(&self, name: &str) -> Result<Option<String>, String> {
+        self.get(name).map(|raw| text(name, raw)).transpose()
+    }
+
+    fn list(&self, name: &str) -> Result<Vec<&'a RawValue>, String> {
+        let list = self.get(name).and_then(|raw| serde_json::from_str(raw.get()).ok());
+        list.ok_or_else(|| format!("\"{name}\" must be a list, such as [\"a\",\"b\"]"))
+    }
+
+    /// Returns the bytes in the field `name`, or in the field `name_hex`.
+    fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>, String> {
+        match (self.text(name)?, self.text(&format!("{name}_hex"))?) {
+            (Some(_), Some(_)) => Err(format!("\"{name}\" or \"{name}_hex\" is expected, not both")),
+            (None, Some(hex)) => match from_hex(hex.trim()) {
+                None => Err(format!("\"{name}_hex\" must consist of pairs of hexadecimal digits")),
+                bytes => Ok(bytes),
+            },
+            (text, None) => Ok(text.map(String::into_bytes)),
+        }
+    }
+
+    fn expiry(&self) -> Result<Expiry, String> {
+        match (self.text("expires")?, self.text("ttl")?) {
+            (Some(_), Some(_)) => Err("\"expires\" or \"ttl\" is expected, not both".to_owned()),
+            (Some(text), None) => time(&text).map(Expiry::At).ok_or_else(|| {
+                format!(
+                    "\"expires\" is a time with its zone, like \"2031-05-17T08:30:00Z\", and not `{}`",
+                    shortened(&text)
+                )
+            }),
+            (None, Some(text)) => match humantime::parse_duration(text.trim()).map(millis) {
+                Ok(ms @ 1..=TTL_MAX_MS) => Ok(Expiry::After(ms)),
+                _ => Err(format!(
+                    "\"ttl\" is a duration like \"10m\", from 1ms to 49 days, and not `{}`",
+                    shortened(&text)
+                )),
+            },
+            (None, None) => Ok(Expiry::Never),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Fields<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Fields<'de> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((name, raw)) = map.next_entry::<String, &RawValue>()? {
+            let name = name.trim().to_ascii_lowercase();
+            if self.0.iter().any(|(earlier, _)| *earlier == name) {
+                return Err(serde::de::Error::custom(format_args!("a second field \"{}\"", shortened(&name))));
+            }
+            if self.0.len() == FIELDS_MAX {
+                return Err(serde::de::Error::custom(format_args!("more than {FIELDS_MAX} fields")));
+            }
+            self.0.push((name, raw));
+        }
+        Ok(self)
+    }
+}

@@ -1,0 +1,274 @@
+//! Compares a file with the keys of an agent, and finds the writes that make up the difference.
+
+use std::collections::BTreeSet;
+
+use bruit_agent::rumor::payload_fields;
+use bruit_agent::state::asked::{Rule, Set};
+use bruit_agent::state::spelling::spelled;
+use bruit_agent::view::Info;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::named;
+use serde::Serialize;
+
+use super::held::{Held, HeldKey};
+use super::line::TTL_MAX_MS;
+use super::read::{Entry, File};
+use super::room::{self, ELEMENTS_MAX, HEAD, PER_ELEMENT, SET_HEAD, STAMP, Size};
+use super::{Content, Expiry, Mistakes, Value, rule_name};
+
+/// Two times of expiry count as equal if they differ by at most this many milliseconds. An export rounds them, and
+/// members know the age of a write only roughly.
+const EXPIRY_TOLERANCE_MS: u64 = 5_000;
+/// The default of `limits.state_value`. Earlier builds do not tell their setting.
+const VALUE_MAX_DEFAULT: usize = 1_024;
+
+/// How many keys of a file an import treats in which way.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Counts {
+    /// The cluster does not have the key.
+    pub created: usize,
+    /// The cluster has another value.
+    pub changed: usize,
+    /// The cluster has this value, or one that includes it: a higher maximum, a lower minimum, or a larger set.
+    pub unchanged: usize,
+    /// The time to live of the value is over.
+    pub expired: usize,
+}
+
+/// One write.
+#[derive(Debug)]
+pub struct Step<'a> {
+    pub entry: &'a Entry,
+    op: Op<'a>,
+    /// 0 for an ordinary write. The writes of each later round stand beside those of the earlier ones.
+    round: usize,
+    is_new_key: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Op<'a> {
+    Value(&'a Value),
+    Total(i64),
+    Add(i64),
+    Insert(&'a [u8]),
+    Remove(&'a [u8]),
+}
+
+/// The writes of an import, in their order.
+#[derive(Debug, Default)]
+pub struct Plan<'a> {
+    pub steps: Vec<Step<'a>>,
+    pub counts: Counts,
+}
+
+/// Finds the writes for one key after the other.
+struct Planner<'a> {
+    info: &'a Info,
+    now: u64,
+}
+
+/// The writes for one key, each with its round.
+type Ops<'a> = Vec<(usize, Op<'a>)>;
+
+/// Returns the writes that an import needs at the time `now`. Fails if the agent would refuse any of them, as far as
+/// that can be known.
+pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Plan<'a>, Failure> {
+    let planner = Planner { info, now };
+    let (mut plan, mut mistakes, mut needed) = (Plan::default(), Mistakes::new(&file.name), Size::default());
+    for entry in &file.entries {
+        if matches!(&entry.content, Content::Values { values, .. } if values.iter().all(|value| value.is_over(now))) {
+            plan.counts.expired += 1;
+            continue;
+        }
+        let present = held.keys.get(&entry.key);
+        let ops = match planner.ops(entry, present) {
+            Ok(ops) => ops,
+            Err(cause) => {
+                mistakes.add(entry.line, &format!("`{}` {cause}", spelled(&entry.key)));
+                continue;
+            }
+        };
+        let Some((last_round, _)) = ops.last() else {
+            plan.counts.unchanged += 1;
+            continue;
+        };
+        let size = Size::of(&entry.key, &entry.content, last_round + 1);
+        let freed = present.map_or_else(Size::default, |present| Size::of(&entry.key, &present.content, 1));
+        needed += Size { entries: size.entries - freed.entries, bytes: size.bytes.saturating_sub(freed.bytes) };
+        let is_new_key = present.is_none();
+        *if is_new_key { &mut plan.counts.created } else { &mut plan.counts.changed } += 1;
+        plan.steps.extend(ops.into_iter().map(|(round, op)| Step { entry, op, round, is_new_key }));
+    }
+    mistakes.check()?;
+    room::check(info, held.size, needed)?;
+    // A store that is nearly full refuses new keys before it refuses changes.
+    plan.steps.sort_by_key(|step| (step.round, !step.is_new_key));
+    Ok(plan)
+}
+
+impl Value {
+    fn is_over(&self, now: u64) -> bool {
+        matches!(self.expiry, Expiry::At(at) if at <= now)
+    }
+
+    /// Whether an agent holds this value already. `ttl_ms` is the time to live of the key's last write.
+    fn is_held_as(&self, held: &Self, ttl_ms: Option<u64>) -> bool {
+        self.bytes == held.bytes
+            && match (self.expiry, held.expiry) {
+                (Expiry::At(one), Expiry::At(other)) => one.abs_diff(other) <= EXPIRY_TOLERANCE_MS,
+                (Expiry::After(ms), Expiry::At(_)) => ttl_ms == Some(ms),
+                (one, other) => one == other,
+            }
+    }
+}
+
+impl Planner<'_> {
+    fn is_earlier_build(&self) -> bool {
+        self.info.older_members.is_none()
+    }
+
+    fn value_max(&self) -> usize {
+        self.info.state_value_max.map_or(VALUE_MAX_DEFAULT, |max| max as usize)
+    }
+
+    /// Says what the limit of a value is, and how to raise it to `needed`.
+    fn raise(&self, needed: usize) -> String {
+        if self.is_earlier_build() {
+            let max = self.value_max();
+            return format!(
+                "an agent of an earlier version does not tell whether limits.state_value is above {max}; upgrade it"
+            );
+        }
+        format!("limits.state_value is {}; raise it to {needed} at every agent", self.value_max())
+    }
+
+    /// Fails unless the agent can write several contributions to one key.
+    fn permit_several(&self) -> Result<(), String> {
+        match self.info.older_members.as_deref() {
+            None => Err("which an agent of an earlier version cannot write; upgrade it".to_owned()),
+            Some(older) => Err(format!("which cannot be written while older members are up; upgrade {}", named(older))),
+        }
+    }
+
+    fn ops<'a>(&self, entry: &'a Entry, present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
+        let (wanted, held) = (entry.content.rule(), present.and_then(|present| present.content.rule()));
+        match (&entry.content, present.map(|present| &present.content)) {
+            (Content::Counter(total), None) => self.counter(*total, None),
+            (Content::Counter(total), Some(Content::Counter(now))) => self.counter(*total, Some(*now)),
+            (Content::Set(elements), None) => self.set(elements, None),
+            (Content::Set(elements), Some(Content::Set(now))) => self.set(elements, Some(now)),
+            (Content::Values { values, .. }, None | Some(Content::Values { .. }))
+                if wanted.is_none() || held.is_none() || wanted == held =>
+            {
+                self.values(&entry.content, values, present)
+            }
+            _ => Err(format!(
+                "has the rule {} in the cluster, but {} in the file; change the line, or `bruit unset` the key first",
+                held.map_or("", rule_name),
+                wanted.map_or("no rule", rule_name),
+            )),
+        }
+    }
+
+    fn counter<'a>(&self, total: i64, present: Option<i64>) -> Result<Ops<'a>, String> {
+        if present == Some(total) {
+            return Ok(Vec::new());
+        }
+        if !self.is_earlier_build() {
+            return Ok(vec![(0, Op::Total(total))]);
+        }
+        let difference = total.checked_sub(present.unwrap_or(0));
+        Ok(vec![(0, Op::Add(difference.ok_or("differs by more than 64 bits hold; `bruit unset` the key first")?))])
+    }
+
+    fn values<'a>(&self, content: &Content, values: &'a [Value], present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
+        let values: Vec<&Value> = values.iter().filter(|value| !value.is_over(self.now)).collect();
+        let mut replaces = false;
+        if let Some(HeldKey { content: Content::Values { rule, values: held, has_unset }, ttl_ms }) = present {
+            let (wanted, first) = (&values[0].bytes, &held[0].bytes);
+            let is_same = values.len() == held.len()
+                && values.iter().zip(held).all(|(value, held)| value.is_held_as(held, *ttl_ms))
+                && (!has_unset || matches!(content, Content::Values { has_unset: true, .. }));
+            let is_included = match rule {
+                Some(Rule::Max | Rule::Min) if values[0].expiry != Expiry::Never => {
+                    return Err("is a maximum or minimum in the cluster, which cannot expire".to_owned());
+                }
+                Some(rule @ (Rule::Max | Rule::Min)) => !bruit::MergeRule::from(*rule).prefers(wanted, first),
+                _ => is_same,
+            };
+            if is_included {
+                return Ok(Vec::new());
+            }
+            replaces = *rule == Some(Rule::Conflict);
+        }
+        for value in &values {
+            let needed = value.bytes.len() + HEAD + if replaces { STAMP } else { 0 };
+            if needed > self.value_max() {
+                return Err(format!("has a value of {} bytes, but {}", value.bytes.len(), self.raise(needed)));
+            }
+            if matches!(value.expiry, Expiry::At(at) if at - self.now > TTL_MAX_MS + EXPIRY_TOLERANCE_MS) {
+                return Err("expires in more than 49 days; give an earlier time, or none".to_owned());
+            }
+        }
+        if values.len() > 1 {
+            self.permit_several()
+                .map_err(|why| format!("is a conflict of {} values, {why}, or keep one value", values.len()))?;
+        }
+        Ok(values.into_iter().map(Op::Value).enumerate().collect())
+    }
+
+    fn set<'a>(&self, elements: &'a BTreeSet<Vec<u8>>, present: Option<&BTreeSet<Vec<u8>>>) -> Result<Ops<'a>, String> {
+        if elements.is_empty() && present.is_none() {
+            return Ok(vec![(0, Op::Insert(b"")), (0, Op::Remove(b""))]);
+        }
+        let mut ops = Vec::new();
+        // The present elements may all be in the contribution of this agent.
+        let held = present.into_iter().flatten();
+        let (mut count, mut len) = held.fold((0, SET_HEAD), |(n, len), held| (n + 1, len + PER_ELEMENT + held.len()));
+        let mut round = 0;
+        for element in elements.iter().filter(|element| present.is_none_or(|present| !present.contains(*element))) {
+            if self.is_earlier_build() && std::str::from_utf8(element).is_err() {
+                return Err("has an element that is not UTF-8, which an agent of an earlier version cannot take".into());
+            }
+            let size = PER_ELEMENT + element.len();
+            if SET_HEAD + size > self.value_max() {
+                return Err(format!("has an element of {} bytes, but {}", element.len(), self.raise(SET_HEAD + size)));
+            }
+            if count >= ELEMENTS_MAX || len + size > self.value_max() {
+                self.permit_several().map_err(|why| format!("is a set that needs more than one value, {why}"))?;
+                (round, count, len) = (round + 1, 0, SET_HEAD);
+            }
+            (count, len) = (count + 1, len + size);
+            ops.push((round, Op::Insert(element)));
+        }
+        Ok(ops)
+    }
+}
+
+impl Step<'_> {
+    /// Whether this write would count twice if another agent made it too.
+    pub const fn is_addition(&self) -> bool {
+        matches!(self.op, Op::Total(_) | Op::Add(_))
+    }
+
+    /// Returns the request for this write at the time `now`.
+    pub fn request(&self, now: u64) -> Set {
+        let (key, key_hex) = payload_fields(self.entry.key.clone());
+        let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
+        match self.op {
+            Op::Value(value) => {
+                (set.value, set.value_hex) = payload_fields(value.bytes.clone());
+                set.ttl_ms = match value.expiry {
+                    Expiry::After(ms) => Some(ms),
+                    Expiry::At(at) => Some(at.saturating_sub(now).clamp(1, TTL_MAX_MS)),
+                    Expiry::Never => None,
+                };
+            }
+            Op::Total(total) => set.total = Some(total),
+            Op::Add(amount) => set.add = Some(amount),
+            Op::Insert(element) => (set.insert, set.insert_hex) = payload_fields(element.to_vec()),
+            Op::Remove(element) => (set.remove, set.remove_hex) = payload_fields(element.to_vec()),
+        }
+        set
+    }
+}

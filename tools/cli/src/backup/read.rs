@@ -1,0 +1,117 @@
+//! Reads a whole file of shared keys, and finds all mistakes that need no agent.
+
+use std::collections::HashMap;
+use std::io::Read;
+use std::path::Path;
+
+use bruit_agent::state::spelling::spelled;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::{Input, STANDARD};
+use bruit_terminal::output::count;
+use bruit_terminal::progress::Line as Progress;
+use bruit_terminal::text;
+
+use super::line::{self, Line};
+use super::{Content, Mistakes, VERSION};
+
+const INPUT: Input<'_> = Input {
+    what: "file of keys",
+    max: 256 << 20,
+    advice: "give a file that `bruit export` wrote, of at most 256 MiB; a longer one can be imported in parts",
+    code: Code::Failed,
+};
+/// The check of a file ends after this many mistakes: it is probably no file of keys.
+const MISTAKES_MAX: usize = 1_000;
+
+/// A key in a file.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The number of its line, counted from 1.
+    pub line: usize,
+    pub key: Vec<u8>,
+    pub content: Content,
+}
+
+/// A file of keys.
+#[derive(Debug)]
+pub struct File {
+    /// The name of the file in messages.
+    pub name: String,
+    pub entries: Vec<Entry>,
+}
+
+/// Reads a file, or standard input if there is no path.
+pub fn file(path: Option<&Path>, progress: &Progress) -> Result<File, Failure> {
+    let name = path.map_or_else(|| STANDARD.to_owned(), |path| path.display().to_string());
+    let stream: Box<dyn Read> = match path {
+        Some(path) => {
+            let opened = INPUT.open(path)?;
+            let len = opened.file.metadata().map_or(0, |about| about.len());
+            INPUT.check(&name, usize::try_from(len).unwrap_or(usize::MAX))?;
+            Box::new(opened)
+        }
+        None => Box::new(std::io::stdin().lock()),
+    };
+    let mut bytes = Vec::new();
+    INPUT.read_into(stream, &name, &mut bytes)?;
+    if bytes.starts_with(&[0x1f, 0x8b]) {
+        return Err(Failure::new(Code::Failed, format_args!("{name} is compressed with gzip"))
+            .advise("unpack it, as in `zcat FILE | bruit import -`"));
+    }
+    let text = text::decode(&bytes)
+        .map_err(|why| Failure::new(Code::Failed, format_args!("{name}: {why}")).advise("nothing was written"))?;
+    drop(bytes);
+    let entries = entries(&name, &text, progress)?;
+    Ok(File { name, entries })
+}
+
+fn entries(name: &str, text: &str, progress: &Progress) -> Result<Vec<Entry>, Failure> {
+    let (mut entries, mut mistakes) = (Vec::new(), Mistakes::new(name));
+    let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
+    // Exports that were joined have several first lines.
+    let (mut announced, mut has_head) = (0_u64, false);
+    for (number, whole) in (1..).zip(text.split_inclusive('\n')) {
+        // Some programs of Windows end a file with the character 0x1a.
+        let text = whole.trim_matches(|c: char| c.is_whitespace() || c == '\u{1a}');
+        if text.is_empty() || text.starts_with('#') || text.starts_with("//") {
+            continue;
+        }
+        progress.show_text(|| format!("checking line {number}"));
+        match line::parse(text, whole.ends_with('\n')) {
+            Ok(Line::Head { version, .. }) if version > VERSION => {
+                let cause = format!(
+                    "{name}, line {number}: the format has version {version}; this program reads up to {VERSION}"
+                );
+                return Err(Failure::new(Code::Failed, cause).advise("nothing was written; use a newer `bruit`"));
+            }
+            Ok(Line::Head { keys, .. }) => (announced, has_head) = (announced.saturating_add(keys), true),
+            Ok(Line::Key(key, content)) => match seen.get(&key) {
+                Some(first) => {
+                    mistakes.add(number, &format!("the key `{}` is in line {first} too; keep one", spelled(&key)));
+                }
+                None => {
+                    seen.insert(key.clone(), number);
+                    entries.push(Entry { line: number, key, content });
+                }
+            },
+            Err(cause) => mistakes.add(number, &cause),
+        }
+        if mistakes.count >= MISTAKES_MAX {
+            break;
+        }
+    }
+    mistakes.check()?;
+    if entries.is_empty() && !has_head {
+        return Err(Failure::new(Code::Failed, format_args!("{name} has no keys"))
+            .advise("if it comes from `bruit export`, that command has failed: an export has at least one line"));
+    }
+    if (entries.len() as u64) < announced {
+        let (found, last) = (count(entries.len(), "key"), text.lines().count());
+        let cause = format!(
+            "{name} is truncated: it ends in line {last} with {found}, but its first line announces {announced}"
+        );
+        let advice = "nothing was written; if you have removed keys on purpose, remove the line with \"format\" too";
+        return Err(Failure::new(Code::Failed, cause).advise(advice));
+    }
+    Ok(entries)
+}

@@ -1,0 +1,68 @@
+//! Estimates the room that keys take at an agent, so that an import that cannot fit is refused before it begins.
+
+use std::ops::AddAssign;
+
+use bruit_agent::view::Info;
+use bruit_terminal::failure::{Code, Failure};
+
+use super::Content;
+
+/// The bytes that each contribution to a shared key needs besides its content.
+pub const HEAD: usize = 12;
+/// The bytes with which a contribution names another one that it replaces.
+pub const STAMP: usize = 18;
+/// The bytes that a contribution to a set needs besides its elements.
+pub const SET_HEAD: usize = HEAD + 2;
+/// The bytes that each element of a set needs besides its own.
+pub const PER_ELEMENT: usize = 9;
+/// The most elements in one contribution.
+pub const ELEMENTS_MAX: usize = 255;
+
+/// Room in the store of an agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// Counts against `limits.state_keys`.
+    pub entries: usize,
+    /// Counts against `limits.state_bytes`.
+    pub bytes: usize,
+}
+
+impl Size {
+    /// Returns the least room that a key takes with so many contributions.
+    pub fn of(key: &[u8], content: &Content, entries: usize) -> Self {
+        let bytes = match content {
+            Content::Values { values, .. } => values.iter().map(|value| value.bytes.len()).sum(),
+            Content::Counter(_) => entries * size_of::<i64>(),
+            Content::Set(elements) => {
+                entries * (SET_HEAD - HEAD) + elements.iter().map(|element| PER_ELEMENT + element.len()).sum::<usize>()
+            }
+        };
+        Self { entries, bytes: bytes + entries * (key.len() + HEAD) }
+    }
+}
+
+impl AddAssign for Size {
+    fn add_assign(&mut self, other: Self) {
+        self.entries += other.entries;
+        self.bytes += other.bytes;
+    }
+}
+
+/// Checks that the agent has room for `needed` besides `held`. The agent's own count may be higher than `held`, because
+/// it includes removed keys, which make room when it is needed.
+pub fn check(info: &Info, held: Size, needed: Size) -> Result<(), Failure> {
+    let limits = [("state_keys", held.entries, needed.entries), ("state_bytes", held.bytes, needed.bytes)];
+    let mut short = Vec::new();
+    for (name, held, needed) in limits {
+        let Some((_, usage)) = info.limits.0.iter().find(|(found, _)| found == name) else { continue };
+        let (used, max) = (held.min(usage.used as usize), usage.max as usize);
+        if used + needed > max {
+            short.push(format!("limits.{name} is {max}, {used} are used, and the import needs {needed} more"));
+        }
+    }
+    if short.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(Code::Failed, format_args!("the keys do not fit: {}", short.join("; ")))
+        .advise("nothing was written; raise the limit in the configuration of every agent, and leave a third to spare"))
+}

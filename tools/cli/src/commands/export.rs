@@ -1,0 +1,83 @@
+//! `bruit export`: writes all shared keys as JSON lines.
+
+use std::fs;
+use std::io::{self, BufWriter};
+use std::path::{Path, PathBuf};
+
+use bruit_agent::control::{Client, Control};
+use bruit_agent::private_file;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output::{self, count};
+use bruit_terminal::progress::Line;
+
+use crate::backup::held::{self, Held};
+use crate::backup::write::export;
+
+/// Write all shared keys as JSON lines, for a backup or for another cluster
+///
+/// The keys are sorted. `bruit import` reads them. Exit code 4 if the agent does not hold the keys of its cluster in
+/// time.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    control: Control,
+    /// The file to write. An existing one is replaced only by a complete export [default: standard output]
+    file: Option<PathBuf>,
+    /// How long to wait until the agent is ready
+    #[arg(long, value_name = "TIME", default_value = "30s")]
+    timeout: humantime::Duration,
+    /// With FILE, print one JSON document with the number of keys
+    #[arg(long)]
+    json: bool,
+}
+
+/// Reads the keys and writes them.
+pub fn run(args: &Args) -> Result<(), Failure> {
+    let mut client = Client::connect(&args.control)?;
+    let progress = Line::new("export");
+    held::ready(&mut client, args.timeout, &progress)?;
+    let held = held::read(&mut client, &progress)?;
+    drop(progress);
+    let Some(path) = args.file.as_deref().filter(|path| *path != Path::new("-")) else {
+        return Ok(export(&mut BufWriter::new(io::stdout().lock()), &held)?);
+    };
+    save(path, &held).map_err(|error| {
+        Failure::new(Code::Failed, format_args!("cannot write {}: {error}", path.display()))
+            .advise("name a file in a folder that you may write to and that has room")
+    })?;
+    if args.json {
+        let file = path.display().to_string();
+        return output::print_json(&serde_json::json!({"schema": 1, "file": file, "keys": held.keys.len()}));
+    }
+    // The summary must not become a line of the export, if the file is standard output under another name.
+    if path.is_file() && !path.starts_with("/dev") {
+        output::print(&format!("wrote {} to {}\n", count(held.keys.len(), "key"), path.display()))?;
+    }
+    Ok(())
+}
+
+/// Writes a temporary file and renames it, so that a failure or a power cut never costs the previous backup.
+fn save(path: &Path, held: &Held) -> io::Result<()> {
+    let former = fs::metadata(path).ok();
+    if former.as_ref().is_some_and(|former| !former.is_file())
+        || path.starts_with("/dev/fd")
+        || path == Path::new("/dev/stdout")
+    {
+        return export(&mut BufWriter::new(fs::File::create(path)?), held);
+    }
+    let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+    let temporary = target.with_file_name(format!(".bruit-export-{}", std::process::id()));
+    let file = private_file::create(&temporary)?;
+    if let Some(former) = &former {
+        // Ignore an error: only root can give a file away, and the file then stays private.
+        let _ = private_file::copy_access(&file, former);
+    }
+    let written = export(&mut BufWriter::new(&file), held).and_then(|()| file.sync_all());
+    drop(file);
+    if let Err(error) = written.and_then(|()| fs::rename(&temporary, &target)) {
+        // Ignore an error: the first one says more.
+        let _ = fs::remove_file(&temporary);
+        return Err(error);
+    }
+    target.parent().map_or(Ok(()), private_file::sync_folder)
+}

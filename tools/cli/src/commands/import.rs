@@ -1,0 +1,134 @@
+//! `bruit import`: writes the shared keys of a file.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use bruit_agent::control::{self, Client, Control, Next, Refused, Request};
+use bruit_agent::state::asked::WaitHeld;
+use bruit_agent::state::documents::{Held, Waited};
+use bruit_agent::state::spelling::spelled;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output::{self, count};
+use bruit_terminal::progress::Line;
+use serde::Serialize;
+
+use super::set::millis;
+use crate::backup::plan::{self, Counts, Step};
+use crate::backup::{held, now_ms, read};
+use crate::holding::{self, Holding};
+
+/// The most requests that are sent before their answers are read. The answers must fit into the socket's buffer.
+const BATCH: usize = 16;
+
+/// Write the shared keys of a file of JSON lines, such as one from `bruit export`
+///
+/// Each line is a key, such as {"key":"color","value":"red"} or {"key":"hits","rule":"counter","value":36} or
+/// {"key":"who","elements":["a","b"]}. The whole file is checked before anything is written. Only differences are
+/// written, so a second import writes nothing. Other keys stay as they are.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("timeout", |arg| arg.default_value("30s").help("How long to wait until the agent is ready, and then for the members")))]
+pub struct Args {
+    #[command(flatten)]
+    control: Control,
+    /// The file to read; `-` reads standard input [default: standard input, unless it is a terminal]
+    file: Option<PathBuf>,
+    /// Check the file and count the differences, but write nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    holding: Holding,
+    /// Print one JSON document
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    schema: u32,
+    dry_run: bool,
+    keys: usize,
+    #[serde(flatten)]
+    counts: Counts,
+    writes: usize,
+    held: Option<Held>,
+}
+
+/// Checks the file, writes the differences, and prints their numbers.
+pub fn run(args: &Args) -> Result<(), Failure> {
+    if args.file.is_none() && std::io::stdin().is_terminal() {
+        return Err(Failure::new(Code::Usage, "no file is given").advise("name a file, or `-` for standard input"));
+    }
+    let progress = Line::new("import");
+    let file = read::file(args.file.as_deref().filter(|path| *path != Path::new("-")), &progress)?;
+    let mut client = Client::connect(&args.control)?;
+    let info = held::ready(&mut client, args.holding.timeout, &progress)?;
+    let can_wait = info.older_members.is_some();
+    if args.holding.waits().is_some() && !can_wait {
+        return Err(Failure::new(Code::Failed, "the agent is of an earlier version, and cannot wait for an import")
+            .advise("nothing was written; leave out --wait, or restart the agent with this version"));
+    }
+    let plan = plan::plan(&file, &held::read(&mut client, &progress)?, &info, now_ms())?;
+    let mut held = None;
+    if !args.dry_run {
+        write(&mut client, &file.name, &plan.steps, &progress)?;
+        // Another agent would add the same differences again, if it got this file before it holds the additions.
+        let for_counters =
+            WaitHeld { wait: 1.0, timeout_ms: Some(millis(*args.holding.timeout)), ..WaitHeld::default() };
+        let has_added = can_wait && plan.steps.iter().any(Step::is_addition);
+        if let Some(waits) = args.holding.waits().or(has_added.then_some(for_counters)) {
+            progress.show_text(|| "waiting until the members hold the keys".to_owned());
+            client.patience(Some(args.holding.patience()))?;
+            held = Some(client.ask::<Waited>(&Request::WaitHeld(waits))?.held);
+        }
+    }
+    drop(progress);
+    let (dry_run, keys, writes) = (args.dry_run, file.entries.len(), plan.steps.len());
+    let report = Report { schema: 1, dry_run, keys, counts: plan.counts, writes, held };
+    if args.json { output::print_json(&report) } else { output::print(&text(&report)) }?;
+    args.holding.judge(report.held.as_ref(), "the import", "bruit views")
+}
+
+fn write(client: &mut Client, file: &str, steps: &[Step<'_>], progress: &Line) -> Result<(), Failure> {
+    let (mut sender, mut done) = (client.sender()?, 0);
+    let stopped = |no: Failure, done| {
+        let advice = no.advice.map(|advice| format!("{advice}\n  ")).unwrap_or_default();
+        let state = format!("{done} of {} are made; the same import makes only the rest", count(steps.len(), "write"));
+        Failure::new(no.code, no.cause).advise(advice + &state)
+    };
+    for batch in steps.chunks(BATCH) {
+        progress.show_text(|| format!("{done} of {} writes", steps.len()));
+        let requests: String = batch.iter().map(|step| control::line(&Request::Set(step.request(now_ms())))).collect();
+        sender.send(requests.as_bytes()).map_err(|no| stopped(no, done))?;
+        let mut first_refusal = None;
+        for step in batch {
+            let answer = match client.answer_within(control::ANSWER_WITHIN).map_err(|no| stopped(no, done))? {
+                Next::Line(answer) => answer,
+                Next::Nothing => return Err(stopped(client.silent(), done)),
+                Next::Closed => return Err(stopped(client.closed(), done)),
+            };
+            let Ok(no) = serde_json::from_str::<Refused>(&answer) else {
+                done += 1;
+                continue;
+            };
+            let cause = format!("{file}, line {}: `{}`: {}", step.entry.line, spelled(&step.entry.key), no.error);
+            first_refusal.get_or_insert(Failure { cause, ..no.into() });
+        }
+        if let Some(no) = first_refusal {
+            return Err(stopped(no, done));
+        }
+    }
+    Ok(())
+}
+
+fn text(report: &Report) -> String {
+    let Counts { created, changed, unchanged, expired } = report.counts;
+    let expired = if expired > 0 { format!(", {expired} expired") } else { String::new() };
+    let dry = if report.dry_run { "; this is a dry run, and nothing was written" } else { "" };
+    let (keys, held) = (count(report.keys, "key"), holding::text(report.held.as_ref()));
+    let caution = if report.held.as_ref().is_some_and(|held| !held.met) {
+        "an import at a member that lacks these writes would add to the counters again\n"
+    } else {
+        ""
+    };
+    format!("{keys}: {created} created, {changed} changed, {unchanged} unchanged{expired}{dry}\n{held}{caution}")
+}

@@ -1,0 +1,85 @@
+//! The option `--wait` of the commands that write, and the words for its result.
+
+use std::time::Duration;
+
+use bruit_agent::control::ANSWER_WITHIN;
+use bruit_agent::state::asked::WaitHeld;
+use bruit_agent::state::documents::Held;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output::{count, micros};
+
+use crate::commands::set::{millis, zone};
+
+// No doc comment: clap would take it for the description of the command.
+#[derive(Debug, clap::Args)]
+pub struct Holding {
+    /// Wait until this share of the members holds the write, as in 100%. The whole is the number of voters that the
+    /// agent declares (see `bruit agent --voters`), or else the members that are up
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    wait: Option<f64>,
+    /// How long to wait with --wait
+    #[arg(long, value_name = "TIME", default_value = "5s")]
+    pub timeout: humantime::Duration,
+}
+
+fn share(text: &str) -> Result<f64, String> {
+    let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok()).map(|n| n / 100.0);
+    let share = percent.or_else(|| text.parse().ok());
+    share.filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| "0% to 100%, or 0 to 1, is expected".to_owned())
+}
+
+impl Holding {
+    /// Returns what the agent shall wait for, if anything.
+    pub fn waits(&self) -> Option<WaitHeld> {
+        self.wait.map(|wait| WaitHeld { wait, timeout_ms: Some(millis(*self.timeout)) })
+    }
+
+    /// Returns how long the agent may take for its answer.
+    pub fn patience(&self) -> Duration {
+        ANSWER_WITHIN.saturating_add(*self.timeout)
+    }
+
+    /// Fails if too few members hold `what`, such as `the write`. `see` is a command that shows more.
+    pub fn judge(&self, held: Option<&Held>, what: &str, see: &str) -> Result<(), Failure> {
+        let (Some(held), Some(share)) = (held.filter(|held| !held.met), self.wait) else { return Ok(()) };
+        let timeout = self.timeout;
+        if held.ready == Some(false) {
+            let cause = format!("the agent is not ready after {timeout}, and may not know all members of its cluster");
+            let advice = format!("{what} is made and will spread, so do not repeat it; see `bruit doctor` and `{see}`");
+            return Err(Failure::new(Code::NotMet, cause).advise(advice));
+        }
+        let cause =
+            format!("{} of {} members hold {what} after {timeout}, and not {} %", held.held, held.of, share * 100.0);
+        let missing = if held.missing.is_empty() {
+            "the other voters, or the members that the agent remembers, are not up".to_owned()
+        } else {
+            format!("it is missing at {}", held.missing.join(", "))
+        };
+        Err(Failure::new(Code::NotMet, cause).advise(format!("{what} continues to spread; {missing}; see `{see}`")))
+    }
+}
+
+/// Returns the line that says how many members hold a write, or nothing if the command has not waited.
+pub fn text(held: Option<&Held>) -> String {
+    let Some(held) = held else { return String::new() };
+    let zones: Vec<String> = held.by_zone.iter().map(|z| format!("{} {} of {}", zone(&z.zone), z.held, z.of)).collect();
+    // Show zones only if there are several.
+    let zones = if zones.len() > 1 { format!(" ({})", zones.join(", ")) } else { String::new() };
+    let (took, asked) = (micros((held.took_ms * 1e3) as u64), count(held.datagrams, "datagram"));
+    format!("held by {} of {}{zones} after {took}; asked with {asked}\n", held.held, held.of)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_are_percentages_or_fractions() {
+        for (text, expected) in [("100%", 1.0), ("50 %", 0.5), ("0.25", 0.25), ("1", 1.0), ("0%", 0.0)] {
+            assert_eq!(share(text), Ok(expected), "{text}");
+        }
+        for text in ["", "%", "101%", "-1%", "100", "all", "nan", "NaN%"] {
+            assert!(share(text).is_err(), "{text}");
+        }
+    }
+}
