@@ -8,7 +8,7 @@ use super::passing::Passing;
 use crate::event::Event;
 use crate::node::{MemberView, Node, SharedWrite, Write};
 use crate::notice::Notice;
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 
 /// A write that a test requests from a node.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +68,9 @@ pub trait Observer {
 
     /// A node is about to receive the request to write a key.
     fn writing(&mut self, _at: Instant, _host: HostId, _node: &Node, _what: &Written<'_>) {}
+
+    /// Follows [`Observer::writing`] if a write of a shared key has a time to live.
+    fn expiring(&mut self, _ttl: Span) {}
 
     /// A node has accepted the write that the last call of [`Observer::writing`] announced. This is not called if the
     /// node refuses the write.
@@ -239,6 +242,11 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn writing(&mut self, at: Instant, host: HostId, node: &Node, what: &Written<'_>) {
         self.0.writing(at, host, node, what);
         self.1.writing(at, host, node, what);
+    }
+
+    fn expiring(&mut self, ttl: Span) {
+        self.0.expiring(ttl);
+        self.1.expiring(ttl);
     }
 
     fn wrote(&mut self, at: Instant, host: HostId, node: &Node) {

@@ -399,8 +399,7 @@ impl<O: Observer> World<O> {
     }
 
     /// Lets a node write a shared key that expires; see
-    /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl). [`Checks`](super::check::Checks) do not
-    /// learn of this write, so they cannot check keys that expire.
+    /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl).
     ///
     /// # Errors
     /// If the node refuses.
@@ -410,7 +409,10 @@ impl<O: Observer> World<O> {
     pub fn write_shared_with_ttl(&mut self, host: HostId, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
         let local = self.hosts[host.index()].clock_time(self.now);
         let node = self.hosts[host.index()].node.as_mut().expect("the process is not down");
+        Observer::writing(&mut self.observer, self.now, host, node, &Written::Shared(write));
+        self.observer.expiring(ttl);
         node.write_shared_with_ttl(local, write, ttl)?;
+        Observer::wrote(&mut self.observer, self.now, host, node);
         // Let the node send the write.
         self.erased().drive(host, Input::Tick).expect("a tick is never refused");
         Ok(())

@@ -14,7 +14,8 @@
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
-//! share A CLASS KEY RULE OP NUMBER (a key that all nodes may write; OP: set | unset | add | insert | remove)
+//! share A CLASS KEY RULE OP NUMBER [dots N (after the number)] [ttl TIME]      (a key that all nodes may write)
+//!     OP: set | unset | add | insert | remove
 //! join A C,D (gives a running node new seeds)   move A ADDR (gives the host another address)
 //! advertise A ADDR (tells the node its address)   translate ADDR A (datagrams to ADDR arrive at A)
 //! remove A MEMBER   step A SECONDS (changes the wall clock)   junk A REASON (sends A a datagram that it must drop)
@@ -356,7 +357,8 @@ impl Interpreter {
     /// Writes a key that all members may write. Ignores the write if the node refuses it.
     fn share(&mut self, rest: &[&str]) -> Printed {
         let host = self.host(rest, 0)?;
-        let [_, class, key, rule, op, text] = rest else { return Err("a word is missing".to_owned()) };
+        let [_, class, key, rule, op, text, options @ ..] = rest else { return Err("a word is missing".to_owned()) };
+        let text = format!("{text}{}", ".".repeat(after(options, "dots").map_or(Ok(0), number)? as usize));
         let rule = MergeRule::ALL.iter().find(|known| known.name() == *rule).copied().ok_or("no such rule")?;
         let op = match *op {
             "set" => SharedOp::Set(text.as_bytes()),
@@ -368,7 +370,10 @@ impl Interpreter {
         };
         let wall_ms = self.world().wall_clock_ms(host);
         let write = SharedWrite { key: key.as_bytes(), op, rule: Some(rule), class: class_named(class)?, wall_ms };
-        let _taken = self.world().write_shared(host, write);
+        let _taken = match after(options, "ttl") {
+            Some(ttl) => self.world().write_shared_with_ttl(host, &write, span(ttl)?),
+            None => self.world().write_shared(host, write),
+        };
         Ok(vec![])
     }
 

@@ -1,8 +1,6 @@
 //! Tests that the checks detect each kind of wrong replicated state. The nodes are correct, so the tests report other
 //! writes to the checks than those that the nodes have made.
 
-use std::collections::BTreeSet;
-
 use bruit::sim::check::{Check, Checks};
 use bruit::sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
 use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Params, Profile, SharedOp, SharedWrite, Span, Write};
@@ -163,12 +161,12 @@ fn conflicts_contain_both_values() {
         second(two);
     };
     assert_eq!(planted(written, |_, _| ()), None, "both hold the conflict");
-    // If the checks do not know of the second write, they report the conflict with both values.
+    // If the checks do not know of the second write, they report it as soon as a node shows it.
     let mut two = Two::new(Checks::default());
     first(&mut two);
     unseen(&mut two, second);
     two.world.run_for(Span::secs(5));
-    let both = BTreeSet::from([b"1".to_vec(), b"2".to_vec()]);
     let wrong = wrong_at(two.b, &two.world.observer, &two.world).expect("the second write is unknown");
-    assert!(wrong.starts_with(&format!("holds Conflict({both:?}) as s, ")), "{wrong}");
+    assert_eq!(wrong, "holds the conflict [1, 2] as s, but nobody has written 2");
+    assert_eq!(two.world.observer.found()[0].check, Check::Replicas);
 }

@@ -30,6 +30,7 @@ mod exactly_once;
 mod false_death;
 mod missed_death;
 mod opener;
+mod oracle;
 mod own_record;
 mod precedence;
 mod promises;
@@ -44,10 +45,10 @@ use core::fmt;
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use oracle::Value as SharedKeyValue;
 pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
-pub(crate) use replicas::Value as SharedKeyValue;
 pub use watchers::unwatched;
 
 use super::{Build, HostId, Observer, Passing, World, Written};
@@ -56,12 +57,13 @@ use crate::event::Event;
 use crate::id::BootId;
 use crate::node::{MemberView, Node, Phase};
 use crate::notice::Notice;
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 use allocation::Allocation;
 use budget::Budget;
 use census::Census;
 use exactly_once::ExactlyOnce;
 use opener::Opener;
+use oracle::Oracle;
 use own_record::OwnRecord;
 use precedence::Precedence;
 use promises::Happening;
@@ -103,7 +105,7 @@ closed_enum! {
         /// report that it is lost.
         MissingRumor = "missing_rumor",
         /// Once all faults are repaired and all updates have spread, all members hold exactly the keys and values that
-        /// were written.
+        /// were written. At no time does a write of a shared key count twice, or is one dropped without need.
         Replicas = "replicas",
         /// Once all faults are repaired and all updates have spread, no member considers a living member dead.
         FalseDeath = "false_death",
@@ -153,6 +155,7 @@ pub struct Checks {
     room: Vec<u8>,
     exactly_once: ExactlyOnce,
     replicas: Replicas,
+    oracle: Oracle,
     allocation: Option<Allocation>,
     found: Vec<Violation>,
     /// The changes since the promises were last checked. `None` if nobody checks them.
@@ -178,12 +181,6 @@ impl Checks {
         self
     }
 
-    /// Compares the values of shared keys only among the members, because the caller predicts them itself. The model
-    /// here cannot do that if all members are replaced, since it needs the logs that they remember.
-    pub(crate) fn leave_shared_values_to_caller(&mut self) {
-        self.replicas.caller_predicts_shared = true;
-    }
-
     /// Returns the first 32 violations, in the order in which they were found.
     #[must_use]
     pub fn found(&self) -> &[Violation] {
@@ -194,8 +191,10 @@ impl Checks {
     /// are repaired and all updates have spread, the result must be empty.
     #[must_use]
     pub fn missing<O: Observer>(&self, world: &World<O>) -> Vec<Violation> {
-        let found: [(Check, Found); 2] =
-            [(Check::MissingRumor, self.exactly_once.missing(world)), (Check::Replicas, self.replicas.wrong(world))];
+        let found: [(Check, Found); 2] = [
+            (Check::MissingRumor, self.exactly_once.missing(world)),
+            (Check::Replicas, self.replicas.wrong(world, &self.oracle)),
+        ];
         violations(found, world.now())
     }
 
@@ -232,6 +231,7 @@ impl Observer for Checks {
         self.opener.learn(node);
         self.exactly_once.started(at, host, node);
         self.replicas.started(host);
+        self.oracle.started(at, host, node);
         self.unready.insert(host);
     }
 
@@ -245,11 +245,14 @@ impl Observer for Checks {
         self.exactly_once.clock_rate_changed(host, gains_ppm);
     }
 
-    fn noticed(&mut self, _at: Instant, host: HostId, notice: &Notice) {
+    fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice) {
         if let Notice::Released(member) = notice {
             self.note(host, Happening::Released(*member));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
+        } else if notice.name() == "write_dropped" {
+            let needless = self.oracle.dropped(at, &[]);
+            self.report(Check::Replicas, at, host, needless);
         }
     }
 
@@ -266,7 +269,8 @@ impl Observer for Checks {
         self.opener.learn(node);
     }
 
-    fn crashed(&mut self, _at: Instant, _host: HostId, node: &Node) {
+    fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
+        self.oracle.crashed(at, host, node);
         self.exactly_once.crashed(node);
     }
 
@@ -297,12 +301,22 @@ impl Observer for Checks {
         self.report(Check::Stranger, at, host, page_without_cookie);
     }
 
-    fn writing(&mut self, _at: Instant, _host: HostId, node: &Node, what: &Written<'_>) {
-        self.replicas.writing(node, what);
+    fn writing(&mut self, at: Instant, host: HostId, node: &Node, what: &Written<'_>) {
+        self.replicas.writing(what);
+        match what {
+            Written::Own(_) => self.oracle.forget_request(),
+            Written::Shared(write) => self.oracle.writing(at, host, node, write),
+        }
     }
 
-    fn wrote(&mut self, at: Instant, _host: HostId, node: &Node) {
+    fn expiring(&mut self, ttl: Span) {
+        self.oracle.expiring(ttl);
+    }
+
+    fn wrote(&mut self, at: Instant, host: HostId, node: &Node) {
         self.replicas.wrote(at, node);
+        let impossible = self.oracle.wrote(host, node);
+        self.report(Check::Replicas, at, host, impossible);
     }
 
     fn changed(&mut self, at: Instant, host: HostId, slot: u32, member: Option<&MemberView<'_>>) {
@@ -327,6 +341,8 @@ impl Observer for Checks {
             self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
         self.replicas.stepped(at, host, node);
+        let impossible = self.oracle.stepped(at, host, node);
+        self.report(Check::Replicas, at, host, impossible);
         let too_long_answer = self.stranger.stepped(host, node, &self.opener);
         self.report(Check::Stranger, at, host, too_long_answer);
     }

@@ -4,9 +4,11 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use super::act::Act;
 use super::features::Features;
 use super::plan::{Plan, Size, Timed, one_of};
 use super::scenes::Scenes;
+use super::share::Share;
 use super::step::Step;
 use crate::config::{Config, Mode, Profile};
 use crate::limits::Limits;
@@ -63,13 +65,25 @@ impl History {
         }
         let (steps, buried) = scenes.finish();
         let mut history = Self { features, ..plan.into() };
+        if !is_strict {
+            history.describe_writes(&mut Rng::from_seed(!seed));
+        }
         history.setting.buried.extend(buried);
         history.steps.extend(steps);
         history.steps.sort_by_key(|(at, _)| *at);
         history
     }
 
-    /// Returns the plan with those steps that are [actions](super::Act).
+    /// Replaces the writes of shared keys by ones that the oracle can tell apart.
+    fn describe_writes(&mut self, rng: &mut Rng) {
+        for (_, step) in &mut self.steps {
+            if let Step::Act(Act::WriteShared(host, class, rule, key, deed)) = *step {
+                *step = Step::Share(host, Share::draw(rng, class, (rule, key), deed));
+            }
+        }
+    }
+
+    /// Returns the plan with those steps that are [actions](Act).
     #[must_use]
     pub fn plan(&self) -> Plan {
         let act = |(at, step): &(Span, Step)| {
@@ -124,7 +138,6 @@ fn healthy_cluster(rng: &mut Rng, seed: u64, size: Size) -> Plan {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Act;
     use super::*;
 
     #[test]

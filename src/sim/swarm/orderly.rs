@@ -1,7 +1,7 @@
 //! Predicts the values of shared keys in [orderly](super::Plan::is_orderly) plans, where each write sees all earlier ones.
 //!
-//! The model in [`check`](crate::sim::check) must allow for concurrent writes. So it follows the stamps of the nodes, and
-//! predicts nothing if two processes have used the same generation. This model knows only the order of the writes.
+//! The oracle in [`check`](crate::sim::check) must allow for concurrent writes, and for writes whose holders have all died.
+//! This model knows that there are none, so it predicts each value exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 

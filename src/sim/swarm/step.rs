@@ -2,6 +2,7 @@
 //! voters. They refer to nodes and zones by their numbers.
 
 use super::act::Act;
+use super::share::Share;
 use super::stage::Load;
 use crate::sim::Death;
 use crate::time::Span;
@@ -28,6 +29,8 @@ pub enum Step {
     Traffic(u32, Load, Span, u32),
     /// The node writes this many new shared keys.
     Fill(u32, u32),
+    /// The node writes a shared key, with a value from which the oracle can tell whether the write counts.
+    Share(u32, Share),
     /// The route between the node and all members of a zone fails.
     BadRoute(u32, u8, Ways),
     /// The route between two zones fails. Other zones still reach both.
@@ -62,6 +65,7 @@ impl Step {
     pub const NAMES: &'static [&'static str] = &[
         "traffic",
         "fill",
+        "share",
         "bad_route",
         "split_zones",
         "cut_off_zone",
@@ -84,6 +88,7 @@ impl Step {
             Self::Act(act) => act.name(),
             Self::Traffic(..) => "traffic",
             Self::Fill(..) => "fill",
+            Self::Share(..) => "share",
             Self::BadRoute(..) => "bad_route",
             Self::SplitZones(..) => "split_zones",
             Self::CutOffZone(_) => "cut_off_zone",

@@ -1,8 +1,8 @@
 //! Checks that all members hold exactly the keys and values that were written, once all faults are repaired and all
-//! updates have spread.
+//! updates have spread. Shared keys are left to the [`Oracle`].
 //!
 //! The check keeps a simple reference model, which contains each write that a node has accepted. Members that can
-//! exchange datagrams must hold the keys and values of that model. There are six exceptions:
+//! exchange datagrams must hold the keys and values of that model. There are three exceptions:
 //!
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
@@ -11,33 +11,21 @@
 //! - If two processes of one name had the same generation (the number that counts the starts of a name), the model does
 //!   not know which of their writes remain. Members must only agree with each other. The check compares the entries
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
-//! - A member that takes over the contribution of another writer to a shared key writes it again, together with its own.
-//!   The two cases above apply to such a write too: all its holders may have died, and a second process of the same
-//!   name and generation may replace it ("Names that return" in `docs/protocol.md`).
 //! - If some member has no room for another key, a member may lack writes, but not those that it says it has received
 //!   (rule R8).
-//! - If a write that unsets a shared key does not reach a member within `tombstone_retention`, the old value may come
-//!   back in some cases (see `unsets`). Members must only agree with each other.
-//! - A takeover leaves one value of a maximum or a minimum for several writers. If it is unset while the write of
-//!   another of them, or of the member that took over, stays in force, the key may keep this value.
 
 mod owned;
-mod shared;
-mod unsets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::{Census, ProcessView};
+use super::oracle::Oracle;
 use crate::id::{BootId, NodeId};
-use crate::merge_rule::MergeRule;
-use crate::node::{Node, Phase, SharedValue};
+use crate::node::{Node, Phase};
 use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, World, Written};
-use crate::state::Stamp;
 use crate::time::Instant;
 use owned::{OwnEntries, OwnKeys, OwnWrite};
-use shared::{SharedKeys, SharedRequest};
-use unsets::Unsets;
 
 /// Identifies a log: the writes that an owner has made in one generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,28 +39,13 @@ struct LogId {
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
     own: OwnKeys,
-    shared: SharedKeys,
-    unsets: Unsets,
     /// The processes that have written each log. Usually there is only one. Two processes of one name can have the same
     /// generation if they were in two separated parts of a cluster, or if no running node remembered the first one.
     processes: BTreeMap<LogId, BTreeSet<BootId>>,
     /// The generation of each node that is a member now, by host. This number counts the starts of the node's name.
     members: BTreeMap<HostId, u32>,
-    /// The version of the last write of each node, by host.
-    versions: BTreeMap<HostId, u64>,
     /// The write that a program has requested from a node, until the node has accepted it.
-    requested: Option<Requested>,
-    /// Whether the values of shared keys are only compared among the members, and not with the model.
-    pub caller_predicts_shared: bool,
-}
-
-/// A write that a program has requested from a node.
-#[derive(Debug)]
-enum Requested {
-    /// A write to one of the node's own keys.
-    Own(OwnWrite),
-    /// A write to a shared key.
-    Shared(Vec<u8>, SharedRequest),
+    requested: Option<OwnWrite>,
 }
 
 /// The writes that have reached at least one member of a group of members.
@@ -118,13 +91,6 @@ impl Replicas {
             self.members.remove(&host);
             return;
         }
-        self.unsets.stepped(at, node);
-        if !self.shared.is_empty() {
-            let version = node.watermark(log.owner, log.generation);
-            if self.versions.insert(host, version) != Some(version) {
-                self.shared.note_takeovers(log, node);
-            }
-        }
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {
             return;
@@ -137,32 +103,24 @@ impl Replicas {
     }
 
     /// Notes that a program requests a write from a node.
-    pub fn writing(&mut self, node: &Node, what: &Written<'_>) {
-        self.requested = Some(match what {
-            Written::Own(write) => Requested::Own(OwnWrite::of(write)),
-            Written::Shared(write) => Requested::Shared(write.key.to_vec(), SharedRequest::of(write, node)),
-        });
+    pub fn writing(&mut self, what: &Written<'_>) {
+        self.requested = match what {
+            Written::Own(write) => Some(OwnWrite::of(write)),
+            Written::Shared(_) => None,
+        };
     }
 
     /// Adds the requested write to the model, because the node has accepted it.
     pub fn wrote(&mut self, at: Instant, node: &Node) {
         let log = present_log(node);
         let version = node.watermark(log.owner, log.generation);
-        match self.requested.take() {
-            Some(Requested::Own(write)) => self.own.add(log, write.accepted(at, node.me().boot, version)),
-            Some(Requested::Shared(key, request)) => {
-                if let Some(replaced) = request.unset_writes() {
-                    let stamp = Stamp { owner: log.owner, life: log.generation, version };
-                    self.unsets.add(&key, stamp, replaced.to_vec(), at + node.params().tombstone_retention);
-                }
-                self.shared.add(&key, log, version, request);
-            }
-            None => {}
+        if let Some(write) = self.requested.take() {
+            self.own.add(log, write.accepted(at, node.me().boot, version));
         }
     }
 
     /// Returns the members that hold other keys or values than they should, each with an error message.
-    pub fn wrong<O: Observer>(&self, world: &World<O>) -> Vec<(HostId, String)> {
+    pub fn wrong<O: Observer>(&self, world: &World<O>, oracle: &Oracle) -> Vec<(HostId, String)> {
         let census = Census::take(world);
         let sides: BTreeSet<usize> = census.members().map(|process| process.side).inserted();
         let mut all = Vec::new();
@@ -173,15 +131,15 @@ impl Replicas {
                 members.iter().filter_map(|process| Some((process.host, world.node(process.host)?))).collect();
             let received = || self.received_writes(nodes.iter().map(|(_, node)| *node));
             let first = nodes.first().map(|(_, node)| OwnEntries::at(node));
+            if !any_full {
+                all.extend(oracle.wrong(world.now(), &nodes));
+            }
             for (host, node) in &nodes {
                 let held = OwnEntries::at(node);
                 let wrong = if any_full {
                     self.own.missing_received(world.now(), &received().only_at(node), &held)
                 } else {
                     let wrong = self.own.wrong(world.now(), &received(), &held);
-                    let unpredicted = || self.shared.wrong(&received(), &self.unsets, node);
-                    let wrong = if self.caller_predicts_shared { wrong } else { wrong.or_else(unpredicted) };
-                    let wrong = wrong.or_else(|| self.shared.difference(node, nodes.first()?.1));
                     wrong.or_else(|| first.as_ref().and_then(|first| held.difference(first)))
                 };
                 let wrong_root = || {
@@ -211,34 +169,5 @@ impl Replicas {
         let several = self.processes.iter().filter(|(_, processes)| processes.len() > 1);
         received.ambiguous = several.map(|(log, _)| *log).inserted();
         received
-    }
-}
-
-/// The value of a shared key, which all members may write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
-    /// The key has no value.
-    Absent,
-    Bytes(Vec<u8>),
-    /// The value of a counter.
-    Number(i64),
-    Set(BTreeSet<Vec<u8>>),
-    /// Several members have written the key at the same time, and all of their values are kept.
-    Conflict(BTreeSet<Vec<u8>>),
-}
-
-impl Value {
-    /// Returns the value of a shared key at a node.
-    pub(crate) fn at(node: &Node, key: &[u8]) -> Self {
-        match node.shared(key) {
-            None | Some((_, SharedValue::Absent)) => Self::Absent,
-            Some((_, SharedValue::Bytes(bytes))) => Self::Bytes(bytes.to_vec()),
-            Some((_, SharedValue::Number(number))) => Self::Number(number),
-            Some((_, SharedValue::Set)) => Self::Set(node.shared_elements(key).map(<[u8]>::to_vec).inserted()),
-            Some((_, SharedValue::Conflict)) => {
-                let current = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
-                Self::Conflict(current.map(|held| held.said.to_vec()).inserted())
-            }
-        }
     }
 }

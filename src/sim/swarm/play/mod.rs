@@ -4,6 +4,7 @@
 mod acts;
 mod keyring;
 mod procedures;
+mod shares;
 mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use super::history::History;
 use super::orderly::OrderlyValues;
 use super::plan::{LEASE_MAX_S, Plan, SEEDS};
 use super::script::{Script, build_options, link_options, numbers, time};
+use super::share::Arguments;
 use super::stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
 use super::step::Step;
 use crate::config::{Mode, Params, ZoneLinks};
@@ -120,6 +122,7 @@ struct Player<'a> {
     delay: Span,
     /// The number of keys that [`Step::Fill`] has written.
     filled: u32,
+    arguments: Arguments,
     /// `None` if the nodes do not encrypt.
     keys: Option<KeyFiles>,
     /// The numbers of the voters.
@@ -149,9 +152,6 @@ impl<'a> Player<'a> {
             script.push_command("check undisturbed");
         }
         let orderly = history.is_orderly().then(OrderlyValues::default);
-        if orderly.is_some() {
-            checks.leave_shared_values_to_caller();
-        }
         let mut stage = Stage::new(plan.seed, checks);
         stage.check_promises();
         script.push_command("check promises");
@@ -170,6 +170,7 @@ impl<'a> Player<'a> {
             moves: 0,
             delay: Span::ZERO,
             filled: 0,
+            arguments: Arguments::default(),
             keys: features.encrypted.then(KeyFiles::new).flatten(),
             voters: (0..features.fence.map_or(0, |(count, _)| count)).collect(),
             declared_voters: features.fence.map_or(0, |(count, _)| count),
@@ -348,6 +349,7 @@ impl<'a> Player<'a> {
             Step::Act(act) => self.act(act),
             Step::Traffic(number, load, every, count) => self.add_traffic(number, load, every, count),
             Step::Fill(number, count) => self.fill(number, count),
+            Step::Share(number, share) => self.share(number, &share),
             Step::BadRoute(number, zone, ways) => self.spoil_route(number, zone, ways),
             Step::SplitZones(from, to, ways) => self.split_zones(from, to, ways),
             Step::CutOffZone(zone) => self.cut_off_zone(zone),

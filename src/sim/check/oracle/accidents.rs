@@ -1,0 +1,75 @@
+//! Records the conditions under which a node may drop a write: an accident, and a store that was short of room.
+
+use std::collections::BTreeMap;
+
+use crate::node::{Node, Phase};
+use crate::sim::HostId;
+use crate::time::{Instant, Span};
+
+/// The time that a clock which is 10 % fast needs for a second, in thousandths.
+const FAST_SECOND_PERMILLE: u64 = 900;
+
+/// The past of a world, as far as it permits notices of dropped writes.
+#[derive(Debug, Default)]
+pub(super) struct Accidents {
+    /// The number of members that each process holds as up; 0 unless it is a member.
+    up_at: BTreeMap<HostId, u32>,
+    /// The time since which some process lacks another one among its members.
+    apart_since: Option<Instant>,
+    /// The shortest `down_retention`, by the fastest clock.
+    retention: Option<Span>,
+    has_cluster: bool,
+    has_happened: bool,
+    was_short_of_room: bool,
+}
+
+impl Accidents {
+    pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
+        let retention = node.params().down_retention.permille(FAST_SECOND_PERMILLE);
+        self.retention = Some(self.retention.map_or(retention, |other| other.min(retention)));
+        self.up_at.insert(host, 0);
+        self.compare_members(at);
+    }
+
+    pub fn ended(&mut self, at: Instant, host: HostId) {
+        if self.up_at.remove(&host).is_some() {
+            self.compare_members(at);
+        }
+    }
+
+    pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node) {
+        let up = match node.phase() {
+            Phase::Left => return self.ended(at, host),
+            Phase::Joined | Phase::Leaving => node.members_up(),
+            Phase::Idle | Phase::Joining => 0,
+        };
+        let Some(before) = self.up_at.get_mut(&host).filter(|before| **before != up) else { return };
+        let is_founder = core::mem::replace(before, up) == 0 && up == 1;
+        self.has_happened |= is_founder && self.has_cluster;
+        self.has_cluster |= up > 0;
+        self.compare_members(at);
+    }
+
+    /// Notes how full the store of a node is.
+    pub fn note_room(&mut self, node: &Node) {
+        let ((keys, logs, bytes), limits) = (node.state_used(), node.params().limits());
+        let used = [(keys, limits.state_keys), (logs, limits.state_owners), (bytes as u32, limits.state_bytes)];
+        self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
+    }
+
+    /// Returns an error message unless a write may be dropped now.
+    pub fn forbid_drop(&mut self, at: Instant) -> Option<&'static str> {
+        self.compare_members(at);
+        if !self.was_short_of_room {
+            return Some("no store was short of room");
+        }
+        (!self.has_happened).then_some("no member was away for down_retention, and there was no other accident")
+    }
+
+    fn compare_members(&mut self, at: Instant) {
+        let since = self.apart_since.unwrap_or(at);
+        self.has_happened |= self.retention.is_some_and(|retention| at.since(since) >= retention);
+        let are_together = self.up_at.values().all(|up| *up as usize >= self.up_at.len());
+        self.apart_since = (!are_together).then_some(since);
+    }
+}

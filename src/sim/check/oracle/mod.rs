@@ -1,0 +1,193 @@
+//! The oracle for shared keys. It compares each key with the operations that nodes have acknowledged.
+//!
+//! It knows nothing of how nodes store and spread keys. It reads values as a program does, whenever the store of a node
+//! has changed. From these values it learns which writes have reached a process, and which ones an operation has seen.
+//! "Shared keys" in `docs/rules.md` lists what it demands.
+
+mod accidents;
+mod ledger;
+mod shown;
+mod verdict;
+
+use std::collections::BTreeMap;
+
+pub(crate) use shown::Value;
+
+use crate::id::BootId;
+use crate::membership::NEWEST_PROTOCOL;
+use crate::merge_rule::MergeRule;
+use crate::node::{Node, SharedOp, SharedWrite};
+use crate::sim::HostId;
+use crate::time::{Instant, Span};
+use accidents::Accidents;
+use ledger::{Change, Knowledge, Ledger, Op, Reading};
+use shown::Shown;
+use verdict::Verdict;
+
+/// What a process or a data folder is known to have received of each key.
+type Replica = BTreeMap<Vec<u8>, Knowledge>;
+
+/// Numbers of which at least one changes with the store of a node.
+type StoreMark = (u64, u64, (u32, u32, usize));
+
+/// The operations on all shared keys, and what each process has shown of them.
+#[derive(Debug, Default)]
+pub(super) struct Oracle {
+    keys: BTreeMap<Vec<u8>, Key>,
+    processes: BTreeMap<HostId, Process>,
+    /// The processes that speak an older protocol version, and whether each still runs.
+    older: BTreeMap<BootId, bool>,
+    accidents: Accidents,
+    requested: Option<Request>,
+}
+
+#[derive(Debug, Default)]
+struct Key {
+    ledger: Ledger,
+    /// Whether an older member has been up since the first write.
+    has_met_older: bool,
+    /// Whether the key was written with several rules. Members must then only agree.
+    has_several_rules: bool,
+}
+
+#[derive(Debug, Default)]
+struct Process {
+    replica: Replica,
+    /// The state of its store when its keys were last read.
+    read_at: StoreMark,
+    /// Whether it is handling a write, which is not in the ledger yet.
+    is_writing: bool,
+}
+
+/// An operation that a node has not acknowledged yet.
+#[derive(Debug)]
+struct Request {
+    key: Vec<u8>,
+    rule: Option<MergeRule>,
+    op: Op,
+}
+
+impl Oracle {
+    pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
+        self.processes.insert(host, Process::default());
+        self.accidents.started(at, host, node);
+        if node.params().newest_protocol < NEWEST_PROTOCOL {
+            self.older.insert(node.me().boot, true);
+            self.keys.values_mut().for_each(|key| key.has_met_older = true);
+        }
+    }
+
+    pub fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
+        self.older.entry(node.me().boot).and_modify(|runs| *runs = false);
+        self.accidents.ended(at, host);
+    }
+
+    /// Reads all keys of a node if its store has changed. Returns an error message for the first impossible value.
+    pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node) -> Option<String> {
+        self.accidents.stepped(at, host, node);
+        let process = self.processes.entry(host).or_default();
+        let mark = (node.counters().state_new + node.counters().state_written, node.state_root(), node.state_used());
+        if core::mem::take(&mut process.is_writing) || core::mem::replace(&mut process.read_at, mark) == mark {
+            return None;
+        }
+        self.accidents.note_room(node);
+        self.keys.iter().find_map(|(name, key)| key.read(name, node, &mut process.replica).err())
+    }
+
+    /// Notes that a program requests a write from a node.
+    pub fn writing(&mut self, at: Instant, host: HostId, node: &Node, write: &SharedWrite<'_>) {
+        let process = self.processes.entry(host).or_default();
+        process.is_writing = true;
+        let saw = self.keys.get(write.key).and_then(|key| key.read(write.key, node, &mut process.replica).ok());
+        let knew = process.replica.get(write.key).map(|knowledge| knowledge.held.clone()).unwrap_or_default();
+        let (change, by, saw) = (write.op.into(), node.me().boot, saw.unwrap_or_default());
+        let held = node.shared(write.key).filter(|_| Value::at(node, write.key) != Value::Absent);
+        let rule = match write.op {
+            SharedOp::Unset => None,
+            SharedOp::Add(_) => Some(MergeRule::Counter),
+            SharedOp::Insert(_) | SharedOp::Remove(_) => Some(MergeRule::Set),
+            SharedOp::Set(_) => write.rule.or(held.map(|(rule, _)| rule)).or(Some(MergeRule::Conflict)),
+        };
+        let op = Op { change, by, at, wall_ms: write.wall_ms, ttl: None, saw, knew };
+        self.requested = Some(Request { key: write.key.to_vec(), rule, op });
+    }
+
+    /// Notes the time to live of the requested write.
+    pub fn expiring(&mut self, ttl: Span) {
+        if let Some(request) = &mut self.requested {
+            request.op.ttl = Some(ttl);
+        }
+    }
+
+    /// Forgets a requested write, which the node has refused.
+    pub fn forget_request(&mut self) {
+        self.requested = None;
+    }
+
+    /// Adds the requested write to the ledger of its key, because the node has acknowledged it.
+    pub fn wrote(&mut self, host: HostId, node: &Node) -> Option<String> {
+        let Request { key: name, rule, op } = self.requested.take()?;
+        let (key, process) = (self.keys.entry(name.clone()).or_default(), self.processes.entry(host).or_default());
+        key.has_several_rules |= rule.is_some_and(|rule| *key.ledger.rule.get_or_insert(rule) != rule);
+        key.has_met_older |= self.older.values().any(|runs| *runs)
+            || node.members().any(|member| member.state.is_up() && self.older.contains_key(&member.boot));
+        if matches!(op.change, Change::Put(_) | Change::Add(_)) {
+            process.replica.entry(name.clone()).or_default().held.insert(key.ledger.ops.len());
+        }
+        key.ledger.ops.push(op);
+        self.accidents.note_room(node);
+        key.read(&name, node, &mut process.replica).err()
+    }
+
+    /// Notes that a node has reported a dropped write of a key. Returns an error message if nothing permits this.
+    pub fn dropped(&mut self, at: Instant, name: &[u8]) -> Option<String> {
+        if let Some(key) = self.keys.get_mut(name) {
+            key.ledger.before_notice = key.ledger.ops.len();
+        }
+        let reason = self.accidents.forbid_drop(at)?;
+        Some(format!("has dropped a write of {}, although {reason}", name.escape_ascii()))
+    }
+
+    /// Returns the members with a wrong value, each with an error message. `members` are all that can exchange
+    /// datagrams with each other.
+    pub fn wrong(&self, now: Instant, members: &[(HostId, &Node)]) -> Vec<(HostId, String)> {
+        let Some((_, first)) = members.first() else { return Vec::new() };
+        let mut found = BTreeMap::new();
+        for (name, key) in &self.keys {
+            let mut survivors = Knowledge::default();
+            let replicas = members.iter().filter_map(|(host, _)| self.processes.get(host)?.replica.get(name));
+            replicas.for_each(|knowledge| survivors.add(knowledge));
+            let (verdict, agreed) =
+                (Verdict { ledger: &key.ledger, survivors: &survivors, now }, Value::at(first, name));
+            for (host, node) in members {
+                let shown = Shown::at(node, name, key.ledger.chooses());
+                let wrong = if key.has_met_older || key.has_several_rules { None } else { verdict.wrong(&shown) };
+                let differs = || (shown.value != agreed).then(|| format!("another member holds {agreed:?}"));
+                if let Some(what) = wrong.or_else(differs) {
+                    found.entry(*host).or_insert_with(|| describe(name, &shown, &what));
+                }
+            }
+        }
+        found.into_iter().collect()
+    }
+}
+
+impl Key {
+    /// Reads the key at a node, and adds the result to the knowledge of the node.
+    fn read(&self, name: &[u8], node: &Node, replica: &mut Replica) -> Result<Reading, String> {
+        if self.has_several_rules {
+            return Ok(Reading::default());
+        }
+        let shown = Shown::at(node, name, self.ledger.chooses());
+        let reading = self.ledger.read(&shown).map_err(|what| describe(name, &shown, &what))?;
+        self.ledger.learn(&reading, replica.entry(name.to_vec()).or_default());
+        Ok(reading)
+    }
+}
+
+fn describe(name: &[u8], shown: &Shown, what: &str) -> String {
+    format!("holds {:?} as {}, but {what}", shown.value, name.escape_ascii())
+}
+
+#[cfg(test)]
+mod tests;

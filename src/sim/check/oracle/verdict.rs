@@ -1,0 +1,125 @@
+//! Judges the value that a key has once all faults are repaired and all updates have spread.
+
+use super::ledger::{Change, Knowledge, Ledger, Op, Reading};
+use super::shown::{Shown, Value};
+use crate::merge_rule::MergeRule;
+use crate::time::Instant;
+
+/// With the rule *latest*, a write follows the clocks of earlier writes that are at most this far ahead of its own.
+const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
+
+/// A key, and what the surviving members know of it.
+pub(super) struct Verdict<'a> {
+    pub ledger: &'a Ledger,
+    pub survivors: &'a Knowledge,
+    pub now: Instant,
+}
+
+impl Verdict<'_> {
+    /// Returns an error message if a write is lost, or if one is there that was removed.
+    pub fn wrong(&self, shown: &Shown) -> Option<String> {
+        let reading = match self.ledger.read(shown) {
+            Ok(reading) => reading,
+            Err(what) => return Some(what),
+        };
+        let ops = &self.ledger.ops;
+        let is_lost = |nth: &usize| self.is_required(*nth) && !self.is_honoured(*nth, &shown.value, &reading);
+        if let Some(lost) = (0..ops.len()).find(is_lost) {
+            return Some(format!("{} is lost", ops[lost]));
+        }
+        let back = match shown.value {
+            Value::Number(_) => reading.sure.iter().copied().find(|nth| self.is_forbidden(*nth)),
+            _ => shown.value.parts().into_iter().find_map(|part| {
+                let is_back = self.ledger.writers_of(part).all(|nth| self.is_forbidden(nth));
+                self.ledger.writers_of(part).last().filter(|_| is_back)
+            }),
+        };
+        if let Some(back) = back {
+            return Some(format!("{} was removed or has expired", ops[back]));
+        }
+        if let Value::Number(sum) = shown.value { self.wrong_sum(sum.into()) } else { None }
+    }
+
+    /// Returns an error message if a sum is too low or too high for any choice of the additions that may count.
+    fn wrong_sum(&self, sum: i128) -> Option<String> {
+        let (mut least, mut most) = (0, 0);
+        for (nth, amount) in self.ledger.additions().filter(|(nth, _)| !self.is_forbidden(*nth)) {
+            least += if self.is_required(nth) { amount } else { amount.min(0) };
+            most += if self.is_required(nth) { amount } else { amount.max(0) };
+        }
+        (!(least..=most).contains(&sum)).then(|| format!("the additions that count give between {least} and {most}"))
+    }
+
+    /// Returns whether a write must count.
+    fn is_required(&self, nth: usize) -> bool {
+        self.survivors.held.contains(&nth)
+            && !self.was_seen_and_removed(nth)
+            && !self.has_expired(nth)
+            && !self.is_told(nth)
+    }
+
+    /// Returns whether a write must not count.
+    fn is_forbidden(&self, nth: usize) -> bool {
+        let is_removed = self.survivors.gone.contains(&nth) && self.was_seen_and_removed(nth);
+        self.has_expired(nth) || is_removed && !self.may_outlast_unset(nth) && !self.is_told(nth)
+    }
+
+    fn has_expired(&self, nth: usize) -> bool {
+        let op = &self.ledger.ops[nth];
+        op.ttl.is_some_and(|ttl| self.now.since(op.at) >= ttl)
+    }
+
+    /// Returns whether a notice has named the key after this write.
+    fn is_told(&self, nth: usize) -> bool {
+        nth < self.ledger.before_notice
+    }
+
+    /// Returns whether an operation that may have seen a write has overwritten or removed it.
+    fn was_seen_and_removed(&self, nth: usize) -> bool {
+        let removes = |op: &Op| match &op.change {
+            Change::Unset => true,
+            Change::Put(_) => self.ledger.rule.is_some_and(MergeRule::replaces),
+            Change::Remove(element) => matches!(&self.ledger.ops[nth].change, Change::Put(put) if put == element),
+            Change::Add(_) => false,
+        };
+        self.ledger.ops.iter().any(|op| op.saw.maybe.contains(&nth) && removes(op))
+    }
+
+    /// Returns whether a write belongs to an account that an unset has missed. An unset removes all that a process has
+    /// contributed to a key or nothing, and nothing if it has not seen the last write of the process.
+    fn may_outlast_unset(&self, nth: usize) -> bool {
+        let ops = &self.ledger.ops;
+        let carries = |later: &usize| {
+            let op = &ops[*later];
+            op.by == ops[nth].by && op.change != Change::Unset && (*later == nth || op.saw.maybe.contains(&nth))
+        };
+        // An unset of a set also ends the removals that it has seen, even if it has not seen their elements.
+        let concerns = |op: &&Op| op.saw.maybe.contains(&nth) || self.ledger.rule == Some(MergeRule::Set);
+        let mut unsets = ops[nth..].iter().filter(|op| op.change == Change::Unset).filter(concerns);
+        !self.ledger.rule.is_some_and(MergeRule::replaces)
+            && unsets.any(|unset| (nth..ops.len()).filter(carries).any(|carrier| !unset.knew.contains(&carrier)))
+    }
+
+    /// Returns whether a value is possible although this write counts.
+    fn is_honoured(&self, nth: usize, value: &Value, reading: &Reading) -> bool {
+        if self.ledger.rule != Some(MergeRule::Latest) {
+            return reading.maybe.contains(&nth);
+        }
+        let ops = &self.ledger.ops;
+        (0..ops.len()).filter(|other| self.may_be_latest(*other, nth)).any(|other| match (&ops[other].change, value) {
+            // When a value expires, those that it has beaten end too.
+            _ if other != nth && self.has_expired(other) => true,
+            (Change::Put(put), Value::Bytes(bytes)) => put == bytes,
+            (Change::Unset, Value::Absent) => true,
+            _ => false,
+        })
+    }
+
+    /// Returns whether the operation `one` may win against the write `other` under the rule *latest*.
+    fn may_be_latest(&self, one: usize, other: usize) -> bool {
+        let ops = &self.ledger.ops;
+        let followed =
+            ops[..=one].iter().map(|op| op.wall_ms).filter(|ms| *ms <= ops[one].wall_ms + CLOCK_AHEAD_MAX_MS);
+        !ops[other].saw.sure.contains(&one) && followed.max() >= Some(ops[other].wall_ms)
+    }
+}

@@ -1,0 +1,39 @@
+//! Plays the writes of shared keys that the oracle can tell apart.
+
+use super::{Player, ProcessState};
+use crate::node::{SharedOp, SharedWrite};
+use crate::sim::swarm::act::SharedDeed;
+use crate::sim::swarm::script::time;
+use crate::sim::swarm::share::Share;
+
+impl Player<'_> {
+    pub(super) fn share(&mut self, number: u32, share: &Share) -> Option<()> {
+        let host = self.host_if(number, &[ProcessState::Up])?;
+        let ((verb, argument), key) = (self.arguments.next(share)?, share.key_name());
+        let padding = share.padding(&self.plan.limits);
+        let text = format!("{argument}{}", ".".repeat(padding));
+        let op = match share.deed {
+            SharedDeed::Set(_) => SharedOp::Set(text.as_bytes()),
+            SharedDeed::Unset => SharedOp::Unset,
+            SharedDeed::Add(_) => SharedOp::Add(argument),
+            SharedDeed::Insert(_) => SharedOp::Insert(text.as_bytes()),
+            SharedDeed::Remove(_) => SharedOp::Remove(text.as_bytes()),
+        };
+        let mut command =
+            format!("share n{number} {} {key} {} {verb} {argument}", share.class.name(), share.rule.name());
+        command.extend((padding > 0).then(|| format!(" dots {padding}")));
+        command.extend(share.ttl.map(|ttl| format!(" ttl {}", time(ttl))));
+        self.script.push_command(&command);
+        let wall_ms = self.stage.world.wall_clock_ms(host);
+        let write = SharedWrite { key: key.as_bytes(), op, rule: Some(share.rule), class: share.class, wall_ms };
+        match share.ttl {
+            Some(ttl) => self.stage.world.write_shared_with_ttl(host, &write, ttl).ok()?,
+            None => self.stage.world.write_shared(host, write).ok()?,
+        }
+        let coverage = &mut self.stage.world.observer.1;
+        let kinds =
+            [Some(share.rule.name()), Some(verb), share.ttl.map(|_| "ttl"), (padding > 1_400).then_some("long")];
+        kinds.into_iter().flatten().for_each(|kind| coverage.count("shared", kind));
+        Some(())
+    }
+}
