@@ -57,6 +57,7 @@ impl Interpreter {
         let host = self.host(rest, 0)?;
         match (verb, &rest[1..]) {
             ("install", options) => self.world().install(host, build(options)?),
+            ("retag", [value]) => self.stage().retag(host, value),
             ("hand-over", [within]) => self.world().hand_over(host, span(within)?),
             ("remove-zone", [zone]) => {
                 let refusal = self.world().remove_zone(host, zone).err();

@@ -11,6 +11,7 @@
 //! install A [loops N] [protocol VERSION] (for its next start)   keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
+//! retag A VALUE (of the tag `version`)
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
@@ -79,7 +80,9 @@ impl Interpreter {
             "link" | "zones" | "way" | "mtu" | "cable" => self.lay(verb, rest),
             "cut" | "partition" | "heal" | "hold" | "release" => self.disturb(verb, rest),
             "check" | "down-after" | "fence" | "keyfile" | "voters" => self.equip(verb, rest),
-            "install" | "drift" | "traffic" | "fill" | "hand-over" | "remove-zone" => self.operate(verb, rest),
+            "install" | "drift" | "traffic" | "fill" | "retag" | "hand-over" | "remove-zone" => {
+                self.operate(verb, rest)
+            }
             "start" => self.start(rest),
             "crash" | "restart" | "leave" | "remove" => self.tell(verb, rest),
             "join" | "move" | "advertise" | "translate" => self.readdress(verb, rest),

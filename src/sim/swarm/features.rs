@@ -30,6 +30,8 @@ pub struct Features {
     /// The number of seed nodes, if all nodes have the same list of seeds, as in the manual. With `None`, a seed node that
     /// restarts joins through many others.
     pub seeds: Option<u32>,
+    /// Whether the limits of the stores are so low that members must fold the writes of departed writers.
+    pub is_crowded: bool,
 }
 
 impl Features {
@@ -52,7 +54,7 @@ impl Features {
             Build::default().with_protocol(protocol).with_loops(loops)
         };
         let builds = (0..plan.nodes).map(draw_build).collect();
-        Self { zones, has_shortcuts: plan.seed % 4 < 2, down_after, encrypted, fence, builds, seeds: None }
+        Self { zones, has_shortcuts: plan.seed % 4 < 2, down_after, encrypted, fence, builds, ..Self::default() }
     }
 
     /// Returns the number of the zone of a node.
@@ -101,6 +103,7 @@ impl Features {
             ("protocol_1", speaks(1)),
             ("protocol_2", speaks(2)),
             ("protocol_3", speaks(3)),
+            ("crowded_stores", self.is_crowded),
             ("one_seed", self.seeds == Some(1)),
         ];
         features.iter().filter(|(_, is_on)| *is_on).for_each(|(name, _)| coverage.count("feature", name));

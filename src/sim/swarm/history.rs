@@ -20,6 +20,10 @@ use crate::time::Span;
 const SALT: u64 = 0x0068_6973_746f_7279;
 /// One in this many histories consists of scenes alone.
 const SCENES_ONLY_ONE_IN: u64 = 3;
+/// One in this many histories has scenes about shared keys, unless it tests stricter rules.
+const KEY_SCENES_ONE_IN: u32 = 2;
+/// The value of `limits.state_keys` with which a few restarts of writers fill most of a store.
+const CROWDED_KEYS: u32 = 48;
 
 /// Everything that happens to one simulated cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,14 +50,21 @@ impl History {
     /// Every third history consists of scenes, such as a rolling restart or the loss of a site, in a cluster that is
     /// otherwise healthy. There the conditions of most [promises](crate::sim::check::Promise) are met. The others are
     /// the [plan of the seed](Plan::draw) with up to two scenes among its faults. Plans that test stricter rules get no
-    /// scenes and no zones, since these rules would no longer apply.
+    /// scenes and no zones, since these rules would no longer apply. Half of the other histories also have scenes about
+    /// shared keys.
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
         let mut rng = Rng::from_seed(seed ^ SALT);
         let is_scenes_only = seed % SCENES_ONLY_ONE_IN == 0;
-        let plan = if is_scenes_only { healthy_cluster(&mut rng, seed, size) } else { Plan::draw(seed, size) };
+        let mut plan = if is_scenes_only { healthy_cluster(&mut rng, seed, size) } else { Plan::draw(seed, size) };
         let is_strict = !is_scenes_only && (plan.is_undisturbed() || plan.is_orderly());
-        let mut features = Features::draw(&mut rng, &plan, !is_strict);
+        let mut key_rng = Rng::from_seed(!seed);
+        let is_about_keys = !is_strict && key_rng.below(KEY_SCENES_ONE_IN) == 0;
+        let is_crowded = is_about_keys && key_rng.below(3) > 0;
+        if is_about_keys {
+            strain(&mut key_rng, &mut plan, is_crowded);
+        }
+        let mut features = Features { is_crowded, ..Features::draw(&mut rng, &plan, !is_strict) };
         if is_scenes_only || !is_strict && rng.below(4) == 0 {
             features.seeds = Some(one_of(&mut rng, &[1, 2]));
         }
@@ -63,13 +74,19 @@ impl History {
         } else if !is_strict {
             scenes.draw_among(plan.acts.last().map_or(Span::ZERO, |last| last.at));
         }
+        if is_about_keys {
+            scenes.draw_about_keys(scenes.end());
+        }
         let (steps, buried) = scenes.finish();
         let mut history = Self { features, ..plan.into() };
         if !is_strict {
-            history.describe_writes(&mut Rng::from_seed(!seed));
+            history.describe_writes(&mut key_rng);
         }
         history.setting.buried.extend(buried);
         history.steps.extend(steps);
+        if history.setting.limits.state_keys == CROWDED_KEYS {
+            history.leave_room_for_shared_keys();
+        }
         history.steps.sort_by_key(|(at, _)| *at);
         history
     }
@@ -79,6 +96,17 @@ impl History {
         for (_, step) in &mut self.steps {
             if let Step::Act(Act::WriteShared(host, class, rule, key, deed)) = *step {
                 *step = Step::Share(host, Share::draw(rng, class, (rule, key), deed));
+            }
+        }
+    }
+
+    /// Shortens the series of other keys, which would fill a small store for good.
+    fn leave_room_for_shared_keys(&mut self) {
+        for (_, step) in &mut self.steps {
+            if let Step::Act(Act::Write(.., count)) = step {
+                *count = 1;
+            } else if let Step::Fill(_, count) = step {
+                *count = 1;
             }
         }
     }
@@ -106,6 +134,20 @@ impl History {
     fn is_only_a_plan(&self) -> bool {
         let is_harmless = |(_, step): &(Span, Step)| matches!(step, Step::Act(_) | Step::Traffic(..));
         self.features.zones.is_empty() && self.features.seeds.is_none() && self.steps.iter().all(is_harmless)
+    }
+}
+
+/// Usually shortens the retentions of a plan so that a partition can outlast them. If `is_crowded` is set, it also lowers
+/// a limit, so that members must fold the writes of departed writers.
+fn strain(rng: &mut Rng, plan: &mut Plan, is_crowded: bool) {
+    if rng.below(4) > 0 {
+        plan.config.down_retention = Duration::from_secs(one_of(rng, &[15, 30])).max(plan.config.pause_to_forgive * 5);
+        plan.config.tombstone_retention = Duration::from_secs(10);
+    }
+    if is_crowded {
+        let (keys, owners) = (plan.limits.state_keys, plan.limits.state_owners);
+        let choices = [(CROWDED_KEYS, owners), (keys, 4), (keys, 8)];
+        (plan.limits.state_keys, plan.limits.state_owners) = one_of(rng, &choices);
     }
 }
 

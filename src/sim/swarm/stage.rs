@@ -95,6 +95,16 @@ impl Stage {
         accepted
     }
 
+    /// Gives a node the tag `version` with this value, beside those with which its host starts it.
+    ///
+    /// # Panics
+    /// If the process is down, or the value is too long for a tag.
+    pub fn retag(&mut self, host: HostId, value: &str) {
+        let configured = self.world.hosts[host.index()].spec.tags.clone();
+        let tags = configured.iter().map(|(key, value)| (key.as_str(), value.as_str())).chain([("version", value)]);
+        self.world.set_tags(host, &tags.collect::<Vec<_>>()).expect("there is room for the tag");
+    }
+
     /// Declares other voters at all hosts, for their present processes and for later ones.
     ///
     /// # Panics

@@ -58,6 +58,12 @@ pub enum Step {
     ReuseAddress(u32),
     /// From now on the monotonic clock of the host gains this many microseconds per second.
     Drift(u32, i32),
+    /// The node gets a tag with this value.
+    Retag(u32, u8),
+    /// A new node with this number founds a cluster of its own.
+    Found(u32),
+    /// The node, which has founded a cluster of its own, gets the seeds of the others.
+    Meet(u32),
 }
 
 impl Step {
@@ -79,6 +85,9 @@ impl Step {
         "remove_keys",
         "reuse_address",
         "drift",
+        "retag",
+        "found",
+        "meet",
     ];
 
     /// Returns the name of this kind of step.
@@ -102,6 +111,9 @@ impl Step {
             Self::RemoveKeys(_) => "remove_keys",
             Self::ReuseAddress(_) => "reuse_address",
             Self::Drift(..) => "drift",
+            Self::Retag(..) => "retag",
+            Self::Found(_) => "found",
+            Self::Meet(_) => "meet",
         }
     }
 }

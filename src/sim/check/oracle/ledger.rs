@@ -143,6 +143,26 @@ impl Ledger {
         }
     }
 
+    /// Returns whether `op` overwrites or removes a write that it may have seen.
+    pub fn removes(&self, op: &Op, write: usize) -> bool {
+        op.saw.maybe.contains(&write)
+            && match &op.change {
+                Change::Unset => true,
+                Change::Put(_) => self.rule.is_some_and(MergeRule::replaces),
+                Change::Remove(element) => matches!(&self.ops[write].change, Change::Put(put) if put == element),
+                Change::Add(_) => false,
+            }
+    }
+
+    /// Adds an acknowledged operation, and notes it in the knowledge of the process that has made it.
+    pub fn add(&mut self, op: Op, knowledge: &mut Knowledge) {
+        knowledge.gone.extend(op.knew.iter().filter(|write| self.removes(&op, **write)));
+        if matches!(op.change, Change::Put(_) | Change::Add(_)) {
+            knowledge.held.insert(self.ops.len());
+        }
+        self.ops.push(op);
+    }
+
     /// Returns the operations that have written this value or element.
     pub fn writers_of<'a>(&'a self, part: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
         (0..self.ops.len()).filter(move |nth| matches!(&self.ops[*nth].change, Change::Put(bytes) if bytes == part))

@@ -20,7 +20,7 @@ use crate::node::{Node, SharedOp, SharedWrite};
 use crate::sim::HostId;
 use crate::time::{Instant, Span};
 use accidents::Accidents;
-use ledger::{Change, Knowledge, Ledger, Op, Reading};
+use ledger::{Knowledge, Ledger, Op, Reading};
 use shown::Shown;
 use verdict::Verdict;
 
@@ -131,10 +131,7 @@ impl Oracle {
         key.has_several_rules |= rule.is_some_and(|rule| *key.ledger.rule.get_or_insert(rule) != rule);
         key.has_met_older |= self.older.values().any(|runs| *runs)
             || node.members().any(|member| member.state.is_up() && self.older.contains_key(&member.boot));
-        if matches!(op.change, Change::Put(_) | Change::Add(_)) {
-            process.replica.entry(name.clone()).or_default().held.insert(key.ledger.ops.len());
-        }
-        key.ledger.ops.push(op);
+        key.ledger.add(op, process.replica.entry(name.clone()).or_default());
         self.accidents.note_room(node);
         key.read(&name, node, &mut process.replica).err()
     }

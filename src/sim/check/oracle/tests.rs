@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::ledger::Change;
 use super::*;
 use crate::sim::inserted::Inserted;
 

@@ -76,13 +76,7 @@ impl Verdict<'_> {
 
     /// Returns whether an operation that may have seen a write has overwritten or removed it.
     fn was_seen_and_removed(&self, nth: usize) -> bool {
-        let removes = |op: &Op| match &op.change {
-            Change::Unset => true,
-            Change::Put(_) => self.ledger.rule.is_some_and(MergeRule::replaces),
-            Change::Remove(element) => matches!(&self.ledger.ops[nth].change, Change::Put(put) if put == element),
-            Change::Add(_) => false,
-        };
-        self.ledger.ops.iter().any(|op| op.saw.maybe.contains(&nth) && removes(op))
+        self.ledger.ops.iter().any(|op| self.ledger.removes(op, nth))
     }
 
     /// Returns whether a write belongs to an account that an unset has missed. An unset removes all that a process has

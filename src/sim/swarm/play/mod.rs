@@ -131,6 +131,8 @@ struct Player<'a> {
     declared_voters: u32,
     /// The numbers of the hosts that were voters, and must never run again.
     retired: BTreeSet<u32>,
+    /// The numbers of the hosts that have founded clusters of their own, and know no seeds yet.
+    apart: BTreeSet<u32>,
     /// The running hosts of another cluster.
     foreign: Vec<HostId>,
     /// The number of hosts of other clusters so far.
@@ -175,6 +177,7 @@ impl<'a> Player<'a> {
             voters: (0..features.fence.map_or(0, |(count, _)| count)).collect(),
             declared_voters: features.fence.map_or(0, |(count, _)| count),
             retired: BTreeSet::new(),
+            apart: BTreeSet::new(),
             foreign: Vec::new(),
             foreign_started: 0,
             script,
@@ -302,6 +305,9 @@ impl<'a> Player<'a> {
     /// Returns the numbers of the nodes through which a host joins: usually the seed nodes. A seed node that restarts
     /// joins through up to 16 other nodes.
     fn seeds(&self, number: u32) -> Vec<u32> {
+        if self.apart.contains(&number) {
+            return Vec::new();
+        }
         let first = self.hosts.is_empty();
         let others = |numbers: Vec<u32>| numbers.into_iter().filter(|n| *n != number).collect::<Vec<_>>();
         let is_restart = self.hosts.contains_key(&number);
@@ -311,7 +317,11 @@ impl<'a> Player<'a> {
         let is_reused = |host: &PlannedHost| {
             self.foreign.iter().any(|other| self.stage.world.addr(*other) == self.stage.world.addr(host.id))
         };
-        let known = self.hosts.iter().filter(|(_, host)| !is_reused(host)).map(|(number, _)| *number);
+        let known = self
+            .hosts
+            .iter()
+            .filter(|(number, host)| !is_reused(host) && !self.apart.contains(number))
+            .map(|(number, _)| *number);
         match (first, is_restart, self.plan.cold) {
             (_, true, _) if number < SEEDS => others(known.take(16).collect()),
             (_, _, true) | (_, true, _) => others((0..SEEDS.min(self.plan.nodes)).collect()),
@@ -363,6 +373,9 @@ impl<'a> Player<'a> {
             Step::RemoveKeys(by) => self.remove_keys(by),
             Step::ReuseAddress(number) => self.reuse_address(number),
             Step::Drift(number, gains_ppm) => self.set_clock_rate(number, gains_ppm),
+            Step::Retag(number, value) => self.retag(number, value),
+            Step::Found(number) => self.found(number),
+            Step::Meet(number) => self.meet(number),
         }
     }
 
@@ -413,6 +426,7 @@ impl<'a> Player<'a> {
         }
         for number in self.hosts.keys().copied().collect::<Vec<_>>() {
             self.resume(number);
+            self.meet(number);
             if !self.plan.buried.contains(&number) {
                 self.restart(number, None);
             }

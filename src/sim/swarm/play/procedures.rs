@@ -1,6 +1,7 @@
-//! Plays the procedures of `docs/operations.md` as an operator would: rolling restarts, and changes of the voters.
+//! Plays the procedures of `docs/operations.md` as an operator would: rolling restarts, changes of tags and
+//! voters, and the merging of clusters.
 
-use super::{PlannedHost, Player, ProcessState};
+use super::{PlannedHost, Player, ProcessState, names};
 use crate::node::{Handover, Node, Phase};
 use crate::sim::check::CheckedWorld;
 use crate::sim::swarm::script::{build_options, time};
@@ -71,6 +72,31 @@ impl Player<'_> {
         }
         self.restart(number, None)?;
         self.await_start(number);
+        Some(())
+    }
+
+    pub(super) fn retag(&mut self, number: u32, value: u8) -> Option<()> {
+        self.stage.retag(self.host_if(number, &[ProcessState::Up])?, &value.to_string());
+        self.script.push_command(&format!("retag n{number} {value}"));
+        Some(())
+    }
+
+    pub(super) fn found(&mut self, number: u32) -> Option<()> {
+        self.apart.insert(number);
+        self.start(number, number);
+        Some(())
+    }
+
+    pub(super) fn meet(&mut self, number: u32) -> Option<()> {
+        let host = self.host_if(number, &[ProcessState::Up, ProcessState::Down])?;
+        self.apart.remove(&number).then_some(())?;
+        // A process that is down gets the seeds with its next start.
+        self.host_if(number, &[ProcessState::Up])?;
+        let seeds = self.seeds(number);
+        self.used_as_seeds.extend(&seeds);
+        let addrs = self.addresses(&seeds);
+        self.stage.world.join(host, &addrs);
+        self.script.push_command(&format!("join n{number} {}", names(&seeds)));
         Some(())
     }
 

@@ -1,6 +1,8 @@
 //! Draws scenes: short series of steps that belong together, such as a rolling restart, or the loss of a site and its
 //! removal. Single random steps would hardly ever form such a series.
 
+mod keys;
+
 use std::collections::BTreeSet;
 
 use super::act::Act;
@@ -9,6 +11,7 @@ use super::plan::{Plan, SEEDS, one_of};
 use super::stage::Load;
 use super::step::{Step, Ways};
 use crate::class::Class;
+use crate::merge_rule::MergeRule;
 use crate::rng::Rng;
 use crate::sim::Death;
 use crate::time::Span;
@@ -40,14 +43,27 @@ pub(super) struct Scenes<'a> {
     next_host: u32,
     /// The hosts that stay down.
     buried: BTreeSet<u32>,
+    /// The shared keys that scenes write, by their rules and numbers.
+    shared_keys: Vec<(MergeRule, u8)>,
 }
 
 impl<'a> Scenes<'a> {
     pub fn new(rng: Rng, plan: &'a Plan, features: &'a Features) -> Self {
         let (members, voters) =
             ((0..plan.nodes).collect(), (0..features.fence.map_or(0, |(count, _)| count)).collect());
-        let (steps, buried) = (Vec::new(), BTreeSet::new());
-        Self { rng, plan, features, at: Span::ZERO, steps, members, voters, next_host: plan.hosts(), buried }
+        let (steps, buried, shared_keys) = (Vec::new(), BTreeSet::new(), Vec::new());
+        Self {
+            rng,
+            plan,
+            features,
+            at: Span::ZERO,
+            steps,
+            members,
+            voters,
+            next_host: plan.hosts(),
+            buried,
+            shared_keys,
+        }
     }
 
     /// Draws up to `most` scenes. Most of them begin when the cluster is calm again, the others during the one before.
@@ -74,10 +90,15 @@ impl<'a> Scenes<'a> {
         }
     }
 
+    /// Returns the time of the last step so far.
+    pub fn end(&self) -> Span {
+        let ends = self.steps.iter().map(|(at, _)| *at).chain(self.plan.acts.iter().map(|timed| timed.at));
+        ends.max().unwrap_or(Span::ZERO)
+    }
+
     /// Adds background traffic. Returns all steps, and the hosts that stay down.
     pub fn finish(mut self) -> (Vec<(Span, Step)>, BTreeSet<u32>) {
-        let ends = self.steps.iter().map(|(at, _)| *at).chain(self.plan.acts.iter().map(|timed| timed.at));
-        let end = ends.max().unwrap_or(Span::ZERO);
+        let end = self.end();
         for _ in 0..self.one_of(&[0, 0, 1, 1, 2]) {
             let every = Span::millis(self.one_of(&[20, 200, 700, 1_000, 5_000]));
             self.at = self.part_of(end);
@@ -102,8 +123,12 @@ impl<'a> Scenes<'a> {
             (5 * u32::from(has_voters), Self::change_voters),
             (5 * u32::from(has_voters), Self::drifting_clocks),
         ];
+        self.one_of_weighted(&scenes)(self);
+    }
+
+    fn one_of_weighted(&mut self, scenes: &[Weighted<Self>]) -> fn(&mut Self) {
         let weighted: Vec<_> = scenes.iter().flat_map(|(weight, scene)| (0..*weight).map(move |_| *scene)).collect();
-        self.one_of(&weighted)(self);
+        self.one_of(&weighted)
     }
 
     /// Writes keys, and restarts all nodes one after the other, sometimes at once and sometimes under loss.

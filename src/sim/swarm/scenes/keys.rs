@@ -1,0 +1,171 @@
+//! Draws scenes that put shared keys at risk: writers that come and go, long partitions, and accidents of operators.
+
+use super::{CALM_INTERVALS, Scenes, Weighted};
+use crate::class::Class;
+use crate::merge_rule::MergeRule;
+use crate::sim::Death;
+use crate::sim::swarm::act::{Act, Deed, SharedDeed};
+use crate::sim::swarm::plan::SEEDS;
+use crate::sim::swarm::share::Share;
+use crate::sim::swarm::step::Step;
+use crate::time::Span;
+
+/// The longest retention that a scene waits for.
+const RETENTION_MAX: Span = Span::secs(60);
+/// A step of the wall clock after which it shows 0.
+const BACK_TO_1970_S: i64 = -2_000_000_000;
+
+impl Scenes<'_> {
+    /// Draws one to three scenes about shared keys, beginning before `end`. They concern only a few keys, so that the
+    /// writes meet.
+    pub fn draw_about_keys(&mut self, end: Span) {
+        let count = self.one_of(&[1, 2, 4]);
+        let drawn = (0..count).map(|_| (self.one_of(MergeRule::ALL), self.rng.below(2) as u8));
+        self.shared_keys = drawn.chain([(MergeRule::Counter, 0)]).collect();
+        self.at = self.part_of(end);
+        self.wait(CALM_INTERVALS / 2);
+        self.write_among(&self.members.clone(), 3);
+        let scenes: [Weighted<Self>; 6] = [
+            (3, Self::writers_come_and_go),
+            (5, Self::two_sides),
+            (1, Self::one_name_on_two_sides),
+            (1, Self::founded_apart),
+            (1, Self::wrong_clock),
+            (1, Self::first_seed_writes_at_once),
+        ];
+        for _ in 0..=self.rng.below(3) {
+            self.one_of_weighted(&scenes)(self);
+            self.write_among(&self.members.clone(), 2);
+        }
+    }
+
+    fn writers_come_and_go(&mut self) {
+        self.replace_writers(&self.members.clone());
+    }
+
+    /// Partitions the cluster, for a short time or beyond all retentions. Writers come and go on both sides.
+    fn two_sides(&mut self) {
+        // Each side usually has a seed node, so that processes can join there.
+        let (random, one) = (self.rng.next_u64(), self.member());
+        let side = self.one_of(&[random, random & !3 | 1, random & !3 | 2, 1 << (one % 64)]);
+        let sides: (Vec<u32>, Vec<u32>) = self.members.iter().partition(|host| side >> (*host % 64) & 1 == 1);
+        self.add(Act::Partition(side));
+        self.write_among(&self.members.clone(), 3);
+        self.stay_away();
+        let began = self.at;
+        let ends = [sides.0, sides.1].map(|side| {
+            self.at = began;
+            if !side.is_empty() && self.rng.below(4) > 0 {
+                self.replace_writers(&side);
+                self.write_among(&side, 2);
+            }
+            self.at
+        });
+        self.at = ends[0].max(ends[1]);
+        self.pause_briefly();
+        self.add(Act::Heal);
+    }
+
+    fn one_name_on_two_sides(&mut self) {
+        let of = self.member();
+        let Some(new) = (of >= SEEDS).then(|| self.new_host()).flatten() else { return };
+        self.add(Act::Partition(1 << (of % 64) | 2));
+        self.stay_away();
+        self.add(Act::Namesake(new, of));
+        self.wait(4);
+        self.write_among(&[new, of], 4);
+        self.writers_come_and_go();
+        self.add(Act::Heal);
+    }
+
+    /// Lets a new node found a cluster of its own, which meets the other one later.
+    fn founded_apart(&mut self) {
+        let Some(new) = self.new_host() else { return };
+        self.add(Step::Found(new));
+        self.write_among(&[new], 4);
+        let others: Vec<u32> = self.members.iter().copied().filter(|host| *host != new).collect();
+        self.replace_writers(&others);
+        self.write_among(&[new], 2);
+        self.add(Step::Meet(new));
+    }
+
+    fn wrong_clock(&mut self) {
+        let (host, by_s) = (self.member(), self.one_of(&[BACK_TO_1970_S, -3_600, -20, 20, 3_600, 315_360_000]));
+        self.add(Act::WallClock(host, by_s));
+        self.write_among(&[host], 2);
+        self.writers_come_and_go();
+        self.restart_and_write(host);
+    }
+
+    fn first_seed_writes_at_once(&mut self) {
+        self.add(Act::Crash(0, Death::Refusing));
+        self.add(Act::Restart(0, None));
+        for pause_ms in [0, 10, 500, 2_000] {
+            self.at = self.at + Span::millis(pause_ms);
+            self.write(0);
+        }
+    }
+
+    /// Lets some of these hosts write, and replaces their processes, again and again.
+    fn replace_writers(&mut self, hosts: &[u32]) {
+        let rounds = if self.features.is_crowded { self.one_of(&[4, 8, 12]) } else { self.one_of(&[1, 2, 4]) };
+        for _ in 0..rounds {
+            let host = self.one_of(hosts);
+            self.write_among(&[host], 2);
+            self.restart_and_write(host);
+        }
+    }
+
+    /// Ends a process in some way, or only its generation. Its successor writes as soon as it may have joined.
+    fn restart_and_write(&mut self, host: u32) {
+        let (tag, death) = (self.rng.next_u64() as u8, self.one_of(&[Death::Silent, Death::Refusing]));
+        let end = self.one_of(&[Act::Crash(host, death), Act::Crash(host, death), Act::Leave(host)]);
+        match self.rng.below(8) {
+            0 => self.add(Step::Retag(host, tag)),
+            1 => self.add(Step::Roll(host, false)),
+            _ => {
+                self.add(end);
+                self.pause_briefly();
+                self.add(Act::Restart(host, None));
+            }
+        }
+        let pause = self.one_of(&[100, 1_000, 2_000]);
+        self.at = self.at + Span::from(self.plan.config.probe_interval).permille(pause);
+        self.write(host);
+    }
+
+    /// Lets time pass until an absent member is dead, or until it and all removals may be forgotten.
+    fn stay_away(&mut self) {
+        let longest = self.plan.config.down_retention.max(self.plan.config.tombstone_retention);
+        let beyond = self.one_of(&[Span::ZERO, Span::from(longest).min(RETENTION_MAX)]);
+        self.at = self.at + beyond;
+        self.wait(CALM_INTERVALS);
+    }
+
+    /// Lets up to `most` random ones of these hosts write, with short pauses or none.
+    fn write_among(&mut self, hosts: &[u32], most: u32) {
+        for _ in 0..=self.rng.below(most) {
+            let host = self.one_of(hosts);
+            self.write(host);
+            self.pause_briefly();
+        }
+    }
+
+    /// Lets a host write one of the shared keys, or now and then a durable key of its own.
+    fn write(&mut self, host: u32) {
+        let (class, (rule, key)) = (self.one_of(Class::ALL), self.one_of(&self.shared_keys.clone()));
+        if self.rng.below(12) == 0 {
+            let value = self.rng.next_u64() as u16;
+            let deed = self.one_of(&[Deed::Durable(value), Deed::Durable(value), Deed::Remove]);
+            return self.add(Act::Write(host, class, deed, 0, 1));
+        }
+        let deed = SharedDeed::draw(&mut self.rng, rule);
+        let share = Share::draw(&mut self.rng, class, (rule, key), deed);
+        self.add(Step::Share(host, share));
+    }
+
+    fn pause_briefly(&mut self) {
+        let pause = self.one_of(&[0, 2, 50, 300, 1_000, 3_000]);
+        self.at = self.at + Span::from(self.plan.config.probe_interval).permille(pause);
+    }
+}
