@@ -81,6 +81,7 @@
 //! - `membership`, `rumor`, `state`, `aggregate`: the data structures and rules of these components, one mechanism in
 //!   each file.
 //! - [`net`]: sockets, threads and the event loop.
+//! - [`folder`]: the files in which a node survives a restart.
 //! - `plan`: predicts what a configuration costs and how fast it is.
 //!
 //! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. `docs/wire.md` specifies the
@@ -101,6 +102,7 @@ mod config;
 mod error;
 mod event;
 mod excerpt;
+pub mod folder;
 mod hint;
 #[cfg(feature = "serde")]
 mod human_duration;
@@ -144,8 +146,9 @@ pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
 pub use membership::{Capacity, JoinRefusal, TagKey, Tags, TagsError, ZoneTraffic};
 pub use merge_rule::MergeRule;
 pub use node::{
-    Coverage, Estimate, Handover, Identity, Input, MemberView, Node, Phase, Publication, SharedContribution, SharedOp,
-    SharedValue, SharedWrite, StateView, Transmit, Write, ZoneView, extensions,
+    Coverage, Estimate, Handover, Identity, Inability, Input, MemberView, Node, Phase, Publication, RestoreError,
+    SharedContribution, SharedOp, SharedValue, SharedWrite, SnapshotPart, SnapshotStatus, StateView, Transmit, Write,
+    ZoneView, extensions,
 };
 pub use notice::Notice;
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};

@@ -180,6 +180,25 @@ pub enum Notice {
         /// The name of the zone.
         zone: Name,
     },
+    /// This node cannot store its state, for instance because the disk is full or read-only. It goes on working, and
+    /// tries again. After a restart it would have the last state that was stored.
+    StoreFailed {
+        /// The error code of the operating system, if there is one.
+        os_error: Option<i32>,
+        /// The number of attempts in succession that have failed.
+        failures: u32,
+    },
+    /// This node has stored its state again, after [`Notice::StoreFailed`].
+    StoreRecovered {
+        /// The number of attempts in succession that had failed.
+        failures: u32,
+    },
+    /// One of the two files of the data folder is damaged, and this node has started from the other one, which may be
+    /// older. The damaged file is kept, with `.damaged` after its name. This notice is not repeated.
+    FileDamaged {
+        /// The name of the file in the folder.
+        file: &'static str,
+    },
 }
 
 impl Notice {
@@ -217,6 +236,9 @@ impl Notice {
             Self::KeyAdopted { .. } => "key_adopted",
             Self::UnsafeBootId { .. } => "unsafe_boot_id",
             Self::StateIncomplete { .. } => "state_incomplete",
+            Self::StoreFailed { .. } => "store_failed",
+            Self::StoreRecovered { .. } => "store_recovered",
+            Self::FileDamaged { .. } => "file_damaged",
         }
     }
 }

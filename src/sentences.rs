@@ -57,7 +57,9 @@ impl Notice {
     #[must_use]
     pub const fn severity(&self) -> Severity {
         match self {
-            Self::TagsChanged | Self::Fence { valid: true } | Self::Released(_) => Severity::Info,
+            Self::TagsChanged | Self::Fence { valid: true } | Self::Released(_) | Self::StoreRecovered { .. } => {
+                Severity::Info
+            }
             Self::UnsafeBootId { .. } => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
@@ -75,6 +77,8 @@ impl Notice {
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
             | Self::StateIncomplete { .. }
+            | Self::StoreFailed { .. }
+            | Self::FileDamaged { .. }
             | Self::Fence { valid: false } => Severity::Warn,
         }
     }
@@ -266,6 +270,28 @@ impl fmt::Display for Notice {
                 "ready after {} s, although no member has confirmed that this node holds all keys; check its limits and \
                  the network before another member is stopped",
                 waited.as_millis() / 1_000
+            ),
+            Self::StoreFailed { os_error, .. } => {
+                f.write_str("the state cannot be stored in the data folder")?;
+                if let Some(code) = os_error {
+                    match std::io::Error::from_raw_os_error(*code).kind() {
+                        kind @ (std::io::ErrorKind::StorageFull
+                        | std::io::ErrorKind::QuotaExceeded
+                        | std::io::ErrorKind::FileTooLarge
+                        | std::io::ErrorKind::ReadOnlyFilesystem
+                        | std::io::ErrorKind::PermissionDenied) => write!(f, ": {kind} (os error {code})")?,
+                        _ => write!(f, " (os error {code})")?,
+                    }
+                }
+                f.write_str("; this node goes on, and tries again; check that the disk is not full or read-only")
+            }
+            Self::StoreRecovered { failures } => {
+                write!(f, "the state is stored in the data folder again; attempts that had failed: {failures}")
+            }
+            Self::FileDamaged { file } => write!(
+                f,
+                "the file {file} of the data folder is damaged, and is kept as {file}.damaged; this node has started from \
+                 the other file, and gets newer keys from the members; check the disk"
             ),
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(
                 f,

@@ -81,6 +81,12 @@ impl ForgottenMembers {
         self.entries.iter().flatten().find(|e| e.id == id)
     }
 
+    /// Returns the first record from an index on, with its index.
+    #[must_use]
+    pub fn first_from(&self, first: usize) -> Option<(usize, ForgottenMember)> {
+        (first..self.entries.len()).find_map(|at| Some((at, self.entries[at]?)))
+    }
+
     /// Returns the record of the forgotten member to which this node should send a hello next. All records take turns.
     pub fn next(&mut self) -> Option<ForgottenMember> {
         if self.len == 0 {

@@ -28,6 +28,8 @@ pub enum TargetKind {
     Namesake,
     /// A member that is dead or was removed from the member table had the address. It may have come back.
     Lost,
+    /// The snapshot from which this node was restored has a member at the address.
+    Recalled,
 }
 
 /// Whether hellos to an address reach this node itself, as far as is known.
@@ -155,7 +157,7 @@ impl JoinTargets {
     /// Returns the index of the entry, or `None` if there is no room.
     ///
     /// If the list is full, a new seed replaces one entry that is not a seed. A new address of another kind only
-    /// replaces that of a dead or forgotten member ([`TargetKind::Lost`]).
+    /// replaces that of a dead or forgotten member ([`TargetKind::Lost`]), or one from a snapshot.
     pub fn add(&mut self, addr: SocketAddr, kind: TargetKind) -> Option<usize> {
         let index = match self.index_of(addr) {
             Some(index) => index,
@@ -164,9 +166,10 @@ impl JoinTargets {
                 let replaceable = |target: &Option<JoinTarget>| {
                     target.is_some_and(|target| match kind {
                         TargetKind::Seed => target.kind != TargetKind::Seed,
-                        TargetKind::Joiner | TargetKind::Greeter | TargetKind::Namesake | TargetKind::Lost => {
-                            target.kind == TargetKind::Lost
+                        TargetKind::Joiner | TargetKind::Greeter | TargetKind::Namesake => {
+                            matches!(target.kind, TargetKind::Lost | TargetKind::Recalled)
                         }
+                        TargetKind::Lost | TargetKind::Recalled => target.kind == TargetKind::Lost,
                     })
                 };
                 let index = free.or_else(|| self.targets.iter().position(replaceable))?;

@@ -63,6 +63,9 @@ impl Node {
     fn report_all_changes(&mut self) {
         let now = self.cx.now;
         let noted = self.members.changes.0.len();
+        if let Some(snapshots) = &mut self.snapshots {
+            snapshots.changes += 1;
+        }
         for at in 0..noted {
             let change = self.members.changes.0[at];
             if let Some(fences) = &mut self.fences {

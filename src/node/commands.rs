@@ -113,6 +113,16 @@ impl Node {
         self.handle_input(now, Input::Survey { owner, life, version })
     }
 
+    /// Like [`Node::survey`], but a member counts only when it has the write on disk, see [`Node::keep_snapshots`].
+    /// Members that hold the write store it at once. [`Node::unable_to_store`] returns those that cannot.
+    ///
+    /// # Errors
+    /// If this node is no member.
+    pub fn survey_stored(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
+        self.cx.now = now;
+        self.states.on_survey_command(&mut self.cx, &self.members, write, true)
+    }
+
     /// Ends the survey: this node no longer asks the members that have not answered.
     pub fn end_survey(&mut self, now: Instant) {
         self.accept(now, Input::EndSurvey);

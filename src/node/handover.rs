@@ -38,6 +38,8 @@ pub(super) struct Handing {
     heard_at: Instant,
     /// The instances that have confirmed that they hold the state.
     holders: ArrayVec<BootId, HOLDERS_MAX>,
+    /// The number of writes that this node had made when the handover began.
+    written: u64,
 }
 
 /// The answers of the addresses that were greeted.
@@ -71,8 +73,8 @@ impl Node {
         let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
         let has_keys = self.cx.phase == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
         let status = if has_keys { Handover::Running } else { Handover::Done };
-        let holders = ArrayVec::new();
-        self.handing = Some(Handing { status, began_at: now, until: now + within, heard_at: now, holders });
+        let (holders, written) = (ArrayVec::new(), self.cx.counters.state_written);
+        self.handing = Some(Handing { status, began_at: now, until: now + within, heard_at: now, holders, written });
         if has_keys {
             self.states.end_peer_check();
             self.members.greet_all(&mut self.cx);
@@ -87,6 +89,13 @@ impl Node {
         // A node that has left runs no timers that could end the handover.
         let is_cut_short = handing.status == Handover::Running && self.cx.phase == Phase::Left;
         Some(if is_cut_short { Handover::Failed } else { handing.status })
+    }
+
+    /// Whether another member has confirmed that it holds the state, and this node has written nothing since.
+    pub(super) fn has_handed_over(&self) -> bool {
+        let is_current =
+            |handing: &Handing| !handing.holders.is_empty() && handing.written == self.cx.counters.state_written;
+        self.handover() == Some(Handover::Done) && self.handing.as_ref().is_some_and(is_current)
     }
 
     /// Makes a handover take its next step at once, because a member has answered a hello.

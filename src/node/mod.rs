@@ -13,6 +13,7 @@
 //! Starting and stopping:
 //! - `readiness`: decides when a new member holds the state of its cluster.
 //! - `handover`: makes sure that others hold the state before this node stops.
+//! - `snapshot`: hands out the data that survives a restart, and takes it back.
 //!
 //! Receiving and sending:
 //! - `receive`: checks a datagram and passes each section to its component.
@@ -62,6 +63,7 @@ mod rumors;
 mod sealing;
 mod setting_reports;
 mod short_path;
+mod snapshot;
 mod state;
 mod timers;
 mod transmit;
@@ -77,7 +79,8 @@ pub use handover::Handover;
 pub(crate) use members::OLDER_PASSED_MAX;
 #[cfg(feature = "plan")]
 pub(crate) use members::{ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
-pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
+pub use snapshot::{RestoreError, SnapshotPart, SnapshotStatus};
+pub use state::{Coverage, Inability, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
 #[cfg(feature = "net")]
 pub(crate) use view::MemberEntry;
 pub use view::MemberView;
@@ -96,6 +99,7 @@ use crate::membership::{CookieIssuer, LOCAL_SLOT, TagsError, encode_tags, protoc
 use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::rumor::Order;
+use crate::state::Stamp;
 use crate::time::Instant;
 use crate::wire::{Claim, Profile, State};
 #[cfg(feature = "plan")]
@@ -276,6 +280,8 @@ pub struct Node {
     readiness: readiness::Readiness,
     /// The last handover, if there was one.
     handing: Option<handover::Handing>,
+    /// `None` unless [`Node::keep_snapshots`] was called.
+    snapshots: Option<Box<snapshot::Snapshots>>,
 }
 
 impl Node {
@@ -331,6 +337,7 @@ impl Node {
             fences,
             readiness: readiness::Readiness::default(),
             handing: None,
+            snapshots: None,
         };
         node.add_self(identity)?;
         node.cx.check_boot_id();
@@ -458,7 +465,7 @@ impl Node {
             Input::WriteShared(write) => self.states.on_write_shared(&mut self.cx, &self.members, &write, None),
             Input::ResetState => self.states.on_reset_command(&mut self.cx, &self.members),
             Input::Survey { owner, life, version } => {
-                self.states.on_survey_command(&mut self.cx, &self.members, owner, life, version)
+                self.states.on_survey_command(&mut self.cx, &self.members, Stamp { owner, life, version }, false)
             }
             Input::EndSurvey => {
                 self.states.on_end_survey(&mut self.cx);

@@ -70,6 +70,8 @@ impl Node {
         let now = self.cx.now;
         self.states.end_peer_check();
         let until = match self.readiness.witness {
+            // A restored node knows that its cluster had no other member, unless a node has answered since.
+            None if self.members.has_met_all_recalled() && self.readiness.seed_waits_until.is_none() => Some(now),
             None => Some(now + self.founder_wait()),
             Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && self.states.store.len() == 0),
         };
@@ -89,6 +91,13 @@ impl Node {
     pub(super) fn note_uptime_of_seed(&mut self, uptime_ms: u64) {
         let left = self.founder_wait().as_millis().saturating_sub(uptime_ms);
         self.readiness.seed_waits_until = self.readiness.seed_waits_until.max(Some(self.cx.now + Span::millis(left)));
+    }
+
+    /// Ends the wait of a restored founder, because all its former members have joined it.
+    pub(super) fn end_founder_wait(&mut self) {
+        if matches!(self.readiness.stage, Stage::Founded { .. }) {
+            self.catch_up_from(self.cx.now + self.members.settle_time());
+        }
     }
 
     fn founder_wait(&self) -> Span {

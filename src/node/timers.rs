@@ -94,14 +94,16 @@ pub(super) enum Timer {
     Greet,
     /// Take the next step towards being ready, or of handing the replicated state over before this node stops.
     StateCheck,
+    /// Send hellos to the next members that a snapshot remembers.
+    Recall,
 }
 
 /// The number of timers whose key does not depend on the limits of the node. They have the lowest keys.
-const FIXED: u32 = 25;
+const FIXED: u32 = 26;
 
 const _: () = {
     let keys = TimerKeys { probes: FIXED, relays: FIXED, suspicions: FIXED, forget: FIXED };
-    assert!(keys.key(Timer::StateCheck) + 1 == FIXED, "all other keys follow the fixed ones");
+    assert!(keys.key(Timer::Recall) + 1 == FIXED, "all other keys follow the fixed ones");
 };
 
 impl TimerKeys {
@@ -145,6 +147,7 @@ impl TimerKeys {
             Timer::Predecessor => 22,
             Timer::Greet => 23,
             Timer::StateCheck => 24,
+            Timer::Recall => 25,
             Timer::ProbeInFlight(index) => self.probes + index,
             Timer::Relay(index) => self.relays + index,
             // Suspicion records are numbered from 1 on.
@@ -181,6 +184,7 @@ impl TimerKeys {
             22 => Timer::Predecessor,
             23 => Timer::Greet,
             24 => Timer::StateCheck,
+            25 => Timer::Recall,
             key if key < self.relays => Timer::ProbeInFlight(key - self.probes),
             key if key < self.suspicions => Timer::Relay(key - self.relays),
             key => match NonZeroU16::new((key - self.suspicions + 1) as u16) {
@@ -241,6 +245,7 @@ impl Node {
             Timer::Reconnect => self.members.on_reconnect_timer(&mut self.cx),
             Timer::Greet => self.members.on_greet_timer(&mut self.cx),
             Timer::StateCheck => self.on_state_check_timer(),
+            Timer::Recall => self.on_recall_timer(),
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
             Timer::CatchUp => self.members.on_catch_up_timer(&mut self.cx),

@@ -11,6 +11,10 @@ const NOT_ANSWERED: u16 = 0;
 const HOLDS_WRITE: u16 = 1;
 const FIRST_STORED: u16 = 2;
 
+/// The two highest bits of a number are a mark, which the caller defines.
+const MARK_SHIFT: u32 = 14;
+const NUMBER: u16 = (1 << MARK_SHIFT) - 1;
+
 /// An answer, and how many members have given it.
 #[derive(Clone, Copy, Debug)]
 struct Stored {
@@ -33,7 +37,7 @@ pub struct Answers {
 const fn stored_max(members: usize) -> usize {
     let some = 64 + members / 16;
     let most = if some < members { some } else { members };
-    let numbers = (u16::MAX - FIRST_STORED) as usize;
+    let numbers = (NUMBER - FIRST_STORED) as usize;
     if most < numbers { most } else { numbers }
 }
 
@@ -109,10 +113,23 @@ impl Answers {
         Some(index)
     }
 
+    /// Adds a mark from 1 to 3 to the answer that was just stored for a slot.
+    pub fn set_mark(&mut self, slot: u32, mark: u8) {
+        if let Some(number) = self.numbers.get_mut(slot as usize) {
+            *number |= u16::from(mark) << MARK_SHIFT;
+        }
+    }
+
+    /// Returns the mark of the answer of the member at a slot, or 0 if it has none.
+    #[must_use]
+    pub fn mark(&self, slot: u32) -> u8 {
+        self.numbers.get(slot as usize).map_or(0, |number| (number >> MARK_SHIFT) as u8)
+    }
+
     /// Removes the answer of the member at a slot.
     pub fn remove(&mut self, slot: u32) {
         let Some(number) = self.numbers.get_mut(slot as usize) else { return };
-        if let Some(index) = core::mem::replace(number, NOT_ANSWERED).checked_sub(FIRST_STORED) {
+        if let Some(index) = (core::mem::replace(number, NOT_ANSWERED) & NUMBER).checked_sub(FIRST_STORED) {
             self.stored[usize::from(index)].givers -= 1;
         }
     }
@@ -121,7 +138,7 @@ impl Answers {
     /// the member holds the write, the fingerprints are 0.
     #[must_use]
     pub fn get(&self, slot: u32) -> Option<Progress> {
-        match *self.numbers.get(slot as usize)? {
+        match *self.numbers.get(slot as usize)? & NUMBER {
             NOT_ANSWERED => None,
             HOLDS_WRITE => Some(Progress { complete: self.version, ..Progress::default() }),
             number => Some(self.stored[usize::from(number - FIRST_STORED)].progress),

@@ -46,5 +46,5 @@ pub(crate) use shared::{
 pub use state_ref::StateRef;
 #[cfg(feature = "sim")]
 pub(crate) use store::PROTECTED_BITS;
-pub(crate) use store::{Full, Store};
+pub(crate) use store::{CopiedLog, Full, Store};
 pub(crate) use watch::Watches;

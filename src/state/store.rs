@@ -1,5 +1,6 @@
 //! Stores the keys and values of all members. `logs` finds and manages the logs, `order` links the entries of a log,
 //! and `sums` maintains the fingerprint over settled entries. `prefetch` loads memory into the processor's cache.
+//! `tracking` records changes for snapshots.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
@@ -13,6 +14,9 @@ mod logs;
 mod order;
 mod prefetch;
 mod sums;
+mod tracking;
+
+pub use tracking::CopiedLog;
 
 use super::born::Born;
 use super::entry::{Entry, EntryStage};
@@ -112,6 +116,8 @@ pub struct Store {
     entries_max: u32,
     /// The number of logs in each bucket, which is a range of the ids of owners.
     bucket_logs: Box<[u32]>,
+    /// The changes that snapshots need to know. `None` if the node keeps no snapshots.
+    pub tracker: Option<Box<tracking::Tracker>>,
 }
 
 /// The capacity of the store, as a multiple of the limits up to which members may write new keys. Members write without
@@ -169,6 +175,7 @@ impl Store {
             bucket_sums: boxed_slice(STATE_BUCKETS, 0),
             bucket_logs: boxed_slice(STATE_BUCKETS, 0),
             root: 0,
+            tracker: None,
         }
     }
 
@@ -208,6 +215,13 @@ impl Store {
         let others = if part < MAX_MAX_DATAGRAM { part } else { MAX_MAX_DATAGRAM };
         let own = limits.state_value as usize;
         KEY_MAX + if own > others { own } else { others }
+    }
+
+    /// Returns the maximum number of bytes that all keys and values have together.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub const fn bytes_max(limits: &Limits) -> usize {
+        bytes_max(limits)
     }
 
     /// Returns the number of entries held.
@@ -382,6 +396,7 @@ impl Store {
         });
         entries[slot as usize] = Entry::new(log, offset, draft, born);
         self.link(slot);
+        self.track_stored(slot);
         self.held_count += 1;
         self.settling_count += 1;
         debug_assert!(
@@ -438,6 +453,7 @@ impl Store {
     /// the slot, and the offset of the key and the value.
     fn retire(&mut self, slot: u32) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
+        self.track_removed(slot);
         self.unlink(slot);
         self.held_count -= 1;
         let entry = &mut self.records.entries[slot as usize];
@@ -474,6 +490,7 @@ impl Store {
         self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
         let log = entry.log();
         self.free_slot(slot);
+        self.track_loss(log);
         let mut record = self.records.logs[log as usize];
         let before = record.sum();
         (record.sum, record.ephemeral_sum) = (0, 0);

@@ -106,6 +106,11 @@ impl StateHead {
         writer.push(Kind::StatePage, &self.raw())
     }
 
+    /// Returns the fixed part of a page whose entries have hashes with this sum.
+    pub(crate) fn with_checks(&self, checks: u64) -> RawStatePage {
+        RawStatePage { checks: checks.into(), ..self.raw() }
+    }
+
     fn raw(&self) -> RawStatePage {
         RawStatePage {
             owner: self.owner.as_u64().into(),
@@ -186,8 +191,7 @@ impl StateEntry<'_> {
 
     /// Returns the bytes in front of the key, in a page with only this entry.
     pub(crate) fn page_front(&self, head: &StateHead) -> PageFront {
-        let mut raw = head.raw();
-        raw.checks = self.draft.check.into();
+        let raw = head.with_checks(self.draft.check);
         let version = RawSequence::new(self.draft.version);
         let (age, ttl) = (self.age_ms.map(U32::new), Some(self.draft.ttl_ms).filter(|ttl| *ttl > 0).map(U32::new));
         let entry = self.raw(head.base);
@@ -241,7 +245,17 @@ impl<'a> StatePage<'a> {
     /// Reads a page with a single entry, which was too long for one datagram and has arrived in pieces. Returns `None`
     /// if the page is not valid.
     pub(crate) fn of_one_entry(body: &'a [u8]) -> Option<Self> {
-        <Self as Body<'a>>::read(2, body).filter(|page| page.check())
+        Self::checked(2, body)
+    }
+
+    /// Reads a page outside of a datagram, from the count and the body of its section. Returns `None` if it is not valid.
+    pub(crate) fn checked(count: u8, body: &'a [u8]) -> Option<Self> {
+        <Self as Body<'a>>::read(count, body).filter(|page| page.check())
+    }
+
+    /// Returns the entries with their ages. The hashes are not computed: the field `check` is 0.
+    pub(crate) fn unchecked_entries(&self) -> impl Iterator<Item = StateEntry<'a>> + use<'a> {
+        self.unchecked()
     }
 
     /// Returns the head of the page: the owner and the range of versions.

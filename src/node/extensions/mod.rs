@@ -14,6 +14,7 @@ pub mod seating;
 pub mod seating_vote;
 pub mod state_fetch;
 pub mod state_piece;
+pub mod survey_of_logs;
 pub mod vote;
 pub mod vote_request;
 
@@ -131,6 +132,10 @@ extensions! {
     67 RumorStart(&'a rumor_start::RawRumorStart) sent as rumor_start::RawRumorStart = "rumor_start",
     /// The last rumors of origins that have died, left or restarted.
     68 RumorEnds(&'a [rumor_ends::RawRumorEnd]) sent as rumor_ends::NextEnds = "rumor_ends",
+    /// Asks whether the receiver holds several logs of the replicated state, or has them on disk.
+    70 SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) sent as survey_of_logs::Question = "survey_of_logs",
+    /// The answer to a survey of logs.
+    71 LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) sent as survey_of_logs::Answer = "logs_surveyed",
 }
 
 impl ExtensionKind {

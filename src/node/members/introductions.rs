@@ -26,6 +26,11 @@ impl Predecessors {
         self.0.contains(&boot)
     }
 
+    /// Returns the short boot ids of the last instances, followed by `own`.
+    pub(in crate::node) fn with(&self, own: u16) -> ArrayVec<u16, PREDECESSORS_MAX> {
+        self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()
+    }
+
     /// Notes an instance that a member holds under this node's name.
     pub(in crate::node) fn note(&mut self, cx: &Context, boot: u16) {
         if boot != cx.me.boot.short() && !self.0.contains(&boot) {

@@ -183,6 +183,7 @@ impl Members {
     pub(in crate::node) fn send_hellos_rarely(&mut self, cx: &mut Context) {
         let now = cx.now;
         self.join.note_other_joiner(None);
+        self.recall.may_found = false;
         self.join.hello_rounds = EAGER_ROUNDS + DOUBLINGS_MAX;
         cx.arm(Timer::Join, now + cx.params.hello_interval * BACKOFF_MAX);
     }
@@ -197,6 +198,9 @@ impl Members {
     /// waited for `cold_start_wait`. While any seed leads to other nodes, this node never founds a cluster alone. It
     /// founds none either if members have answered with datagrams for which it has no key, because the cluster exists
     /// then.
+    ///
+    /// A node that was restored from a snapshot holds the state of its cluster. So it also founds one alone, if no member
+    /// answers for a while.
     fn may_found(&self, cx: &Context) -> bool {
         let now = cx.now;
         let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
@@ -221,6 +225,11 @@ impl Members {
                 None if target.leads_back == LeadsBack::No => silent += 1,
                 None => translated += 1,
             }
+        }
+        if !any_member
+            && self.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait)
+        {
+            return true;
         }
         if translated > 0 && joiners == 0 && !any_member && silent == 0 {
             // The addresses of all seeds are translated, for instance by a load balancer, and lead back to this node
@@ -386,6 +395,7 @@ impl Node {
         self.members.join.step = JoinStep::HELLOS;
         self.members.join.hello_rounds = 0;
         self.cx.arm(Timer::Join, now);
+        self.members.restart_recall(&mut self.cx);
         if self.members.may_found(&self.cx) {
             self.found_cluster();
         } else {
@@ -423,7 +433,7 @@ impl Node {
         let now = self.cx.now;
         let answers_count_for = self.cx.params.hello_interval * (2 * EAGER_ROUNDS) + self.cx.params.ack_ceiling;
         self.members.join.targets.retain(|target| match target.kind {
-            TargetKind::Seed => true,
+            TargetKind::Seed | TargetKind::Recalled => true,
             TargetKind::Joiner => target.answer.is_some_and(|(_, at, _)| now.since(at) <= answers_count_for),
             // Each greeting permits one hello in return.
             TargetKind::Greeter => target.nonce == 0 && target.answer.is_none(),
@@ -476,7 +486,8 @@ impl Node {
             Phase::Joined => SeedStatus::Full,
             Phase::Idle | Phase::Leaving | Phase::Left => return Err(DropReason::NotRunning),
         };
-        if status == SeedStatus::Joining && !hello.joined {
+        // A restored node has a cluster, and does not follow any node that asks to join it.
+        if status == SeedStatus::Joining && !hello.joined && !self.members.recall.may_found {
             // The sender is joining as well, so this node may found a cluster with it.
             let answer = Some((sender.id, now, SeedStatus::Joining));
             let index = self.members.join.targets.add(sender.addr, TargetKind::Joiner);
@@ -488,7 +499,7 @@ impl Node {
                 target.nonce = 0;
             }
             self.members.note_other_joiner(&mut self.cx);
-        } else if status == SeedStatus::Joining {
+        } else if status == SeedStatus::Joining && hello.joined {
             self.members.note_greeter(&self.cx, sender.addr);
         }
         if !self.cx.admit_stranger(sender.addr) {
@@ -616,6 +627,7 @@ impl Node {
                 self.members.join.targets.get_mut(index).and_then(|target| Some((target.answer?.0, target.addr)));
             answered.into_iter().for_each(|(id, addr)| self.members.send_introduction(&mut self.cx, id, addr));
         }
+        self.members.restart_recall(&mut self.cx);
         self.begin_getting_ready();
         self.cx.emit(Event::Joined { members: self.members.up_count() });
     }

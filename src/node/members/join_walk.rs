@@ -206,6 +206,7 @@ impl Node {
             self.readiness.witness = Some(walk.peer.0);
         }
         match self.cx.phase {
+            Phase::Joining if self.states.is_restored => self.finish_joining(),
             Phase::Joining if self.members.join.cluster_has_state && self.members.roster.up_len() > 0 => {
                 self.cx.disarm(Timer::Join);
                 self.states.begin_state_walk(&mut self.cx, (walk.peer.1, walk.peer.2), walk.cookie);

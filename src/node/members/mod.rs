@@ -9,6 +9,7 @@
 //! - `pages`: sends these pages.
 //! - `unopened`: notices that the cluster exists although this node cannot open its datagrams.
 //! - `other_clusters`: ignores nodes of other clusters that answer at the addresses of lost members.
+//! - `recall`: finds the cluster again through the members that a snapshot remembers.
 //! - `name_conflicts`: decides which of two live nodes keeps a name.
 //! - `admission`: leaves again if the other members have no slot for this node.
 //! - `leave`: leaves the cluster.
@@ -62,6 +63,7 @@ mod pages;
 mod path_mtu;
 mod probes;
 mod reachability;
+mod recall;
 mod reconnect;
 mod removal;
 mod ring_watch;
@@ -81,6 +83,7 @@ pub(in crate::node) use anti_entropy::{Repair, listing_room};
 pub(crate) use further_watch::OLDER_PASSED_MAX;
 pub(in crate::node) use join_walk::SHOWS_STATE_VERSION;
 pub(in crate::node) use path_mtu::EMPTY_PART;
+pub(in crate::node) use recall::{Known, KnownCursor, Presence};
 #[cfg(feature = "plan")]
 pub(crate) use ring_watch::RANDOM_ONE_IN;
 #[cfg(feature = "plan")]
@@ -164,6 +167,8 @@ pub(in crate::node) struct Members {
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
+    /// The members of a snapshot that this node has not met since its restart.
+    recall: recall::Recall,
     /// The addresses of members that have just gone.
     pub greetings: Greetings,
     pub past_instances: PastInstances,
@@ -250,6 +255,7 @@ impl Members {
             gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
             fingerprint: Fingerprint::new(members),
             forgotten: ForgottenMembers::new(limits.book as usize),
+            recall: recall::Recall::default(),
             greetings: Greetings::default(),
             past_instances: PastInstances::default(),
             join,

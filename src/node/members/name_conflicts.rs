@@ -16,13 +16,14 @@ impl Members {
     /// Returns a hello that contains this node's own incarnation and uptime. A hello for a lost member has no
     /// incarnation, and so does not claim this node's name: a namesake at that address may belong to another cluster.
     pub(in crate::node) fn own_hello(&self, cx: &Context, nonce: u64) -> Hello {
-        let is_for_lost =
-            self.join.targets.iter().any(|target| target.nonce == nonce && target.kind == TargetKind::Lost);
+        let is_for = |kind| self.join.targets.iter().any(|target| target.nonce == nonce && target.kind == kind);
+        let is_for_recalled = is_for(TargetKind::Recalled);
+        let is_for_lost = is_for_recalled || is_for(TargetKind::Lost);
         Hello {
             nonce,
             incarnation: if is_for_lost { Incarnation::default() } else { self.table.get(LOCAL_SLOT).incarnation },
             uptime_ms: cx.uptime().as_millis(),
-            joined: cx.phase == Phase::Joined,
+            joined: cx.phase == Phase::Joined || is_for_recalled,
         }
     }
 

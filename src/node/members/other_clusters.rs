@@ -96,7 +96,9 @@ impl Members {
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.join.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
-        if knows_this_node || self.forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot) {
+        let is_known = self.forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot)
+            || self.recall.get(sender.id).is_some_and(|known| known.boot == sender.boot);
+        if knows_this_node || is_known {
             return true;
         }
         let Some(target) = self.join.targets.by_nonce(cookie.nonce).copied() else { return cx.phase == Phase::Joining };
@@ -105,7 +107,7 @@ impl Members {
             TargetKind::Joiner => target.joiner == Some(sender.boot),
             TargetKind::Greeter => cookie.held.is_some_and(|held| held.addr == Some(self.table.addr(LOCAL_SLOT))),
             TargetKind::Namesake => sender.id == cx.me.id,
-            TargetKind::Lost => self.accepts_successor(cx, sender, target.addr, cookie),
+            TargetKind::Lost | TargetKind::Recalled => self.accepts_successor(cx, sender, target.addr, cookie),
         }
     }
 
@@ -153,6 +155,7 @@ impl Members {
     fn last_seen(&self, id: NodeId) -> Option<(Incarnation, SocketAddr)> {
         let held = self.table.find(id).map(|slot| (self.table.get(slot).incarnation, self.table.addr(slot)));
         held.or_else(|| self.forgotten.get(id).map(|entry| (entry.floor, entry.addr)))
+            .or_else(|| self.recall.get(id).map(|known| (known.incarnation, known.addr)))
     }
 
     /// Whether the table has another instance at the address at which the node `id` introduces itself. The introduction

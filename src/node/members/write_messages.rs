@@ -96,6 +96,10 @@ impl Members {
             let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);
             return Some(Held { incarnation, boot, state, addr: Some(self.table.addr(slot)) });
         }
+        if let Some(known) = self.recall.get(id) {
+            let (incarnation, boot) = (known.incarnation, known.boot);
+            return Some(Held { incarnation, boot, state: State::Dead, addr: Some(known.addr) });
+        }
         let entry = self.forgotten.get(id)?;
         Some(Held { incarnation: entry.floor, boot: entry.boot, state: State::Dead, addr: None })
     }

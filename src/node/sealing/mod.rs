@@ -96,6 +96,14 @@ impl Context {
         self.sender_key()
     }
 
+    /// Makes a restored node seal with the key with which it sealed before its restart, if it still has that key.
+    pub(super) fn resume_key(&mut self, key: Option<KeyId>) {
+        let configured = self.sender_key_id();
+        if let Some(sealer) = &mut self.sealer {
+            sealer.choice.adopted = key.filter(|id| key != configured && sealer.settings.keys().get(*id).is_some());
+        }
+    }
+
     /// Whether this node accepts only sealed datagrams.
     pub(super) fn demands_seals(&self) -> bool {
         self.sealer.as_ref().is_some_and(|sealer| !sealer.settings.accepts_unsealed())

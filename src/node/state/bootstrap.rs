@@ -63,9 +63,9 @@ pub(in crate::node) struct Walk {
 
 impl States {
     /// Whether this node is copying the state of the sender. It then accepts the sender's pages, although it is not a
-    /// member yet.
+    /// member yet. The pages of a snapshot are accepted in the same way.
     pub(super) fn walks_state_with(&self, sender: Sender) -> bool {
-        self.walk.is_some_and(|walk| walk.peer.0 == sender.boot)
+        self.walk.is_some_and(|walk| walk.peer.0 == sender.boot) || self.is_restoring()
     }
 
     /// Begins to copy all entries that a member holds.
@@ -193,6 +193,10 @@ impl States {
     pub(in crate::node) fn end_first_transfer(&mut self, cx: &mut Context) {
         self.drop_state_walk(cx);
         self.joined_at = cx.now;
+        if core::mem::take(&mut self.is_restored) {
+            self.begin_catching_up(cx);
+            cx.arm(Timer::StateComparison, cx.now + cx.params.gossip_interval / 4);
+        }
     }
 
     /// Stops copying the replicated state of another member, because this node does not try to join any more.

@@ -182,7 +182,7 @@ impl States {
         if is_own {
             record.lost = true;
         } else {
-            (record.complete, record.floor) = (0, 0);
+            (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);
         }
     }
 }

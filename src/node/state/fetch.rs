@@ -61,7 +61,7 @@ pub(super) struct Fetching {
     /// The number of datagrams that the next request asks for.
     window: u8,
     /// After [`States::stop_fetching`]: the time until which received pages do not lead to requests.
-    no_room_until: Instant,
+    pub no_room_until: Instant,
     /// The value of [`Gaps::fills`] after the last datagram. It shows whether the present one has filled a gap.
     fills_seen: u32,
     /// Whether the datagram that is being read has a piece of a long page that this node still needs.

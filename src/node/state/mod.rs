@@ -40,6 +40,12 @@
 //! - `missing_ranges`: records which parts of that copy were lost on the way
 //! - `peer_check`: checks that a member holds the same state, after joining and before stopping
 //!
+//! The disk:
+//!
+//! - `snapshot_pages`: copies the store into a snapshot, and back
+//! - `kept`: knows which part of the state is on disk
+//! - `stored_surveys`: answers members that ask for it
+//!
 //! Cleaning up:
 //!
 //! - `expiry`: lets entries *settle* (includes them in the fingerprint once all members should hold them), removes
@@ -60,6 +66,7 @@ mod expiry;
 mod fetch;
 mod gaps;
 mod gossip;
+mod kept;
 mod long_entries;
 #[cfg(feature = "sim")]
 mod memory_errors;
@@ -81,18 +88,22 @@ mod serve;
 mod set_elements;
 mod shared_keys;
 mod shared_values;
+mod snapshot_pages;
 mod store_entries;
+mod stored_surveys;
 mod sync;
 mod sync_session;
 mod takeover;
 mod write;
 
 pub(super) use bootstrap::Walk;
+pub(super) use kept::Pledges;
 pub(super) use peer_check::Scope;
 pub use read::StateView;
-pub use replication::Coverage;
+pub use replication::{Coverage, Inability};
 pub use shared_keys::{SharedOp, SharedWrite};
 pub use shared_values::{SharedContribution, SharedValue};
+pub(super) use snapshot_pages::{PAGE_BYTES, PageFault};
 pub use write::Write;
 
 use missing_ranges::MissingRanges;
@@ -150,6 +161,10 @@ pub(super) struct States {
     walk: Option<Walk>,
     /// Whether this node had all state of another member when it last joined.
     pub is_copy_complete: bool,
+    /// Whether the entries come from a snapshot, so that this node fetches only the changes when it joins.
+    pub is_restored: bool,
+    /// `None` if this node keeps no snapshots.
+    kept: Option<Box<kept::Kept>>,
     /// The check whether a member holds the same state, if one is in progress.
     peer_check: Option<peer_check::PeerCheck>,
     /// The time at which this node's fingerprint last changed.
@@ -235,6 +250,8 @@ impl States {
             listed_logs: boxed_slice(listed_logs_len(limits), 0),
             walk: None,
             is_copy_complete: false,
+            is_restored: false,
+            kept: None,
             peer_check: None,
             assembly: long_entries::Assembly::new(limits, now),
             missing_ranges: MissingRanges::default(),

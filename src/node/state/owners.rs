@@ -25,7 +25,9 @@ impl States {
             return Some(log);
         }
         let recent = now - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
-        while self.store.log_count() >= cx.params.limits.state_owners && self.release_an_empty_log(recent) {}
+        // All restored logs are recent, and a search for each of them would take quadratic time.
+        let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
+        while self.store.log_count() >= owners_max && self.release_an_empty_log(recent) {}
         let added = self.store.add_log(owner, life, now);
         let log = match added {
             None if self.release_an_empty_log(now) || self.release_log_of_member(cx) => {

@@ -453,7 +453,7 @@ impl States {
     }
 
     /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
-    fn is_expired(&self, cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
+    pub(super) fn is_expired(&self, cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
         draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
             || draft.nature.removed && age >= cx.params.tombstone_retention
     }

@@ -1,18 +1,23 @@
 //! Finds out which members hold a write, with a *survey*: this node asks every member that is up. For a limited time,
 //! it repeats the question to the members that do not hold the write yet.
+//!
+//! A survey of one of this node's own writes also covers its other logs, and so all its earlier writes. A survey may
+//! ask for the disks of the members. Both need the section `survey_of_logs`, which `stored_surveys` answers.
 
 use crate::error::Refusal;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
+use crate::node::extensions::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
 use crate::node::members::Members;
 use crate::node::messages::Message;
 use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::state::States;
+use crate::node::state::kept::Ticket;
 use crate::node::timers::Timer;
 use crate::node::{Node, Phase};
-use crate::state::{Answers, EntryStage};
+use crate::state::{Answers, EntryStage, Stamp};
 use crate::time::Span;
 use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
 
@@ -22,11 +27,32 @@ const ASKED_PER_INTERVAL: usize = 256;
 /// The maximum duration of a survey in gossip intervals. After that, no member is asked any more, even if some have not
 /// answered or do not hold the write.
 const INTERVALS_MAX: u32 = 600;
+/// The protocol version from which on members answer a survey of logs.
+const LOGS_VERSION: u8 = 4;
+
+/// The marks of answers that confirm nothing, whatever their watermark is.
+const UNCONFIRMED: u8 = 1;
+const NO_FOLDER: u8 = 2;
+const DISK_FAILS: u8 = 3;
+
+/// The reason why a member cannot confirm that it has a write on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Inability {
+    /// The member has no data folder.
+    NoFolder,
+    /// The member runs a version without data folders.
+    OlderVersion,
+    /// The last attempt of the member to store its state has failed. It tries again.
+    DiskFails,
+}
 
 /// The last survey, and the answers of the members.
 #[derive(Debug)]
 pub(super) struct Survey {
     request: Option<SurveyRequest>,
+    /// The logs that the members should hold. The first one is that of the request.
+    logs: Logs,
     answers: Answers,
 }
 
@@ -38,6 +64,10 @@ struct SurveyRequest {
     life: u32,
     /// The version up to which members should hold all writes.
     version: u64,
+    /// Whether a member counts only when it has the writes on disk.
+    asks_for_disk: bool,
+    /// The snapshot with which this node itself has the writes on disk. `None` until it holds them.
+    own_ticket: Option<Ticket>,
     /// The slot of the member with which the next round of requests begins.
     next_slot: u32,
     /// The number of gossip intervals since the survey began.
@@ -58,7 +88,8 @@ pub struct Coverage {
     /// The number of members that are up and hold everything up to this version. This node is counted too, if it holds
     /// everything itself.
     pub held: u32,
-    /// The number of members that are up.
+    /// The number of members that are up. While a [restored](Node::restore) node is alone, the members that were up
+    /// before its restart count too, for 60 [`revive_interval`](crate::Config::revive_interval)s.
     pub of: u32,
     /// The number of datagrams in which this survey has asked members. Each answer is one datagram, too.
     pub asked: u64,
@@ -71,7 +102,7 @@ pub struct Coverage {
 
 impl Survey {
     pub(super) fn new(members: usize) -> Self {
-        Self { request: None, answers: Answers::new(members) }
+        Self { request: None, logs: Logs::new(), answers: Answers::new(members) }
     }
 
     pub(super) const fn memory_bytes(members: usize) -> usize {
@@ -86,9 +117,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        owner: NodeId,
-        life: u32,
-        version: u64,
+        write: Stamp,
+        asks_for_disk: bool,
     ) -> Result<(), Refusal> {
         match cx.phase {
             Phase::Joined => {}
@@ -96,11 +126,35 @@ impl States {
             Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
         }
         let nonce = cx.rng.next_u32();
+        let Stamp { owner, life, version } = write;
+        let is_asked = |log: &Stamp| (log.owner, log.life) == (owner, life);
+        let mut logs = Logs::from_iter([write]);
+        if self.own_logs(cx, members).any(|log| is_asked(&log)) {
+            let others = self.own_logs(cx, members).filter(|log| log.version > 0 && !is_asked(log));
+            logs.extend(others.take(logs.remaining_capacity()));
+        }
         let survey = &mut self.survey;
+        survey.logs = logs;
         survey.answers.begin(version);
-        survey.request = Some(SurveyRequest { nonce, owner, life, version, next_slot: 0, intervals: 0, sent: 0 });
+        survey.request = Some(SurveyRequest {
+            nonce,
+            owner,
+            life,
+            version,
+            asks_for_disk,
+            own_ticket: None,
+            next_slot: 0,
+            intervals: 0,
+            sent: 0,
+        });
         self.on_survey_timer(cx, members);
         Ok(())
+    }
+
+    /// Returns the logs into which this process has written, each with its last version.
+    pub(super) fn own_logs(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<> {
+        let life = members.table.get(LOCAL_SLOT).incarnation.life();
+        Logs::from_iter([Stamp { owner: cx.me.id, life, version: self.watermark(cx.me.id, life) }]).into_iter()
     }
 
     /// Ends the survey. The answers can still be read.
@@ -114,6 +168,9 @@ impl States {
         let now = cx.now;
         let Some(mut request) = self.survey.request.filter(|_| cx.is_member()) else { return };
         request.intervals += 1;
+        if request.asks_for_disk && request.own_ticket.is_none() && self.holds_surveyed_logs() {
+            request.own_ticket = self.request_stored_entries();
+        }
         // Members that have joined since the last time may be in new slots.
         self.survey.answers.extend_to(members.table.end() as usize);
         let end = self.survey.answers.slots() as u32;
@@ -126,7 +183,8 @@ impl States {
             request.next_slot = slot + 1;
             let is_up = slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot);
             if is_up && !self.has_confirmed(slot, request.version) {
-                if !cx.try_push(members.outgoing(slot, Message::Survey { nonce: request.nonce })) {
+                let Some(question) = self.question_for(members, slot, &request) else { continue };
+                if !cx.try_push(members.outgoing(slot, question)) {
                     // The outbox is full. The next round begins with this member.
                     request.next_slot = slot;
                     break;
@@ -145,9 +203,74 @@ impl States {
         }
     }
 
+    /// Returns the question for a member, or `None` if it is known that the member cannot store the writes.
+    fn question_for(&self, members: &Members, slot: u32, request: &SurveyRequest) -> Option<Message> {
+        let (nonce, knows_logs) = (request.nonce, answers_about_logs(members, slot));
+        if request.asks_for_disk {
+            (knows_logs && self.survey.answers.mark(slot) != NO_FOLDER).then(|| Question { nonce }.into())
+        } else if knows_logs && self.survey.logs.len() > 1 {
+            Some(Question { nonce }.into())
+        } else {
+            Some(Message::Survey { nonce })
+        }
+    }
+
     /// Whether a member has answered that it holds all writes up to a version.
     fn has_confirmed(&self, slot: u32, version: u64) -> bool {
-        self.survey.answers.get(slot).is_some_and(|progress| progress.complete >= version)
+        let answers = &self.survey.answers;
+        answers.mark(slot) == 0 && answers.get(slot).is_some_and(|progress| progress.complete >= version)
+    }
+
+    fn holds_surveyed_logs(&self) -> bool {
+        self.survey.logs.iter().all(|log| self.watermark(log.owner, log.life) >= log.version)
+    }
+
+    /// Returns the status with which this node would answer its own survey.
+    fn own_status(&self, request: &SurveyRequest) -> Status {
+        if request.asks_for_disk && (request.own_ticket.is_some() || self.kept.is_none()) {
+            self.status_of(request.own_ticket)
+        } else if self.holds_surveyed_logs() && !request.asks_for_disk {
+            Status::Confirmed
+        } else {
+            Status::Lacks
+        }
+    }
+
+    pub(in crate::node) fn write_survey_of_logs(&self, nonce: u32, writer: &mut Writer<'_>) {
+        if let Some(request) = self.survey.request.filter(|request| request.nonce == nonce) {
+            let written = SurveyOfLogs::write(writer, nonce, request.asks_for_disk, &self.survey.logs);
+            debug_assert!(written, "the datagram is still empty");
+        }
+    }
+
+    /// Takes the answer of a member to this node's survey of logs.
+    #[inline(never)]
+    pub(in crate::node) fn on_logs_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawLogsSurveyed) {
+        let request = self.survey.request.filter(|request| request.nonce == raw.surveyed().nonce());
+        let (Some(request), Some(slot), Some(status)) = (request, sender.slot, raw.status()) else {
+            cx.counters.late_answers += 1;
+            return;
+        };
+        // The confirmation of a snapshot may overtake the first answer.
+        if self.has_confirmed(slot, request.version) {
+            return;
+        }
+        let theirs = raw.surveyed().get();
+        if !self.survey.answers.set(slot, &as_confirmed(theirs, request.version, status)) {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        let mark = match status {
+            Status::Confirmed => return,
+            Status::Lacks | Status::Storing => UNCONFIRMED,
+            Status::NoFolder => NO_FOLDER,
+            Status::DiskFails => DISK_FAILS,
+        };
+        self.survey.answers.set_mark(slot, mark);
+        let (index, complete) = raw.lacking();
+        if let Some(log) = self.survey.logs.get(usize::from(index)).filter(|_| status == Status::Lacks) {
+            self.send_page_of_ended_entries(cx, sender, *log, &Progress { complete, ..theirs });
+        }
     }
 
     /// Removes the answer of the member at a slot, because the member has come up. It may have restarted, and then it
@@ -191,8 +314,10 @@ impl States {
 
     /// Returns this node's own answer to the survey. `rumors` is the fingerprint of its rumors.
     fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
-        let complete = self.survey.request.map_or(0, |request| self.watermark(request.owner, request.life));
-        Progress { complete, membership: members.fingerprint.root(), rumors, state: self.root() }
+        let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
+        let Some(request) = &self.survey.request else { return progress };
+        let complete = self.watermark(request.owner, request.life);
+        as_confirmed(Progress { complete, ..progress }, request.version, self.own_status(request))
     }
 
     /// Takes the answer of a member to this node's survey.
@@ -210,7 +335,7 @@ impl States {
         let is_current = self.survey.request.is_some_and(|request| request.nonce == raw.nonce());
         let slot = sender.slot.filter(|_| is_current);
         if slot.is_some_and(|slot| self.survey.answers.set(slot, &raw.get())) {
-            self.send_page_of_ended_entries(cx, sender, &raw.get());
+            self.send_page_of_ended_entries(cx, sender, self.survey.logs[0], &raw.get());
         } else {
             // The answer belongs to an earlier survey, or the member has joined since the present survey began.
             cx.counters.late_answers += 1;
@@ -221,8 +346,8 @@ impl States {
     /// Such a member lacks only entries that had ended before they reached it: expired ones, and tombstones that were
     /// forgotten. Fingerprints do not include these entries, and no member sends them any more. The page tells the
     /// member that they are gone, even if it has no entries itself.
-    fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, theirs: &Progress) {
-        let Some(SurveyRequest { owner, life, version, .. }) = self.survey.request else { return };
+    fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, write: Stamp, theirs: &Progress) {
+        let Stamp { owner, life, version } = write;
         if theirs.complete >= version || theirs.state != self.root() {
             return;
         }
@@ -237,13 +362,53 @@ impl States {
     }
 }
 
+/// Whether the member at a slot and this node both know the survey of logs.
+fn answers_about_logs(members: &Members, slot: u32) -> bool {
+    [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
+}
+
+/// Returns an answer whose watermark reaches the version of the survey only if the member has confirmed everything.
+fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
+    let last = if status == Status::Confirmed { u64::MAX } else { version.saturating_sub(1) };
+    Progress { complete: progress.complete.min(last), ..progress }
+}
+
 impl Node {
+    /// Returns the slots of the other members that are up.
+    fn surveyed_slots(&self) -> impl Iterator<Item = u32> + '_ {
+        (1..self.members.table.end())
+            .filter(|slot| self.members.table.at(*slot).is_some() && self.members.is_reachable(*slot))
+    }
+
+    /// Returns the members that cannot confirm the last survey, if it asked for [their disks](Node::survey_stored). This
+    /// node may be one of them.
+    pub fn unable_to_store(&self) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
+        let request = self.states.survey.request.filter(|request| request.asks_for_disk);
+        let own = request.and_then(|request| match self.states.own_status(&request) {
+            Status::NoFolder => Some((self.cx.me.id, Inability::NoFolder)),
+            Status::DiskFails => Some((self.cx.me.id, Inability::DiskFails)),
+            Status::Lacks | Status::Confirmed | Status::Storing => None,
+        });
+        let others = self.surveyed_slots().take_while(move |_| request.is_some()).filter_map(|slot| {
+            let inability = match self.states.survey.answers.mark(slot) {
+                _ if !answers_about_logs(&self.members, slot) => Inability::OlderVersion,
+                NO_FOLDER => Inability::NoFolder,
+                DISK_FAILS => Inability::DiskFails,
+                _ => return None,
+            };
+            Some((self.members.table.get(slot).id, inability))
+        });
+        own.into_iter().chain(others)
+    }
+
     /// Returns the progress of the last survey, or `None` if there was none.
     #[must_use]
     pub fn coverage(&self) -> Option<Coverage> {
-        let SurveyRequest { owner, life, version, sent: asked, .. } = self.states.survey.request?;
-        let held = self.surveyed().filter(|(_, progress)| progress.is_some_and(|p| p.complete >= version)).count();
-        let of = self.members.reachable_count();
+        let request = self.states.survey.request?;
+        let SurveyRequest { owner, life, version, sent: asked, .. } = request;
+        let others = self.surveyed_slots().filter(|slot| self.states.has_confirmed(*slot, version)).count();
+        let held = others + usize::from(self.states.own_status(&request) == Status::Confirmed);
+        let of = self.members.reachable_count() + self.members.missed_while_alone(&self.cx);
         debug_assert!(held as u32 <= of);
         // If the timer is not armed, the survey has ended, and this node asks no member any more.
         let running = (held as u32) < of && self.cx.is_armed(Timer::Survey);
@@ -260,15 +425,15 @@ impl Node {
     }
 
     /// Returns each member that is up, with its answer to the last survey, or `None` if it has not answered. This node
-    /// comes first.
+    /// comes first. The watermark in an answer reaches the version of the survey only if the member has confirmed all
+    /// that the survey asks for.
     ///
     /// The node stores 64 different answers, and one more for each 16 members. If there are more, the other members
     /// that hold the writes have fingerprints of 0 here, and the rest counts as not having answered. This only happens
     /// in a large cluster whose data changes while the members answer.
     pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
-        let others = (1..self.members.table.end())
-            .filter(|slot| self.members.table.at(*slot).is_some() && self.members.is_reachable(*slot));
-        let others = others.map(|slot| (self.members.table.get(slot).id, self.states.survey.answers.get(slot)));
+        let others =
+            self.surveyed_slots().map(|slot| (self.members.table.get(slot).id, self.states.survey.answers.get(slot)));
         core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))
             .chain(others)
     }

@@ -122,6 +122,6 @@ impl States {
         }
         self.forget_gaps(log);
         let record = self.store.log_mut(log);
-        (record.complete, record.floor, record.partial) = (0, 0, false);
+        (record.complete, record.complete_before_refetch, record.floor, record.partial) = (0, 0, 0, false);
     }
 }

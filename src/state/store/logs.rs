@@ -40,6 +40,7 @@ impl Store {
 
     /// Returns a mutable reference to the log at a slot.
     pub fn log_mut(&mut self, at: u32) -> &mut Log {
+        self.track_log(at);
         let log = &mut self.records.logs[at as usize];
         debug_assert!(log.in_use);
         log
@@ -75,6 +76,7 @@ impl Store {
         let log = self.records.logs[at as usize];
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
+        self.track_loss(at);
         self.owner_index.remove_slot(log.owner, at, |at| self.records.owner(at));
         self.records.logs[at as usize] = Log { first: self.free_log, ..Log::NONE };
         self.free_log = at + 1;

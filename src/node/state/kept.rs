@@ -1,0 +1,154 @@
+//! Knows which part of the replicated state is on disk, and has the calls through which snapshots carry pledges.
+//!
+//! Snapshots are numbered from 1 in the order in which they end. A snapshot has everything that the node holds when it
+//! ends. So the number of the next one is a *ticket*: once that snapshot or a later one is stored, the present state is.
+
+use arrayvec::ArrayVec;
+
+use crate::id::NodeId;
+use crate::limits::Limits;
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::node::state::States;
+use crate::node::state::stored_surveys::WaitingSurveys;
+
+/// The maximum number of logs with gaps whose repair leads to another snapshot.
+const GAPPED_MAX: usize = 16;
+
+/// The body of the record that has this node's pledges.
+pub(in crate::node) type Pledges = ArrayVec<u8, 128>;
+
+/// The number of a snapshot for which somebody waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::node) struct Ticket(u64);
+
+/// The relation between the store and the snapshots of a node that keeps them.
+#[derive(Debug, Default)]
+pub(super) struct Kept {
+    /// The number of the last snapshot that has ended.
+    ended: u64,
+    /// The number of the last snapshot that was stored.
+    stored: u64,
+    /// The highest number of a snapshot for which somebody waits.
+    awaited: u64,
+    /// The number of changes of the store when the last snapshot ended.
+    ended_changes: Option<u64>,
+    /// Logs of which the last snapshot has entries after a gap, with their watermarks. A gap can close without a new
+    /// durable entry.
+    gapped: ArrayVec<(NodeId, u32, u64), GAPPED_MAX>,
+    /// Whether the last attempt to store a snapshot has failed.
+    pub is_failing: bool,
+    /// The slot of the last entry that the present snapshot has visited.
+    pub cursor: Option<u32>,
+    /// Whether a snapshot is being restored.
+    pub is_restoring: bool,
+    pub surveys: WaitingSurveys,
+}
+
+impl Kept {
+    /// Notes that the present snapshot has entries after a gap in a log.
+    pub(super) fn note_gap(&mut self, owner: NodeId, life: u32, complete: u64) {
+        self.gapped.retain(|(other, its_life, _)| (*other, *its_life) != (owner, life));
+        let _has_enough = self.gapped.try_push((owner, life, complete));
+    }
+}
+
+impl States {
+    /// Allocates the memory for snapshots.
+    pub(in crate::node) fn keep_snapshots(&mut self, limits: &Limits) {
+        self.store.track(limits);
+        self.kept = Some(Box::default());
+    }
+
+    /// Whether the pages that are being applied come from a snapshot.
+    pub(super) fn is_restoring(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_restoring)
+    }
+
+    /// Makes a snapshot due as soon as possible. Returns its ticket, or `None` if this node keeps no snapshots.
+    pub(in crate::node) fn request_snapshot(&mut self) -> Option<Ticket> {
+        let kept = self.kept.as_mut()?;
+        kept.awaited = kept.ended + 1;
+        Some(Ticket(kept.awaited))
+    }
+
+    /// Like [`Self::request_snapshot`], but the last snapshot is enough if it has all durable entries.
+    pub(super) fn request_stored_entries(&mut self) -> Option<Ticket> {
+        let kept = self.kept.as_mut()?;
+        if kept.ended_changes != Some(self.store.durable_changes()) || !kept.gapped.is_empty() {
+            return self.request_snapshot();
+        }
+        kept.awaited = kept.awaited.max(kept.ended);
+        Some(Ticket(kept.ended))
+    }
+
+    /// Whether everything that this node held when it got a ticket is on disk.
+    pub(super) fn is_stored(&self, ticket: Ticket) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.stored >= ticket.0)
+    }
+
+    /// Whether somebody waits for a snapshot.
+    pub(in crate::node) fn is_snapshot_awaited(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.awaited > kept.stored)
+    }
+
+    /// Whether the store differs from the last stored snapshot.
+    pub(in crate::node) fn has_unstored(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| {
+            kept.stored < kept.ended
+                || kept.ended_changes != Some(self.store.durable_changes())
+                || kept.gapped.iter().any(|(owner, life, complete)| self.watermark(*owner, *life) != *complete)
+        })
+    }
+
+    /// Begins to copy the store into a snapshot.
+    pub(in crate::node) fn begin_copy(&mut self) {
+        self.store.begin_copy();
+        if let Some(kept) = &mut self.kept {
+            if !kept.gapped.is_empty() {
+                kept.ended_changes = None;
+            }
+            kept.gapped.clear();
+            kept.cursor = None;
+        }
+    }
+
+    /// Notes that a snapshot has ended, and equals the store.
+    pub(in crate::node) fn end_copy(&mut self) {
+        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
+            (kept.ended, kept.ended_changes, tracker.is_copying) = (kept.ended + 1, Some(tracker.changes), false);
+        }
+    }
+
+    /// Notes that the last snapshot that has ended is on disk.
+    pub(in crate::node) fn note_stored(&mut self, cx: &mut Context, members: &Members) {
+        if let Some(kept) = &mut self.kept {
+            (kept.stored, kept.is_failing) = (kept.ended, false);
+        }
+        self.answer_waiting_surveys(cx, members);
+        self.on_snapshot_stored(cx, members);
+    }
+
+    /// Notes that the present snapshot cannot be stored.
+    pub(in crate::node) fn note_not_stored(&mut self) {
+        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
+            (kept.is_failing, tracker.is_copying) = (true, false);
+        }
+    }
+}
+
+/// The calls through which folding takes part in snapshots.
+impl States {
+    /// Writes the pledges into a snapshot, at the moment at which it ends.
+    pub(in crate::node) fn write_pledges(&self, _cx: &Context, _pledges: &mut Pledges) {}
+
+    /// Takes the pledges of a snapshot back, before its members and pages. `was_handed_over` says whether another member
+    /// had confirmed that it held the state when the node stopped.
+    pub(super) fn restore_pledges(&mut self, _cx: &mut Context, _pledges: &[u8], _was_handed_over: bool) {}
+
+    /// Takes a member of a snapshot, before the pages. `is_awaited` is set unless the member had left or was forgotten.
+    pub(in crate::node) fn on_restored_member(&mut self, _cx: &mut Context, _id: NodeId, _is_awaited: bool) {}
+
+    /// Continues the work that has waited for a [`Ticket`], because a snapshot was stored.
+    fn on_snapshot_stored(&mut self, _cx: &mut Context, _members: &Members) {}
+}

@@ -1,0 +1,174 @@
+//! Tracks the changes of the store for snapshots. A snapshot copies the store a few pages at a time, and must equal it
+//! when it ends. So the store records which logs have changed in the meantime, and which copied entries are gone.
+
+use super::Store;
+use crate::bounded::{SetQueue, boxed_slice};
+use crate::id::NodeId;
+use crate::limits::Limits;
+use crate::state::Stamp;
+
+/// The maximum number of removals that wait to be copied. If there are more, the copy begins again.
+const REMOVALS_MAX: usize = 4_096;
+
+/// A copied entry that is gone.
+#[derive(Clone, Copy, Debug)]
+pub struct Removal {
+    /// The log and the version of the entry.
+    pub write: Stamp,
+    /// The hash by which the store finds the key of the entry.
+    pub key_hash: NodeId,
+}
+
+/// The part of a log that the copy has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CopiedLog {
+    /// The copy has all durable entries up to this version.
+    pub complete: u64,
+    /// The floor of the log in the copy.
+    pub floor: u64,
+    /// Whether the copy is marked as lacking ephemeral entries.
+    pub partial: bool,
+    /// Whether the copy is marked as lacking an entry that a memory error has destroyed.
+    pub lost: bool,
+    /// Whether an ephemeral entry was left out.
+    pub has_skipped: bool,
+    /// Whether the copy has a page of the log.
+    pub has_page: bool,
+}
+
+/// The changes of the store, and the progress of its copy.
+#[derive(Debug)]
+pub struct Tracker {
+    /// The number of durable entries that were stored or removed.
+    pub changes: u64,
+    /// Whether a copy is in progress. Otherwise the following fields have no meaning.
+    pub is_copying: bool,
+    /// Whether the copy has to begin again, because further pages and removals cannot express a change.
+    pub is_spoiled: bool,
+    /// The logs that may differ from their copies.
+    pub touched: SetQueue,
+    /// The copied entries that are gone.
+    pub removals: Vec<Removal>,
+    /// The copied part of each log, by slot.
+    logs: Vec<CopiedLog>,
+    /// One bit for each slot. It is set if the copy has the entry.
+    entries: Box<[u64]>,
+}
+
+impl Tracker {
+    /// Returns the copied part of the log at a slot.
+    pub fn log(&mut self, log: u32) -> &mut CopiedLog {
+        if self.logs.len() <= log as usize {
+            self.logs.resize(log as usize + 1, CopiedLog::default());
+        }
+        &mut self.logs[log as usize]
+    }
+
+    /// Whether the copy has the entry at a slot.
+    pub fn is_copied(&self, slot: u32) -> bool {
+        self.entries[slot as usize / 64] >> (slot % 64) & 1 == 1
+    }
+
+    /// Notes whether the copy has the entry at a slot. Returns whether it had it before.
+    pub fn set_copied(&mut self, slot: u32, is_copied: bool) -> bool {
+        let (word, bit) = (&mut self.entries[slot as usize / 64], 1 << (slot % 64));
+        let before = *word & bit != 0;
+        *word = if is_copied { *word | bit } else { *word & !bit };
+        before
+    }
+}
+
+impl Store {
+    /// Begins to track changes, and allocates the memory for that.
+    pub fn track(&mut self, limits: &Limits) {
+        self.tracker = Some(Box::new(Tracker {
+            changes: 0,
+            is_copying: false,
+            is_spoiled: false,
+            touched: SetQueue::new(Self::log_slots(limits)),
+            removals: Vec::with_capacity(REMOVALS_MAX),
+            logs: Vec::with_capacity(Self::log_slots(limits)),
+            entries: boxed_slice(Self::entry_slots(limits).div_ceil(64), 0),
+        }));
+    }
+
+    /// Returns the number of durable entries that were stored or removed since [`Store::track`].
+    #[must_use]
+    pub fn durable_changes(&self) -> u64 {
+        self.tracker.as_ref().map_or(0, |tracker| tracker.changes)
+    }
+
+    /// Begins a new copy, which lacks everything.
+    pub fn begin_copy(&mut self) {
+        let Some(tracker) = &mut self.tracker else { return };
+        (tracker.is_copying, tracker.is_spoiled) = (true, false);
+        tracker.removals.clear();
+        tracker.logs.clear();
+        tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
+        for (log, _) in (0..).zip(&self.records.logs).filter(|(_, record)| record.in_use) {
+            tracker.touched.push(log);
+        }
+    }
+
+    /// Whether a slot that was used for a log still has one.
+    #[must_use]
+    pub fn has_log(&self, log: u32) -> bool {
+        self.log(log).in_use
+    }
+
+    /// Returns the slot of a write, if it is held. Takes constant time, unlike a search in its log.
+    #[must_use]
+    pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<u32> {
+        let log = self.find_log(write.owner, write.life)?;
+        self.key_index.find(key_hash, |slot| self.get(slot).write_id() == (log, write.version))
+    }
+
+    /// Notes that the watermark, the floor or the flags of a log may change.
+    #[inline]
+    pub(super) fn track_log(&mut self, log: u32) {
+        if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
+            tracker.touched.push(log);
+        }
+    }
+
+    /// Notes that an entry was stored.
+    #[inline]
+    pub(super) fn track_stored(&mut self, slot: u32) {
+        let Some(tracker) = &mut self.tracker else { return };
+        let entry = &self.records.entries[slot as usize];
+        if entry.is_ephemeral() {
+            return;
+        }
+        tracker.changes += 1;
+        if tracker.is_copying {
+            tracker.touched.push(entry.log());
+            // A page cannot add an entry below the watermark.
+            tracker.is_spoiled |= entry.version() <= tracker.log(entry.log()).complete;
+        }
+    }
+
+    /// Notes that an entry is about to be removed or replaced.
+    #[inline]
+    pub(super) fn track_removed(&mut self, slot: u32) {
+        let Some(tracker) = &mut self.tracker else { return };
+        let entry = &self.records.entries[slot as usize];
+        tracker.changes += u64::from(!entry.is_ephemeral());
+        if !tracker.is_copying || !tracker.set_copied(slot, false) {
+            return;
+        }
+        if tracker.removals.len() == REMOVALS_MAX {
+            tracker.is_spoiled = true;
+        } else {
+            let log = &self.records.logs[entry.log() as usize];
+            let write = Stamp { owner: log.owner, life: log.life, version: entry.version() };
+            tracker.removals.push(Removal { write, key_hash: self.records.entry_hash(slot) });
+        }
+    }
+
+    /// Notes that a log is released, or that one of its entries is lost to a memory error.
+    pub(super) fn track_loss(&mut self, log: u32) {
+        if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
+            tracker.is_spoiled |= core::mem::take(tracker.log(log)).has_page;
+        }
+    }
+}
