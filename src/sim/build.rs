@@ -1,4 +1,5 @@
-//! The program that a host runs: how many event loops it has, and which protocol versions it speaks.
+//! The program that a host runs: how many event loops it has, which protocol versions it speaks, and whether it has a
+//! data folder.
 
 use std::sync::Arc;
 
@@ -10,16 +11,17 @@ use crate::membership::NEWEST_PROTOCOL;
 use crate::rumor::LOOPS_MAX;
 use crate::seal::Sealing;
 
-/// The program that a host runs. The default is this build with one event loop.
+/// The program that a host runs. The default is this build with one event loop and no data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Build {
     loops: u8,
     protocol: u8,
+    folder: bool,
 }
 
 impl Default for Build {
     fn default() -> Self {
-        Self { loops: 1, protocol: NEWEST_PROTOCOL }
+        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false }
     }
 }
 
@@ -38,6 +40,19 @@ impl Build {
         Self { protocol: version.clamp(1, NEWEST_PROTOCOL), ..self }
     }
 
+    /// Gives the node a data folder on a simulated disk, unless it has an older protocol version. A process that
+    /// [dies silently](super::Death::Silent) takes the power from the disk.
+    #[must_use]
+    pub const fn with_folder(self, folder: bool) -> Self {
+        Self { folder, ..self }
+    }
+
+    /// Returns whether the node has a data folder.
+    #[must_use]
+    pub const fn has_folder(self) -> bool {
+        self.folder && self.protocol == NEWEST_PROTOCOL
+    }
+
     /// Returns the number of event loops.
     #[must_use]
     pub const fn loops(self) -> u8 {
@@ -52,7 +67,7 @@ impl Build {
 
     /// Returns the parameters of the first event loop.
     pub(super) fn apply(self, params: &Arc<Params>) -> Arc<Params> {
-        if self == Self::default() {
+        if self.with_folder(false) == Self::default() {
             return Arc::clone(params);
         }
         let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };
@@ -67,6 +82,12 @@ impl<O: Observer> World<O> {
     /// Installs another program on a host. The host runs it from its next [restart](World::restart) on.
     pub fn install(&mut self, host: HostId, build: Build) {
         self.hosts[host.index()].build = build;
+    }
+
+    /// Returns the program that is installed on a host.
+    #[must_use]
+    pub fn build(&self, host: HostId) -> Build {
+        self.hosts[host.index()].build
     }
 
     /// Replaces the key file of a host. Its present process, if there is one, and all later ones use these keys.

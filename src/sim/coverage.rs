@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{HostId, Observer, Tally, World};
+use super::{FolderEvent, HostId, Observer, Tally, World};
 use crate::error::DropReason;
 use crate::event::Event;
 use crate::measure::Counters;
@@ -30,6 +30,10 @@ impl Observer for Coverage {
 
     fn event(&mut self, _at: Instant, _host: HostId, event: &Event) {
         self.count("event", event.name());
+    }
+
+    fn folder(&mut self, _at: Instant, _host: HostId, event: FolderEvent) {
+        self.count("folder", event.name());
     }
 
     fn noticed(&mut self, _at: Instant, _host: HostId, notice: &Notice) {
@@ -64,7 +68,7 @@ impl Coverage {
         &self.counters
     }
 
-    /// Returns all counts, each with its group (`network`, `counter`, `drop`, `sent`, `event`, `notice`, or a group passed to
+    /// Returns all counts, each with its group (`network`, `counter`, `drop`, `sent`, `event`, `notice`, `folder`, or a group passed to
     /// [`Coverage::count`]) and its name.
     #[must_use]
     pub fn rows(&self) -> Vec<(&'static str, &'static str, u64)> {

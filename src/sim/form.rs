@@ -17,6 +17,7 @@ use super::build::Build;
 use super::host::{HostId, Spec};
 use super::observe::{AnyObserver, Observer};
 use super::passing::sections_of;
+use super::storage::Storage;
 use super::world::World;
 use crate::error::ConfigError;
 use crate::id::{BootId, ClusterKey, Incarnation, NodeId};
@@ -104,7 +105,10 @@ impl<O: Observer> World<O> {
 impl World<dyn AnyObserver + '_> {
     /// Does what [`World::form`] says.
     fn form_cluster(&mut self, specs: &[Spec]) -> Result<Vec<HostId>, ConfigError> {
-        let hosts = specs.iter().map(|spec| self.add_host(spec, Build::default())).collect::<Result<Vec<_>, _>>()?;
+        let hosts = specs
+            .iter()
+            .map(|spec| self.add_host(spec, Build::default(), Storage::default()))
+            .collect::<Result<Vec<_>, _>>()?;
         let mut members = Vec::with_capacity(hosts.len());
         for host in &hosts {
             members.extend(self.node(*host).map(|node| (Member::of(node), *host)));

@@ -9,6 +9,7 @@ use super::build::Build;
 use super::flights::Flight;
 use super::link::Latency;
 use super::rumor_loops::RumorLoops;
+use super::storage::Storage;
 use crate::config::Params;
 use crate::error::ConfigError;
 use crate::event::Event;
@@ -180,6 +181,7 @@ pub(super) struct Host {
     pub spec: Box<Spec>,
     /// The program that the next process of this host runs.
     pub build: Build,
+    pub storage: Box<Storage>,
     /// The seconds by which the host's wall clock has been moved. No node reads this clock.
     pub wall_offset_s: i64,
     /// The datagrams that wait in the socket because the process is paused, blocked or starved.
@@ -198,6 +200,7 @@ impl Host {
         Self {
             spec: Box::new(spec),
             build,
+            storage: Box::default(),
             rumor_loops: None,
             addr,
             process: Process::Down,

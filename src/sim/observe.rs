@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use super::build::Build;
 use super::host::HostId;
 use super::passing::Passing;
+use super::storage::FolderEvent;
 use crate::event::Event;
 use crate::node::{MemberView, Node, SharedWrite, Write};
 use crate::notice::Notice;
@@ -39,6 +40,9 @@ pub trait Observer {
 
     /// The process of a host has died. `node` is its node, which the simulator drops after this call.
     fn crashed(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
+
+    /// Something has happened to the data folder of a host.
+    fn folder(&mut self, _at: Instant, _host: HostId, _event: FolderEvent) {}
 
     /// The tags of a node, or the address that it advertises, have been changed.
     fn profile_changed(&mut self, _at: Instant, _host: HostId, _node: &Node) {}
@@ -95,6 +99,7 @@ pub(super) trait AnyObserver {
     fn wants_changes(&self) -> bool;
     fn started(&mut self, at: Instant, host: HostId, node: &Node);
     fn equipped(&mut self, host: HostId, build: Build);
+    fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent);
     fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice);
     fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node);
     fn calling(&mut self);
@@ -119,6 +124,10 @@ impl<O: Observer> AnyObserver for O {
 
     fn equipped(&mut self, host: HostId, build: Build) {
         Observer::equipped(self, host, build);
+    }
+
+    fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
+        Observer::folder(self, at, host, event);
     }
 
     fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice) {
@@ -197,6 +206,11 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn equipped(&mut self, host: HostId, build: Build) {
         self.0.equipped(host, build);
         self.1.equipped(host, build);
+    }
+
+    fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
+        self.0.folder(at, host, event);
+        self.1.folder(at, host, event);
     }
 
     fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {

@@ -8,6 +8,7 @@ use super::host::{Clock, Host, HostId, Process, Spec};
 use super::link::Latency;
 use super::observe::{AnyObserver, Written};
 use super::rumor_loops::RumorLoops;
+use super::storage::{FolderEvent, Storage};
 use super::world::World;
 use crate::error::{ConfigError, Refusal};
 use crate::id::BootId;
@@ -23,11 +24,11 @@ const TRANSMITS_PER_INPUT_MAX: u32 = 100_000;
 
 impl World<dyn AnyObserver + '_> {
     /// Creates a host and starts its node, which does not join yet.
-    pub(super) fn add_host(&mut self, spec: &Spec, build: Build) -> Result<HostId, ConfigError> {
+    pub(super) fn add_host(&mut self, spec: &Spec, build: Build, storage: Storage) -> Result<HostId, ConfigError> {
         assert!(self.hosts.len() < self.bounds.hosts as usize, "more hosts than Bounds::hosts; raise it");
         let id = HostId(self.hosts.len() as u32);
         let addr = spec.addr.unwrap_or_else(|| address(id.0));
-        self.hosts.push(Host::new(spec.clone(), build, addr));
+        self.hosts.push(Host { storage: Box::new(storage), ..Host::new(spec.clone(), build, addr) });
         self.network.place_in_zone(id, &spec.zone);
         if let Err(error) = self.start_process(id, addr) {
             self.hosts.pop();
@@ -54,10 +55,18 @@ impl World<dyn AnyObserver + '_> {
         };
         let (local, loops) = (host.clock_time(self.now), host.build.loops());
         let mut node = host.spec.create_node(host.build.apply(&host.spec.params), addr, boot, node_seed, local)?;
+        let build = host.build;
+        if build.has_folder() {
+            self.open_folder(id, &mut node, local);
+        }
+        let host = &mut self.hosts[id.index()];
         let others = (loops > 1).then(|| RumorLoops::beside(&mut node, &host.spec, loops, &mut self.rng, local));
         host.rumor_loops = others.transpose()?.map(Box::new);
         self.observer.started(self.now, id, &node);
-        self.observer.equipped(id, host.build);
+        self.observer.equipped(id, build);
+        if build.has_folder() {
+            self.observer.folder(self.now, id, FolderEvent::Opened);
+        }
         host.node = Some(node);
         host.addr = addr;
         host.process = Process::Up;
@@ -101,6 +110,7 @@ impl World<dyn AnyObserver + '_> {
             return Err(Refusal::NotRunning);
         };
         let local = self.hosts[at].clock_time(self.now);
+        self.write_parts(id, &mut node, local);
         let result = if let Some(mut others) = self.hosts[at].rumor_loops.take() {
             let result = self.drive_loops(id, (&mut node, &mut others), local, input);
             self.hosts[at].rumor_loops = Some(others);
@@ -110,13 +120,15 @@ impl World<dyn AnyObserver + '_> {
             self.take_output(id, &mut node, local);
             result
         };
-        let (now, host) = (self.now, &mut self.hosts[at]);
+        let now = self.now;
         if self.observer.wants_changes() {
             while let Some((slot, entry)) = node.poll_changed_entry() {
                 self.observer.changed(now, id, slot, entry.as_ref().map(|entry| &entry.member));
             }
         }
         self.observer.stepped(now, id, &node);
+        self.take_parts(id, &mut node, local);
+        let host = &mut self.hosts[at];
         host.node = Some(node);
         if host.runs_at.is_none() {
             self.schedule_next_timer(id);
@@ -152,13 +164,13 @@ impl World<dyn AnyObserver + '_> {
         }
     }
 
-    /// Schedules a host for the next timer of its node.
+    /// Schedules a host for the next timer of its node, or the next work of its disk.
     pub(super) fn schedule_next_timer(&mut self, id: HostId) {
         let host = &self.hosts[id.index()];
         let first = host.node.as_ref().and_then(|node| node.poll_timeout());
         let others = host.rumor_loops.as_ref().and_then(|loops| loops.poll_timeout());
-        match first.into_iter().chain(others).min() {
-            Some(local) => self.schedule.set(id.0, host.virtual_time(local).max(self.now)),
+        match first.into_iter().chain(others).map(|local| host.virtual_time(local)).chain(self.folder_due(id)).min() {
+            Some(at) => self.schedule.set(id.0, at.max(self.now)),
             None => self.schedule.cancel(id.0),
         }
     }

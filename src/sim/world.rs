@@ -15,6 +15,7 @@ use super::observe::{AnyObserver, Observer, Written};
 use super::passing::{Fate, Passing};
 use super::schedule::Schedule;
 use super::shortage::Shortage;
+use super::storage::Storage;
 use super::tally::Tally;
 use crate::error::{ConfigError, Refusal};
 use crate::id::{NodeId, RumorId, Topic};
@@ -190,7 +191,7 @@ impl<O: Observer> World<O> {
     /// # Panics
     /// In the same cases as [`World::start`].
     pub fn start_build(&mut self, spec: &Spec, build: Build, seeds: &[SocketAddr]) -> Result<HostId, ConfigError> {
-        let id = self.erased().add_host(spec, build)?;
+        let id = self.erased().add_host(spec, build, Storage::default())?;
         self.join(id, seeds);
         Ok(id)
     }
@@ -208,6 +209,7 @@ impl<O: Observer> World<O> {
     /// arrive while it is down. `death` decides whether the senders of the latter get an error report. Datagrams that
     /// the process has sent still arrive.
     pub fn crash(&mut self, host: HostId, death: Death) {
+        self.erased().close_folder(host, death);
         let h = &mut self.hosts[host.index()];
         h.process = Process::Down;
         h.rumor_loops = None;

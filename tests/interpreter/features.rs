@@ -58,6 +58,13 @@ impl Interpreter {
         match (verb, &rest[1..]) {
             ("install", options) => self.world().install(host, build(options)?),
             ("retag", [value]) => self.stage().retag(host, value),
+            ("disk", ["full"]) => self.world().set_disk_full(host, true),
+            ("disk", ["free"]) => self.world().set_disk_full(host, false),
+            ("disk", ["back-up"]) => self.world().back_up(host),
+            ("disk", ["restore"]) => self.world().restore_backup(host).then_some(()).ok_or("no backup, or it runs")?,
+            ("disk", ["damage"]) => self.world().damage_folder(host).then_some(()).ok_or("no two files, or it runs")?,
+            ("ask-disks", []) => self.stage().ask_disks(host),
+            ("trust-disks", []) => self.stage().trust_disks(host),
             ("hand-over", [within]) => self.world().hand_over(host, span(within)?),
             ("remove-zone", [zone]) => {
                 let refusal = self.world().remove_zone(host, zone).err();
@@ -79,10 +86,10 @@ impl Interpreter {
     }
 }
 
-/// Returns the program that the options `loops` and `protocol` describe.
+/// Returns the program that the options `loops`, `protocol` and `folder` describe.
 pub fn build(words: &[&str]) -> Result<Build, String> {
     let option = |name| after(words, name).map(small_number).transpose();
-    let build = Build::default();
+    let build = Build::default().with_folder(words.contains(&"folder"));
     Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
 }
 

@@ -5,13 +5,16 @@
 //! check undisturbed (stricter rules for rumors)   check promises (as time passes in `run`)    likewise, in this order
 //! down-after TIME   fence VOTERS TTL   keyfile N,M (numbers of keys)                 for all nodes that start later
 //! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N] [protocol VERSION]
+//!     [folder (a data folder)] [clone B (a copy of B's)]
 //!                                             HOST names a host; its node is called the same unless `name` is given
 //! crash A [silent]   restart A [at ADDR] [join B]   pause A   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
-//! install A [loops N] [protocol VERSION] (for its next start)   keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
+//! install A [loops N] [protocol VERSION] [folder] (for its next start)
+//! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
-//! retag A VALUE (of the tag `version`)
+//! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)
+//! ask-disks A (whether its last write is stored)   trust-disks A (the checks demand it from those that have said yes)
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
@@ -83,6 +86,7 @@ impl Interpreter {
             "install" | "drift" | "traffic" | "fill" | "retag" | "hand-over" | "remove-zone" => {
                 self.operate(verb, rest)
             }
+            "disk" | "ask-disks" | "trust-disks" => self.operate(verb, rest),
             "start" => self.start(rest),
             "crash" | "restart" | "leave" | "remove" => self.tell(verb, rest),
             "join" | "move" | "advertise" | "translate" => self.readdress(verb, rest),
@@ -250,7 +254,11 @@ impl Interpreter {
             spec.zone = after(rest, "zone").unwrap_or_default().to_owned();
             let others: Vec<SocketAddr> = seeds.iter().copied().filter(|seed| Some(*seed) != spec.addr).collect();
             spec.tags.extend(rest.contains(&"voter").then(|| (VOTER_TAG.0.to_owned(), VOTER_TAG.1.to_owned())));
-            let host = self.world().start_build(&spec, features::build(rest)?, &others).map_err(|e| e.to_string())?;
+            let started = match after(rest, "clone").map(|of| self.host(&[of], 0)).transpose()? {
+                Some(of) => self.world().start_clone(&spec, features::build(rest)?, &others, of),
+                None => self.world().start_build(&spec, features::build(rest)?, &others),
+            };
+            let host = started.map_err(|e| e.to_string())?;
             if rest.contains(&"foreign") {
                 self.stage().note_foreign(host);
             }

@@ -80,7 +80,7 @@ const EXERCISED: [(&str, &str); 64] = [
 ];
 
 /// The features that some histories must have.
-const FEATURES: [&str; 19] = [
+const FEATURES: [&str; 22] = [
     "no_zones",
     "one_zone",
     "small_zones",
@@ -97,10 +97,18 @@ const FEATURES: [&str; 19] = [
     "protocol_2",
     "protocol_3",
     "one_seed",
+    "crowded_stores",
+    "all_folders",
+    "some_folders",
     "dense_traffic",
     "steady_traffic",
     "sparse_traffic",
 ];
+
+/// What some histories must do to shared keys, and what must happen to data folders.
+const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk";
+const FOLDERS: &str = "opened snapshot_stored file_torn change_dropped damaged restored cloned";
+const NOTICES: &str = "store_failed store_recovered file_damaged";
 
 fn explained(report: &Report) -> String {
     let script = |failure: &bruit::sim::swarm::Failure| failure.shorter.as_ref().map(|s| s.script.clone());
@@ -118,8 +126,10 @@ fn random_histories_break_no_rule() {
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
     let acts = acts.chain(FEATURES.map(|name| ("feature", name)));
     let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));
+    let lists = [("shared", SHARED), ("folder", FOLDERS), ("notice", NOTICES)];
+    let acts = acts.chain(lists.into_iter().flat_map(|(group, names)| names.split(' ').map(move |name| (group, name))));
     let drops = DropReason::ALL.iter().map(|reason| ("drop", reason.name()));
-    // Random histories contain no surveys and no averages.
+    // Random histories contain no averages, and only surveys of disks.
     let drawn = |kind: &&Kind| !matches!(kind, Kind::Survey | Kind::Surveyed | Kind::Averages);
     let sent = Kind::ALL.iter().filter(drawn).map(|kind| ("sent", kind.name()));
     let never: Vec<_> = EXERCISED

@@ -28,6 +28,7 @@ mod capacity;
 mod census;
 mod exactly_once;
 mod false_death;
+mod folders;
 mod missed_death;
 mod opener;
 mod oracle;
@@ -51,7 +52,7 @@ pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
 pub use watchers::unwatched;
 
-use super::{Build, HostId, Observer, Passing, World, Written};
+use super::{Build, FolderEvent, HostId, Observer, Passing, World, Written};
 use crate::closed_enum::closed_enum;
 use crate::event::Event;
 use crate::id::BootId;
@@ -198,6 +199,11 @@ impl Checks {
         violations(found, world.now())
     }
 
+    /// Notes that a survey has confirmed that the last write of a shared key at `writer` is on the disk of `host`.
+    pub(crate) fn note_stored(&mut self, writer: HostId, host: HostId) {
+        self.oracle.stored(writer, host);
+    }
+
     /// Adds a violation that the caller has found, if there is still room for it.
     pub(crate) fn add(&mut self, violation: Violation) {
         if self.found.len() < VIOLATIONS_MAX {
@@ -238,6 +244,11 @@ impl Observer for Checks {
     fn equipped(&mut self, host: HostId, build: Build) {
         self.budget.share_among_loops(host, build.loops());
         self.exactly_once.set_loops(host, build.loops());
+    }
+
+    fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
+        self.replicas.folder(host, event);
+        self.oracle.folder(at, host, event);
     }
 
     fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {

@@ -57,6 +57,17 @@ impl Features {
         Self { zones, has_shortcuts: plan.seed % 4 < 2, down_after, encrypted, fence, builds, ..Self::default() }
     }
 
+    /// Gives data folders to all hosts, to some, or to none.
+    pub(super) fn draw_folders(&mut self, rng: &mut Rng) {
+        let of_four = one_of(rng, &[0, 0, 2, 4, 4]);
+        self.builds.iter_mut().for_each(|build| *build = build.with_folder(rng.below(4) < of_four));
+    }
+
+    /// Returns whether any host has a data folder.
+    pub(super) fn has_folders(&self) -> bool {
+        self.builds.iter().any(|build| build.has_folder())
+    }
+
     /// Returns the number of the zone of a node.
     pub(super) fn zone_of(&self, plan: &Plan, number: u32) -> Option<u8> {
         match self.zones.len() {
@@ -90,6 +101,7 @@ impl Features {
             (_, true) => "mixed_zones",
         };
         let speaks = |version| self.builds.iter().any(|build| build.protocol() == version);
+        let lacks_folder = self.builds.iter().any(|build| !build.has_folder());
         let default = crate::config::Config::new(plan.profile);
         let features = [
             (zones, true),
@@ -103,6 +115,8 @@ impl Features {
             ("protocol_1", speaks(1)),
             ("protocol_2", speaks(2)),
             ("protocol_3", speaks(3)),
+            ("all_folders", self.has_folders() && !lacks_folder),
+            ("some_folders", self.has_folders() && lacks_folder),
             ("crowded_stores", self.is_crowded),
             ("one_seed", self.seeds == Some(1)),
         ];

@@ -65,6 +65,7 @@ impl History {
             strain(&mut key_rng, &mut plan, is_crowded);
         }
         let mut features = Features { is_crowded, ..Features::draw(&mut rng, &plan, !is_strict) };
+        features.draw_folders(&mut key_rng);
         if is_scenes_only || !is_strict && rng.below(4) == 0 {
             features.seeds = Some(one_of(&mut rng, &[1, 2]));
         }

@@ -32,6 +32,8 @@ pub struct Share {
     pub ttl: Option<Span>,
     /// The length of the value, in thousandths of the longest one.
     pub length_permille: u16,
+    /// The history waits until so many members have the write on their disks, or until it gives up.
+    pub stored_by: u8,
 }
 
 impl Share {
@@ -40,7 +42,7 @@ impl Share {
         let replaces = rule.replaces() && matches!(deed, SharedDeed::Set(_));
         let ttl = (replaces && rng.below(4) == 0).then(|| Span::secs(one_of(rng, &[1, 10, LEASE_MAX_S])));
         let length_permille = if replaces { one_of(rng, &[0, 0, 0, 100, 600]) } else { 0 };
-        Self { class, rule, key, deed, ttl, length_permille }
+        Self { class, rule, key, deed, ttl, length_permille, stored_by: 0 }
     }
 
     /// Returns the name of the key.

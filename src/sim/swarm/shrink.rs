@@ -17,11 +17,12 @@ use crate::time::Span;
 type Change = fn(&mut History);
 
 /// The changes that simplify features, parameters and topology, in the order in which they are tried.
-const SIMPLIFICATIONS: [Change; 18] = [
+const SIMPLIFICATIONS: [Change; 19] = [
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_protocol(u8::MAX)),
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_folder(false)),
     |history| history.features.down_after = None,
     |history| history.features.seeds = None,
     |history| history.features.zones.clear(),

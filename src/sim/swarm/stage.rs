@@ -7,10 +7,11 @@ use crate::class::Class;
 use crate::error::Refusal;
 use crate::id::Topic;
 use crate::merge_rule::MergeRule;
-use crate::node::{Input, Phase, Publication, SharedOp, SharedWrite, Write};
+use crate::node::{Input, Node, Phase, Publication, SharedOp, SharedWrite, Write};
 use crate::seal::Sealing;
 use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
+use crate::state::Stamp;
 use crate::time::{Instant, Span};
 use crate::voters::Voters;
 
@@ -44,6 +45,8 @@ pub struct Stage {
     pub world: CheckedWorld,
     promises: Option<Promises>,
     streams: Vec<Stream>,
+    /// The version of the write that [`Stage::ask_disks`] has last asked about.
+    asked_version: u64,
 }
 
 impl Stage {
@@ -51,7 +54,7 @@ impl Stage {
     #[must_use]
     pub fn new(seed: u64, checks: Checks) -> Self {
         let world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
-        Self { world, promises: None, streams: Vec::new() }
+        Self { world, promises: None, streams: Vec::new(), asked_version: 0 }
     }
 
     /// Checks each [`Promise`] too. Call this before time passes.
@@ -93,6 +96,40 @@ impl Stage {
             }
         }
         accepted
+    }
+
+    /// Lets a node ask all members whether its last write, which must be one of a shared key, is on their disks.
+    ///
+    /// # Panics
+    /// If the node is not a member.
+    pub fn ask_disks(&mut self, host: HostId) {
+        let local = Instant::ZERO + self.world.clock(host);
+        let node = self.world.hosts[host.index()].node.as_mut().expect("the process is not down");
+        let (owner, life, version) = node.last_write();
+        self.asked_version = version;
+        node.survey_stored(local, Stamp { owner, life, version }).expect("the node is a member");
+        self.world.erased().command(host, Input::Tick).expect("a tick is never refused");
+    }
+
+    /// Returns the hosts that have said yes since [`Stage::ask_disks`], unless another one has the same name.
+    #[must_use]
+    pub fn confirming_disks(&self, host: HostId) -> Vec<HostId> {
+        let only_host = |id| {
+            let mut hosts = self.world.hosts().filter(|other| self.world.id(*other) == id);
+            hosts.next().filter(|_| hosts.next().is_none())
+        };
+        let answers = self.world.node(host).into_iter().flat_map(Node::surveyed);
+        let confirming = answers.filter(|(_, answer)| answer.is_some_and(|held| held.complete >= self.asked_version));
+        confirming.filter_map(|(member, _)| only_host(member)).collect()
+    }
+
+    /// Ends the survey of [`Stage::ask_disks`]. From now on the checks demand the write from the confirming disks.
+    pub fn trust_disks(&mut self, host: HostId) {
+        for disk in self.confirming_disks(host) {
+            self.world.observer.0.note_stored(host, disk);
+            self.world.observer.1.count("shared", "confirmed_by_disk");
+        }
+        let _never_refused = self.world.end_survey(host);
     }
 
     /// Gives a node the tag `version` with this value, beside those with which its host starts it.

@@ -60,10 +60,22 @@ pub enum Step {
     Drift(u32, i32),
     /// The node gets a tag with this value.
     Retag(u32, u8),
-    /// A new node with this number founds a cluster of its own.
+    /// A new node with this number founds a cluster of its own, and is cut off from all others.
     Found(u32),
     /// The node, which has founded a cluster of its own, gets the seeds of the others.
     Meet(u32),
+    /// All hosts lose power.
+    PowerCut,
+    /// The disk of the host is full from now on, or has room again.
+    DiskFull(u32, bool),
+    /// One of the two snapshots of the host, which is down, is damaged.
+    DamageFolder(u32),
+    /// The data folder of the host is copied.
+    BackUp(u32),
+    /// The data folder of the host, which is down, is replaced by its last copy.
+    RestoreBackup(u32),
+    /// A new node with the first number starts with the name of the second one, and with a copy of its data folder.
+    CloneFolder(u32, u32),
 }
 
 impl Step {
@@ -88,6 +100,12 @@ impl Step {
         "retag",
         "found",
         "meet",
+        "power_cut",
+        "disk_full",
+        "damage_folder",
+        "back_up",
+        "restore_backup",
+        "clone_folder",
     ];
 
     /// Returns the name of this kind of step.
@@ -114,6 +132,12 @@ impl Step {
             Self::Retag(..) => "retag",
             Self::Found(_) => "found",
             Self::Meet(_) => "meet",
+            Self::PowerCut => "power_cut",
+            Self::DiskFull(..) => "disk_full",
+            Self::DamageFolder(_) => "damage_folder",
+            Self::BackUp(_) => "back_up",
+            Self::RestoreBackup(_) => "restore_backup",
+            Self::CloneFolder(..) => "clone_folder",
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Records the conditions under which a node may drop a write: an accident, and a store that was short of room.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::node::{Node, Phase};
-use crate::sim::HostId;
+use crate::sim::{FolderEvent, HostId};
 use crate::time::{Instant, Span};
 
 /// The time that a clock which is 10 % fast needs for a second, in thousandths.
@@ -16,8 +16,12 @@ pub(super) struct Accidents {
     up_at: BTreeMap<HostId, u32>,
     /// The time since which some process lacks another one among its members.
     apart_since: Option<Instant>,
+    /// For each host, the last time at which its process was together with all others.
+    away_since: BTreeMap<HostId, Instant>,
     /// The shortest `down_retention`, by the fastest clock.
     retention: Option<Span>,
+    /// The hosts whose folders hold a snapshot. Their processes continue a cluster, even if they start alone.
+    restored: BTreeSet<HostId>,
     has_cluster: bool,
     has_happened: bool,
     was_short_of_room: bool,
@@ -33,6 +37,7 @@ impl Accidents {
 
     pub fn ended(&mut self, at: Instant, host: HostId) {
         if self.up_at.remove(&host).is_some() {
+            self.away_since.insert(host, self.apart_since.unwrap_or(at));
             self.compare_members(at);
         }
     }
@@ -45,9 +50,25 @@ impl Accidents {
         };
         let Some(before) = self.up_at.get_mut(&host).filter(|before| **before != up) else { return };
         let is_founder = core::mem::replace(before, up) == 0 && up == 1;
-        self.has_happened |= is_founder && self.has_cluster;
+        self.has_happened |= is_founder && self.has_cluster && !self.restored.contains(&host);
         self.has_cluster |= up > 0;
         self.compare_members(at);
+    }
+
+    pub fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
+        match event {
+            // The process continues its predecessor, which has been away since its end.
+            FolderEvent::Opened => {
+                self.apart_since = self.apart_since.into_iter().chain(self.away_since.get(&host).copied()).min();
+                self.compare_members(at);
+            }
+            FolderEvent::Damaged | FolderEvent::Restored | FolderEvent::Cloned(_) => self.has_happened = true,
+            FolderEvent::SnapshotStored => {
+                self.restored.extend(self.up_at.get(&host).filter(|up| **up > 0).map(|_| host))
+            }
+            FolderEvent::SnapshotBegun | FolderEvent::BackedUp | FolderEvent::FileTorn | FolderEvent::ChangeDropped => {
+            }
+        }
     }
 
     /// Notes how full the store of a node is.

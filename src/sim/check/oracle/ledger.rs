@@ -154,13 +154,12 @@ impl Ledger {
             }
     }
 
-    /// Adds an acknowledged operation, and notes it in the knowledge of the process that has made it.
-    pub fn add(&mut self, op: Op, knowledge: &mut Knowledge) {
-        knowledge.gone.extend(op.knew.iter().filter(|write| self.removes(&op, **write)));
-        if matches!(op.change, Change::Put(_) | Change::Add(_)) {
-            knowledge.held.insert(self.ops.len());
-        }
+    /// Adds an acknowledged operation. Returns the knowledge of a replica that has received it.
+    pub fn add(&mut self, op: Op) -> Knowledge {
+        let gone = op.knew.iter().copied().filter(|write| self.removes(&op, *write)).inserted();
+        let held = matches!(op.change, Change::Put(_) | Change::Add(_)).then_some(self.ops.len());
         self.ops.push(op);
+        Knowledge { held: held.into_iter().inserted(), gone }
     }
 
     /// Returns the operations that have written this value or element.

@@ -13,11 +13,12 @@ use std::collections::BTreeMap;
 
 pub(crate) use shown::Value;
 
+use super::folders::Folders;
 use crate::id::BootId;
 use crate::membership::NEWEST_PROTOCOL;
 use crate::merge_rule::MergeRule;
 use crate::node::{Node, SharedOp, SharedWrite};
-use crate::sim::HostId;
+use crate::sim::{FolderEvent, HostId};
 use crate::time::{Instant, Span};
 use accidents::Accidents;
 use ledger::{Knowledge, Ledger, Op, Reading};
@@ -37,6 +38,7 @@ pub(super) struct Oracle {
     processes: BTreeMap<HostId, Process>,
     /// The processes that speak an older protocol version, and whether each still runs.
     older: BTreeMap<BootId, bool>,
+    folders: Folders<Replica>,
     accidents: Accidents,
     requested: Option<Request>,
 }
@@ -57,6 +59,8 @@ struct Process {
     read_at: StoreMark,
     /// Whether it is handling a write, which is not in the ledger yet.
     is_writing: bool,
+    /// The key of its last operation, and what this operation has written or removed.
+    last_op: Option<(Vec<u8>, Knowledge)>,
 }
 
 /// An operation that a node has not acknowledged yet.
@@ -80,6 +84,24 @@ impl Oracle {
     pub fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
         self.older.entry(node.me().boot).and_modify(|runs| *runs = false);
         self.accidents.ended(at, host);
+    }
+
+    pub fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
+        self.accidents.folder(at, host, event);
+        let process = self.processes.entry(host).or_default();
+        if let Some(replica) = self.folders.note(host, event, || process.replica.clone()) {
+            process.replica = replica;
+        }
+    }
+
+    /// Notes that the last operation of `writer` is on the disk of `host`, as a survey has confirmed.
+    pub fn stored(&mut self, writer: HostId, host: HostId) {
+        let Some((name, effect)) = self.processes.get(&writer).and_then(|process| process.last_op.as_ref()) else {
+            return;
+        };
+        for replica in self.folders.newest_mut(host) {
+            replica.entry(name.clone()).or_default().add(effect);
+        }
     }
 
     /// Reads all keys of a node if its store has changed. Returns an error message for the first impossible value.
@@ -131,7 +153,9 @@ impl Oracle {
         key.has_several_rules |= rule.is_some_and(|rule| *key.ledger.rule.get_or_insert(rule) != rule);
         key.has_met_older |= self.older.values().any(|runs| *runs)
             || node.members().any(|member| member.state.is_up() && self.older.contains_key(&member.boot));
-        key.ledger.add(op, process.replica.entry(name.clone()).or_default());
+        let effect = key.ledger.add(op);
+        process.replica.entry(name.clone()).or_default().add(&effect);
+        process.last_op = Some((name.clone(), effect));
         self.accidents.note_room(node);
         key.read(&name, node, &mut process.replica).err()
     }

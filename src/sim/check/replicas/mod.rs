@@ -19,11 +19,12 @@ mod owned;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::{Census, ProcessView};
+use super::folders::Folders;
 use super::oracle::Oracle;
 use crate::id::{BootId, NodeId};
 use crate::node::{Node, Phase};
 use crate::sim::inserted::Inserted;
-use crate::sim::{HostId, Observer, World, Written};
+use crate::sim::{FolderEvent, HostId, Observer, World, Written};
 use crate::time::Instant;
 use owned::{OwnEntries, OwnKeys, OwnWrite};
 
@@ -35,6 +36,9 @@ struct LogId {
     generation: u32,
 }
 
+/// For each log, the version up to which all writes have arrived.
+type Versions = BTreeMap<LogId, u64>;
+
 /// The reference model: all writes that nodes have accepted, and the processes that made them.
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
@@ -44,6 +48,11 @@ pub(super) struct Replicas {
     processes: BTreeMap<LogId, BTreeSet<BootId>>,
     /// The generation of each node that is a member now, by host. This number counts the starts of the node's name.
     members: BTreeMap<HostId, u32>,
+    /// The versions up to which the process of each host has received each log, if it has a data folder.
+    received: BTreeMap<HostId, Versions>,
+    folders: Folders<Versions>,
+    /// The versions that the process of each host must have read from its data folder.
+    restored: BTreeMap<HostId, Versions>,
     /// The write that a program has requested from a node, until the node has accepted it.
     requested: Option<OwnWrite>,
 }
@@ -52,7 +61,7 @@ pub(super) struct Replicas {
 pub(super) struct ReceivedWrites {
     /// For each log (the writes of one owner in one generation), the version up to which all writes have arrived.
     /// `u64::MAX` if the owner itself is in the group.
-    complete: BTreeMap<LogId, u64>,
+    complete: Versions,
     /// The generation of each member of the group: the number that counts the starts of its name.
     up: BTreeMap<NodeId, u32>,
     /// The logs that several processes of the same name have written, so that the model does not know which writes
@@ -82,11 +91,23 @@ impl Replicas {
     /// Notes that a new process has started on a host.
     pub fn started(&mut self, host: HostId) {
         self.members.remove(&host);
+        self.received.remove(&host);
+        self.restored.remove(&host);
+    }
+
+    pub fn folder(&mut self, host: HostId, event: FolderEvent) {
+        let received = self.received.entry(host).or_default();
+        if let Some(restored) = self.folders.note(host, event, || received.clone()) {
+            self.restored.insert(host, restored);
+        }
     }
 
     /// Notes the present generation of a node (the number that counts the starts of its name), after each step.
     pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node) {
         let log = present_log(node);
+        if let Some(received) = self.received.get_mut(&host).filter(|_| node.snapshot_due().is_some()) {
+            received.extend(self.own.logs().map(|log| (log, node.watermark(log.owner, log.generation))));
+        }
         if node.phase() != Phase::Joined {
             self.members.remove(&host);
             return;
@@ -129,7 +150,7 @@ impl Replicas {
             let any_full = members.iter().any(|process| process.state_full);
             let nodes: Vec<(HostId, &Node)> =
                 members.iter().filter_map(|process| Some((process.host, world.node(process.host)?))).collect();
-            let received = || self.received_writes(nodes.iter().map(|(_, node)| *node));
+            let received = || self.received_writes(&nodes);
             let first = nodes.first().map(|(_, node)| OwnEntries::at(node));
             if !any_full {
                 all.extend(oracle.wrong(world.now(), &nodes));
@@ -153,14 +174,15 @@ impl Replicas {
         all
     }
 
-    /// Returns the writes that at least one of these members has received.
-    fn received_writes<'a>(&self, nodes: impl Iterator<Item = &'a Node>) -> ReceivedWrites {
+    /// Returns the writes that at least one of these members has received, or has read from its data folder.
+    fn received_writes(&self, nodes: &[(HostId, &Node)]) -> ReceivedWrites {
         let mut received =
             ReceivedWrites { complete: BTreeMap::new(), up: BTreeMap::new(), ambiguous: BTreeSet::new() };
-        for node in nodes {
+        for (host, node) in nodes {
             for log in self.processes.keys() {
                 let complete = received.complete.entry(*log).or_default();
-                *complete = (*complete).max(node.watermark(log.owner, log.generation));
+                let restored = self.restored.get(host).and_then(|versions| versions.get(log)).copied().unwrap_or(0);
+                *complete = (*complete).max(restored).max(node.watermark(log.owner, log.generation));
             }
             let log = present_log(node);
             received.up.insert(log.owner, log.generation);

@@ -100,6 +100,11 @@ impl OwnKeys {
         })
     }
 
+    /// Returns all logs that were written.
+    pub fn logs(&self) -> impl Iterator<Item = LogId> + '_ {
+        self.0.keys().copied()
+    }
+
     /// Returns all keys that were written.
     fn keys(&self) -> impl Iterator<Item = Key> + '_ {
         self.0.iter().flat_map(|(log, all)| all.iter().map(|write| Key { owner: log.owner, key: write.key.clone() }))

@@ -2,6 +2,7 @@
 //! members come to agree.
 
 mod acts;
+mod folders;
 mod keyring;
 mod procedures;
 mod shares;
@@ -112,6 +113,8 @@ struct Player<'a> {
     within: Link,
     /// The numbers of the hosts whose uplink has been limited.
     limited_uplinks: BTreeSet<u32>,
+    /// The numbers of the hosts whose disks are full.
+    full_disks: BTreeSet<u32>,
     /// The numbers of the hosts whose clocks have been made fast or slow.
     drifting: BTreeSet<u32>,
     /// The numbers of the hosts whose addresses a node has got as seeds.
@@ -167,6 +170,7 @@ impl<'a> Player<'a> {
             hosts: BTreeMap::new(),
             within: Link::default(),
             limited_uplinks: BTreeSet::new(),
+            full_disks: BTreeSet::new(),
             drifting: BTreeSet::new(),
             used_as_seeds: BTreeSet::new(),
             moves: 0,
@@ -254,7 +258,14 @@ impl<'a> Player<'a> {
 
     /// Starts a new host. Its node gets the name of the host with the number `named`.
     fn start(&mut self, number: u32, named: u32) {
-        let (zone, build) = (zone_name(self.features.zone_of(self.plan, number)), self.features.build_of(number));
+        self.start_like(number, named, None);
+    }
+
+    /// Does the same as [`Player::start`]. With `original`, the host gets the program and the data folder of that one.
+    fn start_like(&mut self, number: u32, named: u32, original: Option<u32>) {
+        let (zone, cloned) =
+            (zone_name(self.features.zone_of(self.plan, number)), original.and_then(|of| self.host(of)));
+        let build = cloned.map_or_else(|| self.features.build_of(number), |of| self.stage.world.build(of));
         let mut options = if named == number { String::new() } else { format!(" name n{named}") };
         options += &if zone.is_empty() { String::new() } else { format!(" zone {zone}") };
         let mut spec = Spec { zone, ..Spec::new(&format!("n{named}"), self.params_for(number)) };
@@ -267,7 +278,12 @@ impl<'a> Player<'a> {
         let seeds = self.seeds(number);
         self.used_as_seeds.extend(&seeds);
         let addrs = self.addresses(&seeds);
-        let id = self.stage.world.start_build(&spec, build, &addrs).expect("a good name");
+        options.extend(original.map(|of| format!(" clone n{of}")));
+        let started = match cloned {
+            Some(of) => self.stage.world.start_clone(&spec, build, &addrs, of),
+            None => self.stage.world.start_build(&spec, build, &addrs),
+        };
+        let id = started.expect("a good name");
         self.hosts.insert(number, PlannedHost { id, state: ProcessState::Up, named });
         self.script.push_command(&format!("start n{number}{options}{}{}", build_options(build), join_option(&seeds)));
         self.subscribe(number, id);
@@ -376,6 +392,12 @@ impl<'a> Player<'a> {
             Step::Retag(number, value) => self.retag(number, value),
             Step::Found(number) => self.found(number),
             Step::Meet(number) => self.meet(number),
+            Step::PowerCut => self.cut_power(),
+            Step::DiskFull(number, is_full) => self.set_disk_full(number, is_full),
+            Step::DamageFolder(number) => self.damage_folder(number),
+            Step::BackUp(number) => self.back_up(number),
+            Step::RestoreBackup(number) => self.restore_backup(number),
+            Step::CloneFolder(number, of) => self.start_clone(number, of),
         }
     }
 
@@ -425,6 +447,7 @@ impl<'a> Player<'a> {
             self.set_cable(number, None);
         }
         for number in self.hosts.keys().copied().collect::<Vec<_>>() {
+            self.set_disk_full(number, false);
             self.resume(number);
             self.meet(number);
             if !self.plan.buried.contains(&number) {

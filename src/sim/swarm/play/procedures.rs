@@ -29,7 +29,7 @@ impl Player<'_> {
         holds(&self.stage.world).then_some(())
     }
 
-    fn wait(&mut self, span: Span) {
+    pub(super) fn wait(&mut self, span: Span) {
         self.try_other_keys();
         self.delay = self.delay + span;
         self.run_to(self.stage.world.now().since(Instant::ZERO) + span);
@@ -66,7 +66,7 @@ impl Player<'_> {
         self.are_all_ready().then_some(())?;
         let host = self.stop(number)?;
         if upgrades {
-            let build = Build::default().with_loops(self.features.build_of(number).loops());
+            let build = self.features.build_of(number).with_protocol(u8::MAX);
             self.stage.world.install(host, build);
             self.script.push_command(&format!("install n{number}{}", build_options(build)));
         }
@@ -84,7 +84,7 @@ impl Player<'_> {
     pub(super) fn found(&mut self, number: u32) -> Option<()> {
         self.apart.insert(number);
         self.start(number, number);
-        Some(())
+        self.separate(&[number])
     }
 
     pub(super) fn meet(&mut self, number: u32) -> Option<()> {

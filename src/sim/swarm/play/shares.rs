@@ -2,9 +2,15 @@
 
 use super::{Player, ProcessState};
 use crate::node::{SharedOp, SharedWrite};
+use crate::sim::HostId;
 use crate::sim::swarm::act::SharedDeed;
 use crate::sim::swarm::script::time;
 use crate::sim::swarm::share::Share;
+use crate::time::Span;
+
+/// The interval at which a writer looks whether its write is stored, and how often it does.
+const LOOK_EVERY: Span = Span::millis(4);
+const LOOKS_MAX: u32 = 400;
 
 impl Player<'_> {
     pub(super) fn share(&mut self, number: u32, share: &Share) -> Option<()> {
@@ -34,6 +40,23 @@ impl Player<'_> {
         let kinds =
             [Some(share.rule.name()), Some(verb), share.ttl.map(|_| "ttl"), (padding > 1_400).then_some("long")];
         kinds.into_iter().flatten().for_each(|kind| coverage.count("shared", kind));
+        if share.stored_by > 0 {
+            self.await_disks(number, host, share.stored_by.into());
+        }
         Some(())
+    }
+
+    /// Waits until so many members say that the last write of a host is on their disks, or gives up.
+    fn await_disks(&mut self, number: u32, host: HostId, count: usize) {
+        self.stage.ask_disks(host);
+        self.script.push_command(&format!("ask-disks n{number}"));
+        for _ in 0..LOOKS_MAX {
+            if self.stage.confirming_disks(host).len() >= count {
+                break;
+            }
+            self.wait(LOOK_EVERY);
+        }
+        self.stage.trust_disks(host);
+        self.script.push_command(&format!("trust-disks n{number}"));
     }
 }

@@ -25,13 +25,18 @@ impl Scenes<'_> {
         self.at = self.part_of(end);
         self.wait(CALM_INTERVALS / 2);
         self.write_among(&self.members.clone(), 3);
-        let scenes: [Weighted<Self>; 6] = [
+        let has_folders = u32::from(self.features.has_folders());
+        let scenes: [Weighted<Self>; 10] = [
             (3, Self::writers_come_and_go),
             (5, Self::two_sides),
             (1, Self::one_name_on_two_sides),
             (1, Self::founded_apart),
             (1, Self::wrong_clock),
             (1, Self::first_seed_writes_at_once),
+            (5 * has_folders, Self::power_cut),
+            (2 * has_folders, Self::restored_backup),
+            (2 * has_folders, Self::cloned_folder),
+            (2 * has_folders, Self::bad_disk),
         ];
         for _ in 0..=self.rng.below(3) {
             self.one_of_weighted(&scenes)(self);
@@ -39,7 +44,7 @@ impl Scenes<'_> {
         }
     }
 
-    fn writers_come_and_go(&mut self) {
+    pub(super) fn writers_come_and_go(&mut self) {
         self.replace_writers(&self.members.clone());
     }
 
@@ -86,6 +91,7 @@ impl Scenes<'_> {
         let others: Vec<u32> = self.members.iter().copied().filter(|host| *host != new).collect();
         self.replace_writers(&others);
         self.write_among(&[new], 2);
+        self.add(Act::Heal);
         self.add(Step::Meet(new));
     }
 
@@ -117,7 +123,7 @@ impl Scenes<'_> {
     }
 
     /// Ends a process in some way, or only its generation. Its successor writes as soon as it may have joined.
-    fn restart_and_write(&mut self, host: u32) {
+    pub(super) fn restart_and_write(&mut self, host: u32) {
         let (tag, death) = (self.rng.next_u64() as u8, self.one_of(&[Death::Silent, Death::Refusing]));
         let end = self.one_of(&[Act::Crash(host, death), Act::Crash(host, death), Act::Leave(host)]);
         match self.rng.below(8) {
@@ -135,7 +141,7 @@ impl Scenes<'_> {
     }
 
     /// Lets time pass until an absent member is dead, or until it and all removals may be forgotten.
-    fn stay_away(&mut self) {
+    pub(super) fn stay_away(&mut self) {
         let longest = self.plan.config.down_retention.max(self.plan.config.tombstone_retention);
         let beyond = self.one_of(&[Span::ZERO, Span::from(longest).min(RETENTION_MAX)]);
         self.at = self.at + beyond;
@@ -143,7 +149,7 @@ impl Scenes<'_> {
     }
 
     /// Lets up to `most` random ones of these hosts write, with short pauses or none.
-    fn write_among(&mut self, hosts: &[u32], most: u32) {
+    pub(super) fn write_among(&mut self, hosts: &[u32], most: u32) {
         for _ in 0..=self.rng.below(most) {
             let host = self.one_of(hosts);
             self.write(host);
@@ -152,7 +158,7 @@ impl Scenes<'_> {
     }
 
     /// Lets a host write one of the shared keys, or now and then a durable key of its own.
-    fn write(&mut self, host: u32) {
+    pub(super) fn write(&mut self, host: u32) {
         let (class, (rule, key)) = (self.one_of(Class::ALL), self.one_of(&self.shared_keys.clone()));
         if self.rng.below(12) == 0 {
             let value = self.rng.next_u64() as u16;
@@ -162,9 +168,12 @@ impl Scenes<'_> {
         let deed = SharedDeed::draw(&mut self.rng, rule);
         let share = Share::draw(&mut self.rng, class, (rule, key), deed);
         self.add(Step::Share(host, share));
+        if self.features.has_folders() && self.rng.below(16) == 0 {
+            self.await_disks(1);
+        }
     }
 
-    fn pause_briefly(&mut self) {
+    pub(super) fn pause_briefly(&mut self) {
         let pause = self.one_of(&[0, 2, 50, 300, 1_000, 3_000]);
         self.at = self.at + Span::from(self.plan.config.probe_interval).permille(pause);
     }
