@@ -3,12 +3,13 @@
 use core::net::SocketAddr;
 use core::sync::atomic::Ordering::Relaxed;
 use std::io;
+use std::path::PathBuf;
 
 use super::address::{default_bind, source_towards};
 use super::error::StartError;
 use super::event_loop::fresh_boot;
 use super::handle::Handle;
-use super::loops::{Loops, start_with};
+use super::loops::{Loops, start_with, start_with_data_dir};
 use super::options::Options;
 use crate::config::{Config, Params, Profile};
 use crate::id::Name;
@@ -45,6 +46,7 @@ pub struct Builder {
     is_bound: bool,
     loops: Loops,
     leaves: bool,
+    data_dir: Option<PathBuf>,
 }
 
 impl Builder {
@@ -65,6 +67,7 @@ impl Builder {
             is_bound: false,
             loops: Loops::ONE,
             leaves: true,
+            data_dir: None,
         })
     }
 
@@ -144,6 +147,22 @@ impl Builder {
         self
     }
 
+    /// Sets the folder in which the node keeps its state, so that the state survives the restart of all members. The
+    /// folder is created if it is missing. Default: none.
+    ///
+    /// The folder has the shared keys and the durable keys, the addresses of the members, the generation, the tags that
+    /// were set while running, and the id of the key that seals. It is not encrypted. A thread of its own writes it,
+    /// and [`Handle::storage`] shows when it last did. [`Handle::wait_stored`] waits until a write is on disk. A full or
+    /// read-only disk is a [`Notice::StoreFailed`](crate::Notice::StoreFailed), and the node goes on.
+    ///
+    /// The node does not start if the folder is in use, belongs to another name or cluster, has a newer format or has no
+    /// intact file: see [`StartError::folder_error`]. When the node ends, it writes a last snapshot. [`Handle::shutdown`]
+    /// and the drop of the last handle wait up to 10 s longer for that.
+    pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.data_dir = Some(dir.into());
+        self
+    }
+
     /// Sets whether the node leaves the cluster when its last [`Handle`] is dropped. Default: yes. Otherwise the node
     /// ends at once, and the other members take that for a crash.
     ///
@@ -180,7 +199,10 @@ impl Builder {
             zone: &self.zone,
             tags: &tags,
         };
-        let handle = start_with(self.loops, params, &identity, &self.seeds, &options)?;
+        let handle = match &self.data_dir {
+            Some(dir) => start_with_data_dir(self.loops, params, &identity, &self.seeds, &options, dir)?,
+            None => start_with(self.loops, params, &identity, &self.seeds, &options)?,
+        };
         handle.0.leaves.store(self.leaves, Relaxed);
         Ok(handle)
     }

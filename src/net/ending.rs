@@ -13,8 +13,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::Instant;
 
+use super::data_dir::LAST_SNAPSHOT_WITHIN;
 use super::error::StartError;
 use super::shared::Shared;
+use crate::node::Phase;
 
 /// The longest time for which the start of a node waits until another node has freed its port. An event loop takes
 /// microseconds for a round. If it takes this long, it hangs, or was never run.
@@ -73,6 +75,20 @@ fn remember(shared: &Arc<Shared>) {
         !same && other.may_hold_its_port()
     });
     ending.push(Ending { local_addr: shared.fixed.local_addr, told: Instant::now(), node: Arc::downgrade(shared) });
+}
+
+/// Waits until the nodes that were told to end have freed their data folders.
+pub(super) fn wait_for_last_snapshots() {
+    let ending: Vec<_> =
+        ENDING.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(|one| one.node.upgrade()).collect();
+    ending.iter().for_each(|node| wait_for_last_snapshot(node));
+}
+
+/// Waits for the last snapshot of a node that was told to end, if it has a data folder and its event loop runs.
+pub(super) fn wait_for_last_snapshot(shared: &Shared) {
+    if shared.folder.get().is_some() && shared.vitals.phase() != Phase::Idle && shared.wait_stopped(PATIENCE) {
+        shared.wait_closed(LAST_SNAPSHOT_WITHIN);
+    }
 }
 
 /// Binds a socket to the address `bind` by calling `attempt`. If the port is taken, and a node of this process that was

@@ -12,6 +12,7 @@ use super::address::reaches;
 use super::backlog::{Backlog, Full};
 use super::buffers::Buffers;
 use super::counters::IoCounters;
+use super::data_dir::Keeper;
 use super::deliveries::{self, Deliveries};
 use super::error::StartError;
 use super::event_loop::random;
@@ -74,6 +75,8 @@ pub(super) struct Endpoint {
     pub grouped: Option<Box<GroupedLoop>>,
     /// Whether this event loop handles only rumors, because another one does everything else for the node.
     pub only_rumors: bool,
+    /// The way to the data folder, if the node has one.
+    pub keeper: Option<Box<Keeper>>,
     /// This must stay the last field. Fields are dropped in order, and the socket must be closed before `End` reports
     /// the end of the node.
     pub end: End,
@@ -225,6 +228,7 @@ impl Endpoint {
             seeds: seeds.iter().copied().filter(|seed| shared.fixed.needs_seed(*seed)).collect(),
             grouped: None,
             only_rumors: false,
+            keeper: None,
             end: End { shared: Arc::clone(&shared), group: None },
             shared,
         };
@@ -246,9 +250,20 @@ impl Endpoint {
         let _ = self.notices.try_send(notice);
     }
 
-    /// Returns the time of the next timer, or the time at which to send waiting datagrams again, if that is earlier.
+    /// Returns the time of the next timer, of sending waiting datagrams again, or of the next part of a snapshot.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min()
+        let next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        match &self.keeper {
+            Some(keeper) => next.into_iter().chain(keeper.due(&self.node)).min(),
+            None => next,
+        }
+    }
+
+    /// Ends the node. If it has a data folder, the thread that writes there gets the node.
+    pub(super) fn end(self) {
+        if let Some(keeper) = self.keeper {
+            keeper.finish(self.node);
+        }
     }
 
     /// Makes the selector (epoll) report when the send buffer of the socket has room, but only while the buffer is

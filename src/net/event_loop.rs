@@ -10,19 +10,21 @@ use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use mio::{Events, Poll, Token};
 
 use super::buffers::Buffers;
 use super::counters::IoCounters;
+use super::data_dir::LAST_SNAPSHOT_WITHIN;
 use super::endpoint::{Endpoint, EndpointSetup};
 use super::error::StartError;
 use super::handle::Handle;
 use super::loops::{Loops, start_with};
 use super::options::Options;
 use super::round::Waiting;
-use super::shared::Clock;
+use super::shared::{Clock, Shared};
 use super::socket::{BoundSocket, os};
 use super::system;
 use super::waker::{LoopWaker, NODES_MAX, WakeHandle};
@@ -116,6 +118,8 @@ pub struct Loop {
     due: SetQueue,
     /// The processor core on which the event loop runs; `None` for any.
     core: Option<usize>,
+    /// The nodes that have data folders.
+    with_folders: Vec<Arc<Shared>>,
 }
 
 impl fmt::Debug for Loop {
@@ -158,6 +162,7 @@ impl Loop {
             deadlines: Deadlines::new(0),
             due: SetQueue::new(0),
             core: None,
+            with_folders: Vec::new(),
         })
     }
 
@@ -177,6 +182,28 @@ impl Loop {
         options.check()?;
         in_range("seeds", seeds.len() as u64, 0, u64::from(params.limits().seeds))?;
         self.add_at(BoundSocket::open(options)?, params, identity, seeds, options)
+    }
+
+    /// Gives the node that was added last a [data folder](super::Builder::data_dir), and restores the node from it. Of
+    /// the event loops of [`Loop::divided`], call this on the first one.
+    ///
+    /// # Errors
+    /// When the folder is refused; [`StartError::folder_error`] has the cause. The node has ended then.
+    pub fn set_data_dir(&mut self, dir: &Path) -> Result<(), StartError> {
+        let ended = || os("opening the data folder")(io::Error::other("the node has ended"));
+        let last = self.endpoints.last_mut().ok_or_else(ended)?;
+        let endpoint = last.as_mut().ok_or_else(ended)?;
+        let opened = endpoint.open_data_dir(dir);
+        match opened {
+            Ok(()) => self.with_folders.push(Arc::clone(&endpoint.shared)),
+            Err(_) => {
+                // The other event loops of the node do not run yet, so their end cannot be awaited.
+                endpoint.end.group.take().iter().for_each(|(group, _)| group.stop_all());
+                *last = None;
+                self.running -= 1;
+            }
+        }
+        opened
     }
 
     /// Adds a node whose socket is bound already.
@@ -210,7 +237,8 @@ impl Loop {
     }
 
     /// Runs the event loop on this thread until all its nodes have ended. A node ends after [`Handle::shutdown`] or
-    /// [`Handle::stop`], or when its last handle is dropped. Allocates nothing.
+    /// [`Handle::stop`], or when its last handle is dropped. Allocates nothing. If nodes have data folders, this
+    /// then waits up to 10 s for the last snapshot of each.
     ///
     /// # Errors
     /// When the operating system can no longer wait for the sockets. All nodes have ended then.
@@ -235,6 +263,9 @@ impl Loop {
         let mut now = self.begin();
         while self.running > 0 {
             now = self.step(now)?;
+        }
+        for shared in &self.with_folders {
+            shared.wait_closed(LAST_SNAPSHOT_WITHIN);
         }
         Ok(())
     }
@@ -300,7 +331,9 @@ impl Loop {
             endpoint.shared.last_heard.publish(&endpoint.node);
             endpoint.shared.ranges.publish(&endpoint.node, &endpoint.histograms);
             self.deadlines.cancel(slot as u32);
-            self.endpoints[slot] = None;
+            if let Some(endpoint) = self.endpoints[slot].take() {
+                endpoint.end();
+            }
             self.running -= 1;
             debug_assert_eq!(self.running, self.endpoints.iter().flatten().count());
             return now;

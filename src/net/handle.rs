@@ -95,7 +95,12 @@ impl Drop for Inner {
     fn drop(&mut self) {
         // After `Handle::stop`, the node ends without a farewell to the other members.
         let leaves = *self.leaves.get_mut() && !self.shared.is_stopping();
-        if leaves { leaving::say_farewell(&self.shared) } else { ending::stop(&self.shared) }
+        if leaves {
+            leaving::say_farewell(&self.shared)
+        } else {
+            ending::stop(&self.shared)
+        }
+        ending::wait_for_last_snapshot(&self.shared);
     }
 }
 
@@ -245,6 +250,7 @@ impl Handle {
         let others = self.0.rumor_loops();
         let shared = if others.is_empty() { 0 } else { LoopGroup::memory_bytes() };
         self.0.shared.fixed.memory_bytes
+            + self.0.shared.folder.get().map_or(0, |board| board.memory_bytes)
             + shared
             + others.iter().map(|other| other.memory_bytes() + shared).sum::<usize>()
     }
@@ -590,10 +596,12 @@ impl Handle {
         ending::stop(&self.0.shared);
     }
 
-    /// Waits until the node has ended and its socket is closed, or until `timeout`. Returns whether it has ended.
+    /// Waits until the node has ended and its socket is closed, or until `timeout`. Returns whether it has ended. A
+    /// node with a data folder has ended when its last snapshot is written.
     #[must_use]
     pub fn wait_stopped(&self, timeout: Duration) -> bool {
-        self.0.shared.wait_stopped(timeout)
+        let began = std::time::Instant::now();
+        self.0.shared.wait_stopped(timeout) && self.0.shared.wait_closed(timeout.saturating_sub(began.elapsed()))
     }
 
     /// Hands a request to the event loop and waits for its answer.

@@ -174,7 +174,8 @@ impl Handle {
     ///
     /// The node first [hands its keys over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
     /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
-    /// left. All handles of the node stay valid: they return its last members and counters.
+    /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
+    /// gets up to 10 s for its last snapshot.
     pub fn shutdown(&self, timeout: Duration) -> Shutdown {
         let shared = &self.0.shared;
         let began = std::time::Instant::now();
@@ -186,6 +187,7 @@ impl Handle {
                 return Shutdown::Hangs;
             }
         }
+        ending::wait_for_last_snapshot(shared);
         match shared.vitals.phase() {
             Phase::Left => Shutdown::Left { told: shared.departure.acks.load(Relaxed) },
             Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => Shutdown::Stopped,

@@ -150,6 +150,11 @@ impl LoopGroup {
             let _has_ended = other.wait_stopped(ENDED_WITHIN);
         }
     }
+
+    /// Tells all event loops to end, and waits for none.
+    pub(super) fn stop_all(&self) {
+        self.loops().iter().for_each(|one| one.stop());
+    }
 }
 
 /// The knowledge of one event loop about the others that work for its node.

@@ -3,6 +3,7 @@
 use core::fmt;
 use core::net::SocketAddr;
 use core::str::FromStr;
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 
@@ -151,13 +152,34 @@ pub fn start_with(
     seeds: &[SocketAddr],
     options: &Options,
 ) -> Result<Handle, StartError> {
-    let (running, handle) = Loop::divided(loops, params, identity, seeds, options)?;
-    for event_loop in running {
+    spawn(Loop::divided(loops, params, identity, seeds, options)?)
+}
+
+/// Starts a node like [`start_with`], with a [data folder](super::Builder::data_dir).
+///
+/// # Errors
+/// [`StartError`] says what to change so that the node can start.
+pub fn start_with_data_dir(
+    loops: Loops,
+    params: Params,
+    identity: &Identity<'_>,
+    seeds: &[SocketAddr],
+    options: &Options,
+    dir: &Path,
+) -> Result<Handle, StartError> {
+    let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    all[0].set_data_dir(dir)?;
+    spawn((all, handle))
+}
+
+/// Runs each event loop of a node on a new thread.
+fn spawn((all, handle): (Vec<Loop>, Handle)) -> Result<Handle, StartError> {
+    for event_loop in all {
         let run = move || {
             event_loop.run().expect("waiting for a socket that is open, on a selector that is open, does not fail")
         };
         // If a thread cannot be started, the handle is dropped, which ends the event loops that run already.
-        let thread = thread::Builder::new().name(identity.name.to_string());
+        let thread = thread::Builder::new().name(handle.name().to_string());
         thread.spawn(run).map_err(os("starting the thread of the loop"))?;
     }
     Ok(handle)

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  errors -> datagrams, a batch at a time -> datagrams that other event loops of the node have passed on -> commands
-//!  -> publications -> tick, when due -> send -> members -> counters
+//!  -> publications -> tick, when due -> a part of a snapshot -> send -> members -> counters
 //!  after each step, the node's datagrams go into the outgoing batch and its events into the queues
 //! ```
 //! The socket is read before timers run. So an ack that has arrived counts even if the event loop is late, and its
@@ -25,7 +25,7 @@ use super::state::Change;
 use super::system::Failure;
 use crate::error::Refusal;
 use crate::event::Event;
-use crate::node::{Input, Phase};
+use crate::node::{Input, Node, Phase};
 use crate::time::{Instant, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 
@@ -85,6 +85,20 @@ impl Endpoint {
         let now = self.take_publications(now, buffers);
         self.read_again(now);
         self.tick(now, buffers);
+        if self.keeper.is_some() {
+            self.keep_snapshots(now, buffers);
+        }
+    }
+
+    /// Takes the results of the thread that writes snapshots, and passes it the next part.
+    fn keep_snapshots(&mut self, now: Instant, buffers: &mut Buffers) {
+        let Some(keeper) = &mut self.keeper else { return };
+        let has_result = keeper.take_results(now, &mut self.node);
+        keeper.pass_part(now, &mut self.node);
+        keeper.publish(&self.node);
+        if has_result {
+            self.take_output(now, buffers);
+        }
     }
 
     /// Sends the datagrams that have waited because the kernel had no room. Once all of them are sent, lets the node
@@ -194,7 +208,9 @@ impl Endpoint {
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..STATE_CALLS_PER_ROUND {
-            if !self.state.answer_one(now, &mut self.node) {
+            // A handle that has written must not read that everything is stored.
+            let publish = |node: &Node| self.keeper.iter().for_each(|keeper| keeper.publish(node));
+            if !self.state.answer_one(now, &mut self.node, publish) {
                 return;
             }
             self.io.commands += 1;

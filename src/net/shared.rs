@@ -11,6 +11,7 @@ use arrayvec::{ArrayString, ArrayVec};
 use crossbeam_channel::Sender;
 
 use super::advertised::Advertised;
+use super::data_dir::Board;
 use super::error::CommandError;
 use super::fence::Fence;
 use super::last_heard::LastHeard;
@@ -133,6 +134,8 @@ pub(super) struct Shared {
     /// The signal to a reader that sleeps on a file descriptor.
     pub signal: Arc<Signal>,
     pub departure: Departure,
+    /// The state of the data folder, if the node has one.
+    pub folder: OnceLock<Arc<Board>>,
     stop: AtomicBool,
     stopped: Mutex<bool>,
     ended: Condvar,
@@ -160,6 +163,7 @@ impl Shared {
             vitals: Vitals::default(),
             signal: Arc::default(),
             departure: Departure::default(),
+            folder: OnceLock::new(),
             stop: AtomicBool::new(false),
             stopped: Mutex::new(false),
             ended: Condvar::new(),

@@ -14,6 +14,8 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(super) struct NewTags {
     tags: Vec<(String, String)>,
+    /// Whether these are the tags of the configuration, and not the present ones.
+    are_configured: bool,
     refused: OnceLock<TagsError>,
 }
 
@@ -21,7 +23,8 @@ impl NewTags {
     /// Hands the tags to the node, and stores the reason if the node refuses them.
     pub(super) fn hand_to(&self, node: &mut Node, now: Instant) {
         let tags = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        if let Err(error) = node.set_tags(now, tags) {
+        let set = if self.are_configured { node.set_configured_tags(tags) } else { node.set_tags(now, tags) };
+        if let Err(error) = set {
             // This cannot fail, because the request is carried out only once.
             let _ = self.refused.set(error);
         }
@@ -42,8 +45,28 @@ impl Handle {
     /// # Errors
     /// When the node refuses the tags, or the event loop does not accept or answer the request.
     pub fn set_tags<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), SetTagsError> {
+        self.pass_tags(tags, false)
+    }
+
+    /// Tells a node with a data folder with which tags it will be started next time; see
+    /// [`Node::set_configured_tags`](crate::Node::set_configured_tags). Its present tags stay.
+    ///
+    /// # Errors
+    /// When the node refuses the tags, or the event loop does not accept or answer the request.
+    pub fn set_configured_tags<'a>(
+        &self,
+        tags: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), SetTagsError> {
+        self.pass_tags(tags, true)
+    }
+
+    fn pass_tags<'a>(
+        &self,
+        tags: impl IntoIterator<Item = (&'a str, &'a str)>,
+        are_configured: bool,
+    ) -> Result<(), SetTagsError> {
         let tags = tags.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let new = Arc::new(NewTags { tags, refused: OnceLock::new() });
+        let new = Arc::new(NewTags { tags, are_configured, refused: OnceLock::new() });
         self.ask(Request::SetTags(Arc::clone(&new))).map_err(SetTagsError::Command)?;
         new.refused.get().map_or(Ok(()), |error| Err(SetTagsError::Tags(*error)))
     }

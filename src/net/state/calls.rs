@@ -14,7 +14,7 @@ use crate::net::error::CommandError;
 use crate::net::handle::{ANSWER_WITHIN, receive};
 use crate::net::stats::{Suspicion, Zone};
 use crate::net::waiting::take_within;
-use crate::node::{Estimate, SharedOp, SharedWrite, Write};
+use crate::node::{Estimate, Inability, SharedOp, SharedWrite, Write};
 use crate::state::StateRef;
 use crate::time::Span;
 use crate::wire::MAX_MAX_DATAGRAM;
@@ -59,7 +59,10 @@ pub(super) enum Ask {
     Shared,
     /// Begin a survey, which asks all members whether they hold a write. `None` stands for this node's last write.
     Survey(Option<(NodeId, u32, u64)>),
+    /// The same for the disks of the members.
+    SurveyStored(Option<(NodeId, u32, u64)>),
     Surveyed,
+    UnableToStore,
     EndSurvey,
     Reset,
     /// Aggregate the values of a key over all members, or over those of one zone. [`Call::said`] contains the key, then
@@ -206,16 +209,31 @@ impl Client {
         self.ask(&wake, Ask::Survey(of), &[], 0).map(|_| ())
     }
 
+    pub fn survey_stored(&self, wake: impl Fn(), of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.ask(&wake, Ask::SurveyStored(of), &[], 0).map(|_| ())
+    }
+
     pub fn end_survey(&self, wake: impl Fn()) -> Result<(), CommandError> {
         self.ask(&wake, Ask::EndSurvey, &[], 0).map(|_| ())
     }
 
     pub fn surveyed(&self, wake: impl Fn()) -> Result<Option<Surveyed>, CommandError> {
+        Ok(In(&self.ask_about_members(wake, Ask::Surveyed)?).surveyed())
+    }
+
+    pub fn unable_to_store(&self, wake: impl Fn()) -> Result<Vec<(NodeId, Inability)>, CommandError> {
+        let room = self.ask_about_members(wake, Ask::UnableToStore)?;
+        let mut room = In(&room);
+        Ok(core::iter::from_fn(|| room.unable()).collect())
+    }
+
+    /// Asks for a list with a line for each member, with more and more room until it fits.
+    fn ask_about_members(&self, wake: impl Fn(), ask: Ask) -> Result<Vec<u8>, CommandError> {
         let mut size = ROOM;
         loop {
-            let (more, room) = self.ask(&wake, Ask::Surveyed, &[], size)?;
+            let (more, room) = self.ask(&wake, ask, &[], size)?;
             if more.is_none() {
-                return Ok(In(&room).surveyed());
+                return Ok(room);
             }
             size *= 4;
         }

@@ -10,7 +10,7 @@ use crate::id::{Name, NodeId};
 use crate::membership::ZoneTraffic;
 use crate::merge_rule::MergeRule;
 use crate::net::stats::{Suspicion, Zone};
-use crate::node::{Coverage, Estimate, Node, SharedValue, StateView};
+use crate::node::{Coverage, Estimate, Inability, Node, SharedValue, StateView};
 use crate::state::Stamp;
 use crate::time::{Instant, Span};
 use crate::wire::{Progress, State};
@@ -100,6 +100,19 @@ pub(super) fn put_shared(buf: &mut Vec<u8>, node: &Node, key: &[u8]) -> bool {
         out.byte(u8::from(held.absent) | u8::from(held.dominated) << 1);
         out.word(held.wall_ms);
         out.text(held.said);
+    }
+    out.end()
+}
+
+/// The reasons why a member cannot store a write, in the order of their codes.
+const INABILITIES: [Inability; 3] = [Inability::NoFolder, Inability::OlderVersion, Inability::DiskFails];
+
+/// Writes the members that cannot store the write of a survey. Returns `false` when they do not fit into the buffer.
+pub(super) fn put_unable(buf: &mut Vec<u8>, node: &Node) -> bool {
+    let mut out = Out::new(buf);
+    for (id, inability) in node.unable_to_store() {
+        out.word(id.as_u64());
+        out.byte(inability as u8);
     }
     out.end()
 }
@@ -263,6 +276,10 @@ impl<'b> In<'b> {
         let (suspect, count) = (self.name()?, self.byte()?);
         let accusers = (0..count).map(|_| self.name()).collect::<Option<_>>()?;
         Some(Suspicion { suspect, accusers })
+    }
+
+    pub(super) fn unable(&mut self) -> Option<(NodeId, Inability)> {
+        Some((NodeId::from_u64(self.word()?), *INABILITIES.get(usize::from(self.byte()?))?))
     }
 
     pub(super) fn surveyed(&mut self) -> Option<Surveyed> {

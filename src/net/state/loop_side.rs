@@ -3,9 +3,12 @@
 
 use super::Change;
 use super::calls::{Answer, Ask, CALLS, Call, LoopSide, OpKind};
-use super::encode::{put_aggregate, put_estimate, put_shared, put_surveyed, put_suspicions, put_value, put_zones};
+use super::encode::{
+    put_aggregate, put_estimate, put_shared, put_surveyed, put_suspicions, put_unable, put_value, put_zones,
+};
 use crate::net::error::CommandError;
 use crate::node::{Input, Node, SharedOp, SharedWrite, Write};
+use crate::state::Stamp;
 use crate::time::Instant;
 
 /// The highest number of keys that one request for all keys with a prefix looks at. Without this limit, the search for
@@ -23,9 +26,11 @@ impl LoopSide {
     }
 
     /// Carries out the next request of a handle to read or write replicated state. Returns `false` when none waits.
-    pub(in crate::net) fn answer_one(&mut self, now: Instant, node: &mut Node) -> bool {
+    /// Calls `before_answer` before the handle learns of the result.
+    pub(in crate::net) fn answer_one(&mut self, now: Instant, node: &mut Node, before_answer: impl Fn(&Node)) -> bool {
         let Ok(Call { ask, said, mut room, reply }) = self.calls.try_recv() else { return false };
         let result = carry_out(now, node, ask, &said, &mut room);
+        before_answer(node);
         // The channel has room for the only answer that it ever gets. So this fails only if the caller has stopped
         // waiting.
         drop(reply.try_send(Answer { result, room, _said: said }));
@@ -103,6 +108,14 @@ fn carry_out(
             let (owner, life, version) = of.unwrap_or_else(|| node.last_write());
             Input::Survey { owner, life, version }
         }
+        Ask::SurveyStored(of) => {
+            let (owner, life, version) = of.unwrap_or_else(|| node.last_write());
+            return node
+                .survey_stored(now, Stamp { owner, life, version })
+                .map(|()| None)
+                .map_err(CommandError::Refused);
+        }
+        Ask::UnableToStore => return Ok(if put_unable(room, node) { None } else { Some(0) }),
         Ask::EndSurvey => Input::EndSurvey,
         Ask::Reset => Input::ResetState,
         Ask::Contribute(value) => Input::Contribute { name: said, value },

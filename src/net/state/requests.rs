@@ -8,7 +8,7 @@ use crate::id::NodeId;
 use crate::net::error::CommandError;
 use crate::net::handle::Handle;
 use crate::net::stats::{Suspicion, Zone};
-use crate::node::{Estimate, SharedWrite, Write};
+use crate::node::{Estimate, Inability, SharedWrite, Write};
 use crate::state::StateRef;
 use crate::time::Span;
 
@@ -87,6 +87,23 @@ impl Handle {
         self.0.state.survey(|| self.0.shared.wake(), of)
     }
 
+    /// Like [`Handle::survey`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir).
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.0.state.survey_stored(|| self.0.shared.wake(), of)
+    }
+
+    /// Returns the members that cannot confirm the last survey, if that was one of [`Handle::survey_stored`].
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
+        self.0.state.unable_to_store(|| self.0.shared.wake())
+    }
+
     /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
     /// answers so far can still be read.
     ///
@@ -114,8 +131,24 @@ impl Handle {
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
     pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
-        let began = std::time::Instant::now();
         self.survey(None)?;
+        self.wait_for_share(share, timeout)
+    }
+
+    /// Like [`Handle::wait_held`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir), where it survives a power cut. The share is still one of all
+    /// members that are up. [`Handle::unable_to_store`] returns those that cannot count.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn wait_stored(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        self.survey_stored(None)?;
+        self.wait_for_share(share, timeout)
+    }
+
+    /// Waits until a share of the members has confirmed the present survey, or until `timeout`, and ends the survey.
+    fn wait_for_share(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        let began = std::time::Instant::now();
         let mut pause = Duration::from_millis(1);
         loop {
             let surveyed = self.surveyed()?.ok_or(CommandError::NoAnswer)?;

@@ -10,6 +10,7 @@
 //! With [`Options::mmsg`](super::Options::mmsg) off, Linux sends and receives by the same code as the other systems.
 
 mod errors;
+pub(super) mod folders;
 #[cfg(target_os = "linux")]
 mod linux;
 mod one_by_one;

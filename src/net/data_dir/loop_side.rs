@@ -1,0 +1,83 @@
+//! The event loop's side of a data folder: fills buffers with the parts of snapshots, and reads the results. It never
+//! waits for the thread, and allocates nothing.
+
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, Sender};
+
+use super::writer::{Finished, Job};
+use super::{Board, wall_ms};
+use crate::node::Node;
+use crate::time::Instant;
+
+/// The maximum number of buffers on their way, unless a snapshot is behind. The memory of the others is not touched.
+pub(super) const IN_FLIGHT_MAX: usize = 4;
+
+/// The queues to the thread that writes, and the buffers that it does not have.
+pub(in crate::net) struct Keeper {
+    pub(super) jobs: Sender<Job>,
+    pub(super) finished: Receiver<Finished>,
+    pub(super) ended_node: Sender<Node>,
+    /// The free buffers, the last used one last. All buffers together have room for a whole snapshot.
+    pub(super) free: Vec<Box<[u8]>>,
+    pub(super) in_flight: usize,
+    /// The number of failures so far.
+    pub(super) attempt: u64,
+    /// Whether the keys change faster than the thread writes. The rest of the snapshot is then taken in one round.
+    pub(super) is_behind: bool,
+    pub(super) board: Arc<Board>,
+}
+
+impl Keeper {
+    /// Returns the time at which the next part can be taken. The thread wakes the loop when it returns a buffer.
+    pub(in crate::net) fn due(&self, node: &Node) -> Option<Instant> {
+        let has_buffers = if self.is_behind { self.in_flight == 0 } else { self.in_flight < IN_FLIGHT_MAX };
+        if has_buffers { node.snapshot_due() } else { None }
+    }
+
+    /// Tells the node what the thread has done. Returns whether a snapshot was stored or has failed.
+    pub(in crate::net) fn take_results(&mut self, now: Instant, node: &mut Node) -> bool {
+        let mut has_result = false;
+        while let Ok((job, written)) = self.finished.try_recv() {
+            self.free.push(job.buffer);
+            self.in_flight -= 1;
+            match written {
+                Ok(()) if job.attempt == self.attempt && job.part.is_last => node.snapshot_stored(now),
+                Err(os_error) if job.attempt == self.attempt => {
+                    (self.attempt, self.is_behind) = (self.attempt + 1, false);
+                    node.snapshot_failed(now, os_error);
+                }
+                Ok(()) | Err(_) => continue,
+            }
+            has_result = true;
+        }
+        has_result
+    }
+
+    /// Passes the next part of a snapshot to the thread, if one is due.
+    pub(in crate::net) fn pass_part(&mut self, now: Instant, node: &mut Node) {
+        if self.due(node).is_none_or(|at| at > now) {
+            return;
+        }
+        let (takes_all, wall_ms) = (self.is_behind, wall_ms());
+        while let Some(mut buffer) = self.free.pop() {
+            let Some(part) = node.poll_snapshot(now, wall_ms, &mut buffer) else { return self.free.push(buffer) };
+            (self.in_flight, self.is_behind) = (self.in_flight + 1, part.is_behind);
+            // The queue has room for all buffers, and the thread runs until the node ends.
+            let _ = self.jobs.try_send(Job { attempt: self.attempt, part, buffer });
+            if !takes_all {
+                return;
+            }
+        }
+    }
+
+    /// Shows the handles whether everything is stored.
+    pub(in crate::net) fn publish(&self, node: &Node) {
+        self.board.set_current(node.snapshot_status().is_some_and(|status| status.is_current));
+    }
+
+    /// Passes a node that has ended to the thread, which writes its last snapshot.
+    pub(in crate::net) fn finish(self, node: Node) {
+        let _ = self.ended_node.try_send(node);
+    }
+}

@@ -1,0 +1,106 @@
+//! The thread that writes the snapshots of a node. When the node ends, the thread gets it, and writes the last one.
+
+use std::io;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use crossbeam_channel::{Receiver, Sender};
+
+use super::disk::RealDisk;
+use super::{BUFFER_LEN, Board, wall_ms};
+use crate::folder::{FILES, Folder};
+use crate::net::shared::Shared;
+use crate::net::system::folders::survive_file_size_limit;
+use crate::node::{Node, SnapshotPart};
+
+/// A part of a snapshot on its way to the thread.
+#[derive(Debug)]
+pub(super) struct Job {
+    /// The number of failures that the event loop knew of. Results for an earlier number are outdated.
+    pub attempt: u64,
+    pub part: SnapshotPart,
+    pub buffer: Box<[u8]>,
+}
+
+/// A job on its way back, with the error code of the system if it has failed.
+pub(super) type Finished = (Job, Result<(), Option<i32>>);
+
+/// Everything that the thread owns.
+pub(super) struct Writer {
+    pub folder: Folder<RealDisk>,
+    pub jobs: Receiver<Job>,
+    pub finished: Sender<Finished>,
+    /// Brings the node, just before `jobs` is disconnected.
+    pub ended_node: Receiver<Node>,
+    pub shared: Arc<Shared>,
+    /// This must stay after `folder`: fields are dropped in order, and the lock must be free before the end is reported.
+    pub board: Closing,
+    /// The number of bytes of the present snapshot that were written.
+    pub len: u64,
+}
+
+/// Reports that the folder is closed when it is dropped.
+pub(super) struct Closing(pub Arc<Board>);
+
+impl Drop for Closing {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl Writer {
+    pub(super) fn run(mut self) {
+        survive_file_size_limit();
+        let mut failed_attempt = None;
+        while let Ok(job) = self.jobs.recv() {
+            let written = if failed_attempt == Some(job.attempt) {
+                Err(None)
+            } else {
+                self.write(job.part, &job.buffer).map_err(|error| error.raw_os_error())
+            };
+            if written.is_err() {
+                failed_attempt = Some(job.attempt);
+            }
+            // The queue has room for all buffers, so this fails only if the node has ended.
+            let _ = self.finished.try_send((job, written));
+            self.shared.wake();
+        }
+        if let Ok(mut node) = self.ended_node.try_recv() {
+            // Both files get the last snapshot, so that damage to one of them loses nothing.
+            let is_stored = FILES.iter().all(|_| self.write_last(&mut node));
+            self.board.0.set_current(is_stored);
+        }
+    }
+
+    /// Writes a snapshot of a node that has ended. Returns whether it is stored.
+    fn write_last(&mut self, node: &mut Node) -> bool {
+        let (mut buffer, now, wall_ms) = (vec![0; BUFFER_LEN], self.shared.now(), wall_ms());
+        node.request_last_snapshot();
+        while let Some(part) = node.poll_snapshot(now, wall_ms, &mut buffer) {
+            let is_written = self.write(part, &buffer).is_ok();
+            if !is_written || part.is_last {
+                return is_written;
+            }
+        }
+        false
+    }
+
+    /// Writes a part, and shows the result to the handles.
+    fn write(&mut self, part: SnapshotPart, bytes: &[u8]) -> io::Result<()> {
+        self.len = if part.is_first { 0 } else { self.len } + part.len as u64;
+        let written = self.folder.write(part, bytes);
+        let mut storage = self.board.0.storage();
+        match &written {
+            Ok(()) if part.is_last => {
+                (storage.stored, storage.stored_at) = (storage.stored + 1, Some(SystemTime::now()));
+                (storage.bytes, storage.is_failing) = (self.len, false);
+            }
+            Ok(()) => {}
+            Err(error) => {
+                (storage.failures, storage.is_failing) = (storage.failures + 1, true);
+                storage.last_error = Some(error.to_string());
+            }
+        }
+        written
+    }
+}
