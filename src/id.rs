@@ -176,6 +176,9 @@ hex_display!(NodeId, BootId, ClusterKey);
 /// days for so many. Without this limit, a single corrupt number could block a name for ever.
 pub const PLAUSIBLE_LIVES: u32 = 1 << 20;
 
+/// The generations that no node takes, because they mark the logs of shared keys.
+pub(crate) const RESERVED_LIVES: core::ops::Range<u32> = PLAUSIBLE_LIVES - (1 << 15)..PLAUSIBLE_LIVES;
+
 /// The incarnation of a node, by which claims about the node are ordered: first by generation, which is higher for each
 /// new instance of a name, then by the number of refutations within that generation.
 ///
@@ -232,7 +235,8 @@ impl Incarnation {
     /// Returns the first incarnation of the next generation, or `None` at the end of the range.
     #[must_use]
     pub fn next_life(self) -> Option<Self> {
-        self.life().checked_add(1).map(|life| Self::new(life, 0))
+        let life = self.life().checked_add(1)?;
+        Some(Self::new(if RESERVED_LIVES.contains(&life) { RESERVED_LIVES.end } else { life }, 0))
     }
 
     /// Returns whether a claim with the incarnation `self` is plausible if `known` is the last known incarnation of the

@@ -146,9 +146,9 @@ pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
 pub use membership::{Capacity, JoinRefusal, TagKey, Tags, TagsError, ZoneTraffic};
 pub use merge_rule::MergeRule;
 pub use node::{
-    Coverage, Estimate, Handover, Identity, Inability, Input, MemberView, Node, Phase, Publication, RestoreError,
-    SharedContribution, SharedOp, SharedValue, SharedWrite, SnapshotPart, SnapshotStatus, StateView, Transmit, Write,
-    ZoneView, extensions,
+    Coverage, Estimate, Folding, Handover, Identity, Inability, Input, MemberView, Node, Phase, Publication,
+    RestoreError, SharedContribution, SharedOp, SharedValue, SharedWrite, SnapshotPart, SnapshotStatus, StateView,
+    Transmit, Write, ZoneView, extensions,
 };
 pub use notice::Notice;
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};

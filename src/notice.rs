@@ -7,6 +7,7 @@ use crate::config::Params;
 use crate::event::MemberRef;
 use crate::id::{BootId, Name, NodeId};
 use crate::seal::KeyId;
+use crate::state::Key;
 use crate::time::Span;
 
 /// A condition that an operator may have to act on. Changes of the membership are reported as [`Event`](crate::Event)s
@@ -199,17 +200,46 @@ pub enum Notice {
         /// The name of the file in the folder.
         file: &'static str,
     },
+    /// A write to a shared key does not count, or an unset has not removed all that it should. The cluster has
+    /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member was
+    /// away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was restored,
+    /// or clusters that were founded apart have met. Check the value of the key. This notice is not repeated.
+    WriteDropped {
+        /// The key.
+        key: Key,
+        /// The member that has written, if it is known.
+        writer: Option<NodeId>,
+    },
+    /// So many writes were dropped at once that there was no room to name all in a [`Notice::WriteDropped`].
+    MoreWritesDropped {
+        /// The number of writes that were not named.
+        count: u64,
+    },
+    /// The shared keys need a [fold](crate::Node::folding), which waits for a member. If the store fills up meanwhile,
+    /// writes are refused.
+    FoldWaits {
+        /// The id of the member.
+        member: NodeId,
+        /// Its name, if this node knows it.
+        name: Option<Name>,
+    },
 }
 
 impl Notice {
     /// The maximum number of unread notices in a node. When there are this many, a new notice is dropped.
     pub(crate) const QUEUED: usize = 16;
 
+    /// The number of unread notices up to which an event loop adds those about dropped writes.
+    #[cfg(feature = "net")]
+    pub(crate) const DROPPED_WRITES_QUEUED: usize = 32;
+
     /// Returns the maximum number of notices that an event loop keeps for a program. If the node has a fence, there is
     /// room for a [`Notice::Released`] about every member, since this notice is not repeated.
     #[cfg(feature = "net")]
     pub(crate) fn queued(params: &Params) -> usize {
-        Self::QUEUED + if params.fence.is_some() { params.limits.members as usize } else { 0 }
+        Self::QUEUED
+            + Self::DROPPED_WRITES_QUEUED
+            + if params.fence.is_some() { params.limits.members as usize } else { 0 }
     }
 
     /// Returns the name of the notice for logs and other output.
@@ -236,6 +266,9 @@ impl Notice {
             Self::KeyAdopted { .. } => "key_adopted",
             Self::UnsafeBootId { .. } => "unsafe_boot_id",
             Self::StateIncomplete { .. } => "state_incomplete",
+            Self::WriteDropped { .. } => "write_dropped",
+            Self::MoreWritesDropped { .. } => "more_writes_dropped",
+            Self::FoldWaits { .. } => "fold_waits",
             Self::StoreFailed { .. } => "store_failed",
             Self::StoreRecovered { .. } => "store_recovered",
             Self::FileDamaged { .. } => "file_damaged",

@@ -60,7 +60,7 @@ impl Notice {
             Self::TagsChanged | Self::Fence { valid: true } | Self::Released(_) | Self::StoreRecovered { .. } => {
                 Severity::Info
             }
-            Self::UnsafeBootId { .. } => Severity::Error,
+            Self::UnsafeBootId { .. } | Self::WriteDropped { .. } | Self::MoreWritesDropped { .. } => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
             | Self::UnknownKey { .. }
@@ -77,6 +77,7 @@ impl Notice {
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
             | Self::StateIncomplete { .. }
+            | Self::FoldWaits { .. }
             | Self::StoreFailed { .. }
             | Self::FileDamaged { .. }
             | Self::Fence { valid: false } => Severity::Warn,
@@ -265,6 +266,22 @@ impl fmt::Display for Notice {
                 f.write_str("the fence is no longer valid: no majority of the voters has answered in time")
             }
             Self::Released(member) => write!(f, "{member} holds no fence any more, so others can take over its work"),
+            Self::WriteDropped { key, .. } => write!(
+                f,
+                "a write to the shared key {key:?} was dropped, because the cluster folded its keys while the write was \
+                 out of its reach; check the value, and write it again if needed"
+            ),
+            Self::MoreWritesDropped { count } => {
+                write!(f, "{count} further writes to shared keys were dropped; compare all keys with a backup")
+            }
+            Self::FoldWaits { member, name } => {
+                let member: &dyn fmt::Display = name.as_ref().map_or(member, |name| name);
+                write!(
+                    f,
+                    "the shared keys need a fold, which waits for {member}; bring that member back or upgrade it, or \
+                     remove it if it is gone for good"
+                )
+            }
             Self::StateIncomplete { waited } => write!(
                 f,
                 "ready after {} s, although no member has confirmed that this node holds all keys; check its limits and \

@@ -244,8 +244,12 @@ counters! {
     state_diverged,
     /// Concurrent writes of shared keys that resulted in a conflict.
     state_conflicts,
-    /// Contributions of departed members to shared keys, dropped because other writes had superseded them.
+    /// Contributions to shared keys that were dropped without a tombstone, because other writes had superseded them.
     state_obsolete,
+    /// Pages that were ignored, because a checkpoint has replaced their log.
+    state_void,
+    /// Writes to shared keys that were dropped and reported, because a checkpoint was made without them.
+    state_writes_dropped,
     /// Tombstones dropped before their time because the store was full.
     state_removals_forgotten,
     /// Entries of the replicated state refused because the store was full, or because they were too long for this node.

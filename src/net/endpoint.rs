@@ -250,6 +250,15 @@ impl Endpoint {
         let _ = self.notices.try_send(notice);
     }
 
+    /// Returns the next notice of the node. Those about dropped writes wait there while the reader has many unread ones.
+    pub(super) fn next_notice(&mut self) -> Option<Notice> {
+        if self.notices.len() < Notice::DROPPED_WRITES_QUEUED {
+            self.node.poll_notice()
+        } else {
+            self.node.poll_other_notice()
+        }
+    }
+
     /// Returns the time of the next timer, of sending waiting datagrams again, or of the next part of a snapshot.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();

@@ -330,7 +330,7 @@ impl Endpoint {
         if let Some(began) = began.filter(|_| written > 0) {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
-        while let Some(notice) = self.node.poll_notice() {
+        while let Some(notice) = self.next_notice() {
             // The reader of a notice about keys may ask the handle for them at once.
             self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);

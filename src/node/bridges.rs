@@ -4,9 +4,12 @@
 //! If a bridge does not answer, this node selects another one, and sends it a digest of its own rumors. It also sends
 //! the latest writes, if its share of the link permits that.
 
+use arrayvec::ArrayVec;
+
 use crate::node::Node;
 use crate::node::messages::Message;
 use crate::node::timers::Timer;
+use crate::state::Stamp;
 use crate::wire::StateWant;
 
 /// Writes are sent to the bridges (the members that forward them in other zones) at most this many times in a gossip
@@ -15,6 +18,8 @@ const SENDS_IN_INTERVAL: u32 = 16;
 /// A bridge is a member that forwards this node's writes in another zone. If one has not answered, this node sends at
 /// least this many of its last writes to its present bridges to that zone.
 const LAST_WRITES: u64 = 8;
+/// It does so for this many of its logs: that of its name, and the latest two with shared keys.
+const LAST_LOGS: usize = 3;
 
 impl Node {
     /// Sends this node's new writes to its bridges, the members that forward them in other zones. If writes were sent a
@@ -22,19 +27,18 @@ impl Node {
     pub(super) fn send_writes_to_bridges(&mut self) {
         let now = self.cx.now;
         if !self.members.zones.uses_bridges() || !self.cx.is_member() {
-            self.states.own_writes.unsent = false;
+            self.states.own_writes.unsent.clear();
             return;
         }
         if now < self.states.own_writes.send_at {
             self.cx.arm_earlier(Timer::StatePush, self.states.own_writes.send_at);
             return;
         }
-        self.states.own_writes.unsent = false;
         self.states.own_writes.send_at = now + self.cx.params.gossip_interval / SENDS_IN_INTERVAL;
-        let Some((want, complete)) = self.states.own_writes_after(&self.cx, &self.members) else { return };
-        (self.states.own_writes.sent_life, self.states.own_writes.sent_upto) = (want.life, complete);
         let bridges = self.members.bridges(&self.cx);
-        self.send_writes(&bridges, want);
+        for want in core::mem::take(&mut self.states.own_writes.unsent) {
+            self.send_writes(&bridges, want);
+        }
     }
 
     /// Sends the writes that `want` selects to the given bridges.
@@ -59,9 +63,10 @@ impl Node {
         // A bridge behind a slow link is often silent because the link is full, and more copies would add to the load.
         // If the bridge has died, the other bridge or a comparison delivers the writes.
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now, *slot));
-        if let Some((want, complete)) = self.states.own_writes_after(&self.cx, &self.members) {
-            let after = want.after.min(complete.saturating_sub(LAST_WRITES));
-            self.send_writes(&bridges, StateWant { after, ..want });
+        let logs: ArrayVec<Stamp, LAST_LOGS> =
+            self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();
+        for Stamp { owner, life, version } in logs {
+            self.send_writes(&bridges, StateWant { owner, life, after: version.saturating_sub(LAST_WRITES) });
         }
     }
 }

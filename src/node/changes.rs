@@ -8,6 +8,7 @@ use arrayvec::ArrayVec;
 use crate::id::NodeId;
 use crate::membership::{Form, LOCAL_SLOT};
 use crate::node::Node;
+use crate::time::Instant;
 
 /// The maximum number of changes that one call into `Members` may note. An update changes one member, and may remove
 /// other members from a full table.
@@ -29,6 +30,8 @@ pub(super) enum MembershipChange {
     Forgotten(NodeId),
     /// This node has begun another generation without a restart. The value is the former generation.
     Raised(u32),
+    /// A process that had been absent since this time is a member again.
+    Returned(Instant),
 }
 
 /// The membership changes that were not reported to the other components yet.
@@ -83,6 +86,7 @@ impl Node {
                     let Some(id) = self.members.table.at(slot).map(|member| member.id) else { continue };
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.on_owner_up(&self.members, slot);
+                    self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
                     if !was_up {
                         self.averaging.neighbour_up(&mut self.cx, &self.members, slot);
                     }
@@ -90,11 +94,14 @@ impl Node {
                 MembershipChange::Down(id) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.on_owner_down(&mut self.cx, id);
+                    self.states.on_member_change(&mut self.cx, &self.members, None);
                 }
                 MembershipChange::Forgotten(id) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.on_owner_forgotten(now, id);
+                    self.states.on_member_change(&mut self.cx, &self.members, None);
                 }
+                MembershipChange::Returned(since) => self.states.on_member_return(since),
                 MembershipChange::Raised(from) => {
                     self.states.renew_own_state(&mut self.cx, &self.members, from);
                     self.states.on_owner_up(&self.members, LOCAL_SLOT);
@@ -111,7 +118,7 @@ impl Node {
         let id = match change {
             MembershipChange::Up { slot, .. } => self.members.table.at(slot).map(|member| member.id),
             MembershipChange::Down(id) | MembershipChange::Forgotten(id) => Some(id),
-            MembershipChange::Raised(_) => None,
+            MembershipChange::Raised(_) | MembershipChange::Returned(_) => None,
         };
         id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));
     }

@@ -122,7 +122,7 @@ messages! {
         node.cx.put(writer, Kind::PageRequest, &RawPageRequest::new(nonce, cookie, cursor, pages));
     /// A page of the member list. `left` is the number of requested pages that are still to be sent, this one included.
     Pages { nonce: u64, cursor: u32, left: u8 } Alone =>
-        node.members.write_page(&mut node.cx, outgoing, (nonce, cursor, left), writer);
+        node.write_page_with_notes(outgoing, (nonce, cursor, left), writer);
     /// Asks an unknown sender to introduce itself.
     Whois { counter: u32 } Alone => node.cx.put(writer, Kind::Whois, &RawWhois { counter: counter.into() });
     /// Introduces this node to the receiver. Contains only this node's own profile.

@@ -80,7 +80,9 @@ pub(crate) use members::OLDER_PASSED_MAX;
 #[cfg(feature = "plan")]
 pub(crate) use members::{ONE_ACCUSER_AFTER, RANDOM_ONE_IN, TWO_ACCUSERS_FROM};
 pub use snapshot::{RestoreError, SnapshotPart, SnapshotStatus};
-pub use state::{Coverage, Inability, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write};
+pub use state::{
+    Coverage, Folding, Inability, SharedContribution, SharedOp, SharedValue, SharedWrite, StateView, Write,
+};
 #[cfg(feature = "net")]
 pub(crate) use view::MemberEntry;
 pub use view::MemberView;
@@ -539,7 +541,7 @@ impl Node {
     fn push_updates_and_state(&mut self) {
         self.members.push_new_updates(&mut self.cx);
         self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);
-        if self.states.own_writes.unsent {
+        if !self.states.own_writes.unsent.is_empty() {
             self.send_writes_to_bridges();
         }
     }
@@ -554,6 +556,13 @@ impl Node {
     /// Returns the next unread notice.
     #[must_use]
     pub fn poll_notice(&mut self) -> Option<Notice> {
+        self.cx.notices.pop().or_else(|| self.states.poll_dropped_write())
+    }
+
+    /// Does the same as [`Node::poll_notice`], but leaves the notices about dropped writes in the node. These may be
+    /// many, and are not repeated.
+    #[cfg(feature = "net")]
+    pub(crate) fn poll_other_notice(&mut self) -> Option<Notice> {
         self.cx.notices.pop()
     }
 

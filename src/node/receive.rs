@@ -401,7 +401,7 @@ impl Node {
             Section::PingRequest(raw) => return self.members.on_ping_request(&mut self.cx, *sender, raw),
             Section::Leave(raw) => return self.members.on_leave(&mut self.cx, *sender, raw),
             Section::Hello(raw) => return self.on_hello(*sender, raw.get()),
-            Section::PageRequest(raw) => return self.members.on_page_request(&mut self.cx, *sender, raw),
+            Section::PageRequest(raw) => return self.on_page_request(*sender, raw),
             Section::RumorSync(_)
             | Section::Rumors(_)
             | Section::RumorDigests(_)

@@ -8,6 +8,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::{Node, Phase};
 use crate::time::{Instant, Span};
+use crate::voters::Standing;
 use crate::wire::State;
 
 /// Maps each timer to a number, from 0 on without gaps. The heap of deadlines uses this number as its key.
@@ -96,14 +97,16 @@ pub(super) enum Timer {
     StateCheck,
     /// Send hellos to the next members that a snapshot remembers.
     Recall,
+    /// Look whether the shared keys need a fold, or take the next step as its leader.
+    Fold,
 }
 
 /// The number of timers whose key does not depend on the limits of the node. They have the lowest keys.
-const FIXED: u32 = 26;
+const FIXED: u32 = 27;
 
 const _: () = {
     let keys = TimerKeys { probes: FIXED, relays: FIXED, suspicions: FIXED, forget: FIXED };
-    assert!(keys.key(Timer::Recall) + 1 == FIXED, "all other keys follow the fixed ones");
+    assert!(keys.key(Timer::Fold) + 1 == FIXED, "all other keys follow the fixed ones");
 };
 
 impl TimerKeys {
@@ -148,6 +151,7 @@ impl TimerKeys {
             Timer::Greet => 23,
             Timer::StateCheck => 24,
             Timer::Recall => 25,
+            Timer::Fold => 26,
             Timer::ProbeInFlight(index) => self.probes + index,
             Timer::Relay(index) => self.relays + index,
             // Suspicion records are numbered from 1 on.
@@ -185,6 +189,7 @@ impl TimerKeys {
             23 => Timer::Greet,
             24 => Timer::StateCheck,
             25 => Timer::Recall,
+            26 => Timer::Fold,
             key if key < self.relays => Timer::ProbeInFlight(key - self.probes),
             key if key < self.suspicions => Timer::Relay(key - self.relays),
             key => match NonZeroU16::new((key - self.suspicions + 1) as u16) {
@@ -246,6 +251,10 @@ impl Node {
             Timer::Greet => self.members.on_greet_timer(&mut self.cx),
             Timer::StateCheck => self.on_state_check_timer(),
             Timer::Recall => self.on_recall_timer(),
+            Timer::Fold => {
+                let has_majority = self.seen_voters().is_none_or(|seen| seen.standing() == Standing::Majority);
+                self.states.on_fold_timer(&mut self.cx, &self.members, has_majority);
+            }
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
             Timer::CatchUp => self.members.on_catch_up_timer(&mut self.cx),
@@ -258,7 +267,7 @@ impl Node {
             }
             Timer::Survey => self.states.on_survey_timer(&mut self.cx, &self.members),
             Timer::Averages => self.averaging.on_averages_timer(&mut self.cx, &self.members),
-            Timer::StateResend => self.states.on_state_resend_timer(&mut self.cx, &self.members),
+            Timer::StateResend => self.states.on_state_resend_timer(&mut self.cx),
             Timer::StateComparison => self.states.on_state_comparison_timer(&mut self.cx, &self.members),
             Timer::StateFetch => self.states.on_state_fetch_timer(&mut self.cx, &self.members),
             Timer::Admission => self.on_admission_timer(),

@@ -296,6 +296,7 @@ impl Node {
             + Fingerprint::memory_bytes(members)
             + ForgottenMembers::memory_bytes(limits.book as usize)
             + JoinTargets::memory_bytes(limits.seeds as usize)
+            + super::members::Absences::memory_bytes(limits)
             + super::members::Repair::memory_bytes()
             + Differences::memory_bytes()
             + 3 * StrangerBudget::memory_bytes()

@@ -1,6 +1,7 @@
 //! Records which writes of one generation of an owner this node holds.
 
 use super::entry::Entry;
+use super::shared::LogId;
 use crate::id::NodeId;
 use crate::time::Instant;
 
@@ -92,6 +93,11 @@ impl Log {
         burst_upto: 0,
         owner_down_since: Instant::ZERO,
     };
+
+    #[must_use]
+    pub const fn id(&self) -> LogId {
+        LogId { owner: self.owner, life: self.life }
+    }
 
     /// Returns the version after which this node needs the entries of a peer's log. `peer_floor` is the [`Log::floor`]
     /// of that log.

@@ -40,8 +40,8 @@ pub use key::Key;
 pub(crate) use log::Log;
 pub use shared::Stamp;
 pub(crate) use shared::{
-    AccountCopy, Contribution, ContributionHead, ContributionWriter, Dot, ElementsWriter, Removals, elements_of,
-    greater,
+    AccountCopy, Checkpoint, Contribution, ContributionHead, ContributionWriter, Dot, ElementsWriter, Fate, Line,
+    LogId, LogKind, Removals, SEAL_KEY, Seal, elements_of, greater, manifest_key,
 };
 pub use state_ref::StateRef;
 #[cfg(feature = "sim")]

@@ -21,6 +21,7 @@ pub use tracking::CopiedLog;
 use super::born::Born;
 use super::entry::{Entry, EntryStage};
 use super::log::Log;
+use super::shared::LogKind;
 use crate::bounded::{Arena, Index, boxed_slice};
 use crate::id::NodeId;
 use crate::limits::Limits;
@@ -97,6 +98,11 @@ pub struct Store {
     log_count: u32,
     /// The number of entries held, without superseded ones.
     held_count: u32,
+    /// The number of those that are no further key: all but one contribution to each shared key, and the entries that
+    /// describe the log of a writer or a checkpoint.
+    extra_count: u32,
+    /// The number of entries that belong to shared keys.
+    shared_count: u32,
     records: Records,
     /// Finds the slots of entries by the hash of owner and key. For contributions to shared keys this is the hash of
     /// the key alone.
@@ -120,10 +126,10 @@ pub struct Store {
     pub tracker: Option<Box<tracking::Tracker>>,
 }
 
-/// The capacity of the store, as a multiple of the limits up to which members may write new keys. Members write without
-/// asking each other, so the two sides of a partition may each fill the room that is left. The store then accepts the
-/// writes of both, and no member may write a new key until enough keys are removed.
-const CAPACITY_FACTOR: usize = 2;
+/// The capacity of the store, as a multiple of the limits up to which members may write new keys. A shared key has an
+/// entry for each writer, and these may exceed the limits by three eighths. Members write without asking each other, so
+/// the two sides of a partition may each fill that room. The store accepts the writes of both, and a checkpoint.
+const CAPACITY_FACTOR: usize = 3;
 
 /// Returns the maximum number of entries, without superseded ones.
 const fn entries_max(limits: &Limits) -> usize {
@@ -142,7 +148,7 @@ const fn bytes_max(limits: &Limits) -> usize {
 
 /// Other members may be configured to write longer entries than this node. The store accepts such an entry only if its
 /// length is at most the size of the store divided by this number.
-const LONG_ENTRY_PART: usize = 64;
+const LONG_ENTRY_PART: usize = 96;
 
 /// Returns how many bytes of keys and values fit into the [`Arena`], the buffer that holds them. The arena also
 /// allocates spare room for five of the longest entries. If other members may write longer entries than this node, more
@@ -169,6 +175,8 @@ impl Store {
             free_log: 0,
             next_ghost: 0,
             held_count: 0,
+            extra_count: 0,
+            shared_count: 0,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,
             log_count: 0,
@@ -198,10 +206,15 @@ impl Store {
         entry_slots(limits)
     }
 
-    /// Returns the number of slots for logs. Each log has the entries of one owner. The slots suffice even if each key
-    /// has a different owner.
+    /// Returns the number of slots for logs. They suffice for both sides of a partition.
     #[must_use]
     pub const fn log_slots(limits: &Limits) -> usize {
+        2 * Self::own_logs_max(limits)
+    }
+
+    /// Returns the number of logs up to which a node opens another one. Each key can have a different owner.
+    #[must_use]
+    pub const fn own_logs_max(limits: &Limits) -> usize {
         let (owners, keys) = (limits.state_owners as usize, limits.state_keys as usize);
         let of_keys = keys + keys / ENTRIES_PER_GHOST;
         1 + if owners > of_keys { owners } else { of_keys }
@@ -228,6 +241,35 @@ impl Store {
     #[must_use]
     pub const fn len(&self) -> u32 {
         self.held_count
+    }
+
+    /// Returns the number of keys and tombstones. A shared key counts once, however many writers it has.
+    #[must_use]
+    pub const fn key_count(&self) -> u32 {
+        self.held_count.saturating_sub(self.extra_count)
+    }
+
+    /// Whether any entry belongs to a shared key.
+    #[must_use]
+    pub const fn has_shared_keys(&self) -> bool {
+        self.shared_count > 0
+    }
+
+    /// Returns the number of slots that have ever had an entry.
+    #[must_use]
+    pub fn slots_used(&self) -> u32 {
+        self.records.entries.len() as u32
+    }
+
+    /// Returns what an entry adds to `shared_count` and `extra_count`. `is_other` selects the other contributions that
+    /// make it an extra one.
+    fn counts_of(&self, slot: u32, is_other: impl Fn(u32) -> bool) -> (u32, u32) {
+        let entry = self.get(slot);
+        if entry.is_shared() {
+            return (1, self.contributions(self.key(slot)).any(is_other).into());
+        }
+        let describes_log = self.log(entry.log()).id().kind() != LogKind::Named;
+        (describes_log.into(), describes_log.into())
     }
 
     /// Whether the maximum number of entries is held.
@@ -359,6 +401,8 @@ impl Store {
             "a key that only its owner writes has one entry"
         );
         let slot = self.store(log, draft, born, None);
+        let (shared, extra) = self.counts_of(slot, |_| true);
+        (self.shared_count, self.extra_count) = (self.shared_count + shared, self.extra_count + extra);
         self.key_index.insert(self.records.draft_hash(log, draft), slot);
         Ok(slot)
     }
@@ -441,6 +485,9 @@ impl Store {
     /// Removes the key and the value of an entry. If the entry has settled, the rest of it stays in its slot as a
     /// ghost, because the state fingerprint still includes its hash. Returns whether there is a ghost now.
     pub fn supersede(&mut self, slot: u32) -> bool {
+        let (shared, extra) = self.counts_of(slot, |other| other != slot);
+        self.shared_count = self.shared_count.saturating_sub(shared);
+        self.extra_count = self.extra_count.saturating_sub(extra);
         let records = &self.records;
         self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
         let (is_ghost, text) = self.retire(slot);
@@ -500,6 +547,9 @@ impl Store {
         self.records.entries.iter().filter(counts).for_each(|entry| record.update_sums(entry, u64::wrapping_add));
         self.records.logs[log as usize] = record;
         self.apply_sum_change(log, before);
+        let held = (0..self.slots_used()).filter(|slot| self.get(*slot).is_held());
+        let counts = held.map(|slot| self.counts_of(slot, |other| other < slot));
+        (self.shared_count, self.extra_count) = counts.fold((0, 0), |sums, one| (sums.0 + one.0, sums.1 + one.1));
     }
 
     /// Flips one bit of an entry, as a memory error would. The bits up to [`PROTECTED_BITS`] are those of the entry

@@ -14,7 +14,7 @@ use crate::net::error::CommandError;
 use crate::net::handle::{ANSWER_WITHIN, receive};
 use crate::net::stats::{Suspicion, Zone};
 use crate::net::waiting::take_within;
-use crate::node::{Estimate, Inability, SharedOp, SharedWrite, Write};
+use crate::node::{Estimate, Folding, Inability, SharedOp, SharedWrite, Write};
 use crate::state::StateRef;
 use crate::time::Span;
 use crate::wire::MAX_MAX_DATAGRAM;
@@ -42,6 +42,9 @@ pub(super) enum Ask {
         rule: Option<MergeRule>,
         class: Class,
         wall_ms: u64,
+        /// The wall clock of the host when the request was made.
+        host_ms: u64,
+        is_beside: bool,
         ttl: Option<Span>,
     },
     Watch,
@@ -75,6 +78,7 @@ pub(super) enum Ask {
     Suspicions,
     Contribute(Option<f64>),
     Estimate,
+    Folding,
 }
 
 /// An operation on a shared key, without the value or element that it writes.
@@ -145,6 +149,7 @@ impl Client {
         wake: impl Fn(),
         write: &SharedWrite<'_>,
         ttl: Option<Span>,
+        is_beside: bool,
     ) -> Result<(), CommandError> {
         let SharedWrite { key, op, rule, class, wall_ms } = *write;
         let (op, said): (_, &[u8]) = match op {
@@ -154,7 +159,8 @@ impl Client {
             SharedOp::Insert(element) => (OpKind::Insert, element),
             SharedOp::Remove(element) => (OpKind::Remove, element),
         };
-        let ask = Ask::WriteShared { key_len: key.len(), op, rule, class, wall_ms, ttl };
+        let host_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        let ask = Ask::WriteShared { key_len: key.len(), op, rule, class, wall_ms, host_ms, is_beside, ttl };
         self.ask(&wake, ask, &[key, said], 0).map(|_| ())
     }
 
@@ -264,6 +270,11 @@ impl Client {
     pub fn estimate(&self, wake: impl Fn(), name: &[u8]) -> Result<Option<Estimate>, CommandError> {
         let (_, room) = self.ask(&wake, Ask::Estimate, &[name], ROOM)?;
         Ok(In(&room).estimate())
+    }
+
+    pub fn folding(&self, wake: impl Fn()) -> Result<Folding, CommandError> {
+        let (_, room) = self.ask(&wake, Ask::Folding, &[], size_of::<[u64; 2]>())?;
+        Ok(In(&room).folding().unwrap_or_default())
     }
 
     pub fn change(&self, timeout: Duration) -> Option<Change> {

@@ -10,7 +10,7 @@ use crate::id::{Name, NodeId};
 use crate::membership::ZoneTraffic;
 use crate::merge_rule::MergeRule;
 use crate::net::stats::{Suspicion, Zone};
-use crate::node::{Coverage, Estimate, Inability, Node, SharedValue, StateView};
+use crate::node::{Coverage, Estimate, Folding, Inability, Node, SharedValue, StateView};
 use crate::state::Stamp;
 use crate::time::{Instant, Span};
 use crate::wire::{Progress, State};
@@ -163,6 +163,12 @@ pub(super) fn put_estimate(buf: &mut Vec<u8>, estimate: &Estimate) -> bool {
     out.end()
 }
 
+pub(super) fn put_folding(buf: &mut Vec<u8>, folding: Folding) {
+    let mut out = Out::new(buf);
+    out.word(folding.checkpoints);
+    out.word(folding.waits_for.map_or(0, NodeId::as_u64));
+}
+
 /// Writes what the node knows about each zone; returns `false` when it does not fit.
 pub(super) fn put_zones(buf: &mut Vec<u8>, now: Instant, node: &Node) -> bool {
     let mut out = Out::new(buf);
@@ -248,6 +254,11 @@ impl<'b> In<'b> {
     pub(super) fn estimate(&mut self) -> Option<Estimate> {
         let [mean, sum, count] = [self.word()?, self.word()?, self.word()?].map(f64::from_bits);
         Some(Estimate { mean, sum, count, rounds: self.word()? as u32 })
+    }
+
+    pub(super) fn folding(&mut self) -> Option<Folding> {
+        let (checkpoints, waits_for) = (self.word()?, self.word()?);
+        Some(Folding { checkpoints, waits_for: (waits_for != 0).then(|| NodeId::from_u64(waits_for)) })
     }
 
     pub(super) fn zone(&mut self) -> Option<Zone> {

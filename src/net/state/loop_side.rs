@@ -4,7 +4,8 @@
 use super::Change;
 use super::calls::{Answer, Ask, CALLS, Call, LoopSide, OpKind};
 use super::encode::{
-    put_aggregate, put_estimate, put_shared, put_surveyed, put_suspicions, put_unable, put_value, put_zones,
+    put_aggregate, put_estimate, put_folding, put_shared, put_surveyed, put_suspicions, put_unable, put_value,
+    put_zones,
 };
 use crate::net::error::CommandError;
 use crate::node::{Input, Node, SharedOp, SharedWrite, Write};
@@ -70,7 +71,7 @@ fn carry_out(
             let (key, value) = said.split_at(key_len);
             Input::Write(Write { key, value: (!removed).then_some(value), class, durable, ttl })
         }
-        Ask::WriteShared { key_len, op, rule, class, wall_ms, ttl } => {
+        Ask::WriteShared { key_len, op, rule, class, wall_ms, host_ms, is_beside, ttl } => {
             let (key, said) = said.split_at(key_len);
             let op = match op {
                 OpKind::Set => SharedOp::Set(said),
@@ -80,6 +81,10 @@ fn carry_out(
                 OpKind::Remove => SharedOp::Remove(said),
             };
             let write = SharedWrite { key, op, rule, class, wall_ms };
+            node.set_wall_clock(host_ms);
+            if is_beside {
+                return node.write_shared_beside(now, &write, ttl).map(|()| None).map_err(CommandError::Refused);
+            }
             if let Some(ttl) = ttl {
                 let written = node.write_shared_with_ttl(now, &write, ttl);
                 return written.map(|()| None).map_err(CommandError::Refused);
@@ -130,6 +135,10 @@ fn carry_out(
         Ask::Zones => {
             let fits = put_zones(room, now, node);
             debug_assert!(fits, "there is room for the most zones");
+            return Ok(None);
+        }
+        Ask::Folding => {
+            put_folding(room, node.folding());
             return Ok(None);
         }
         Ask::Suspicions => {

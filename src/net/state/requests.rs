@@ -29,7 +29,7 @@ impl Handle {
     /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
     /// event loop does not accept or answer the request.
     pub fn write_shared(&self, write: &SharedWrite<'_>) -> Result<(), CommandError> {
-        self.0.state.write_shared(|| self.0.shared.wake(), write, None)
+        self.0.state.write_shared(|| self.0.shared.wake(), write, None, false)
     }
 
     /// Writes a shared key that expires. Returns when this node has stored the write. See
@@ -38,7 +38,23 @@ impl Handle {
     /// # Errors
     /// When the node refuses the write, or the event loop does not accept or answer the request.
     pub fn write_shared_with_ttl(&self, write: &SharedWrite<'_>, ttl: Span) -> Result<(), CommandError> {
-        self.0.state.write_shared(|| self.0.shared.wake(), write, Some(ttl))
+        self.0.state.write_shared(|| self.0.shared.wake(), write, Some(ttl), false)
+    }
+
+    /// Adds a value beside those that a key has. See [`Node::write_shared_beside`](crate::Node::write_shared_beside).
+    ///
+    /// # Errors
+    /// When the node refuses the write, or the event loop does not accept or answer the request.
+    pub fn write_shared_beside(&self, write: &SharedWrite<'_>, ttl: Option<Span>) -> Result<(), CommandError> {
+        self.0.state.write_shared(|| self.0.shared.wake(), write, ttl, true)
+    }
+
+    /// Returns the state of the folding of shared keys. See [`Node::folding`](crate::Node::folding).
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn folding(&self) -> Result<crate::Folding, CommandError> {
+        self.0.state.folding(|| self.0.shared.wake())
     }
 
     /// Returns the value of an owner's key, or `None` when this node has no value for the key.

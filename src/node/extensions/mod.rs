@@ -6,6 +6,9 @@
 //! `vote.rs` is a short example for records of fixed length, `state_piece.rs` for content of any length. Later versions
 //! may add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
 
+pub mod fold_notes;
+pub mod fold_request;
+pub mod fold_vote;
 pub mod loops;
 pub mod padding;
 pub mod rumor_ends;
@@ -136,6 +139,12 @@ extensions! {
     70 SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) sent as survey_of_logs::Question = "survey_of_logs",
     /// The answer to a survey of logs.
     71 LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) sent as survey_of_logs::Answer = "logs_surveyed",
+    /// Asks a member to confirm a proposed checkpoint of the shared keys.
+    74 FoldRequest(&'a fold_request::RawFoldRequest) sent as fold_request::Asking = "fold_request",
+    /// Says that the sender has pledged a proposed checkpoint, and whether it confirms it.
+    75 FoldVote(&'a fold_vote::RawFoldVote) sent as fold_vote::RawFoldVote = "fold_vote",
+    /// The pledges of a seed and the members that it misses, for a node that joins.
+    76 FoldNotes(fold_notes::FoldNotes<'a>) = "fold_notes",
 }
 
 impl ExtensionKind {

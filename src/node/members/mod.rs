@@ -34,6 +34,7 @@
 //! - `updates`: applies claims and profiles to the table.
 //! - `announcements`: queues updates for gossip.
 //! - `table_room`: forgets members that are down, and refuses newcomers if the table is full.
+//! - `absences`: knows which processes may still run although they are not up.
 //! - `fingerprint`: keeps the fingerprint of the membership.
 //! - `anti_entropy`: finds and repairs differences between member tables.
 //! - `introductions`: exchanges profiles with nodes that do not know each other.
@@ -43,6 +44,7 @@
 //! - `write_messages`: writes the content of the membership messages that have no file of their own.
 //! - `zones`: selects the members through which this node reaches other zones.
 
+mod absences;
 mod admission;
 mod announcements;
 mod anti_entropy;
@@ -78,6 +80,7 @@ mod zone_contacts;
 mod zone_helpers;
 mod zones;
 
+pub(in crate::node) use absences::Absences;
 pub(in crate::node) use anti_entropy::{Repair, listing_room};
 #[cfg(feature = "sim")]
 pub(crate) use further_watch::OLDER_PASSED_MAX;
@@ -118,6 +121,7 @@ const PROFILE_SENDS_MIN: u32 = 3;
 #[derive(Debug)]
 pub(in crate::node) struct Members {
     pub fingerprint: Fingerprint,
+    absences: Absences,
     /// Probe rounds begin at multiples of this duration. With zero, they may begin at any time.
     pub probe_grid: Span,
     pub probe_phase: ProbePhase,
@@ -256,6 +260,7 @@ impl Members {
             fingerprint: Fingerprint::new(members),
             forgotten: ForgottenMembers::new(limits.book as usize),
             recall: recall::Recall::default(),
+            absences: Absences::new(limits),
             greetings: Greetings::default(),
             past_instances: PastInstances::default(),
             join,

@@ -57,16 +57,22 @@ impl Members {
     }
 
     /// Writes one page of the member list, which begins at the point `cursor` of the id space. `left` is the number of
-    /// pages that are still to be sent, this one included. If it is more than 1, queues the next page.
+    /// pages that are still to be sent, this one included. If it is more than 1, queues the next page. With `leaves_room`,
+    /// the page covers only one point.
     pub(in crate::node) fn write_page(
         &mut self,
         cx: &mut Context,
         outgoing: &Outgoing,
         (nonce, cursor, left): (u64, u32, u8),
+        leaves_room: bool,
         writer: &mut Writer<'_>,
     ) {
         let head = size_of::<RawPage>() + SECTION_HEADER;
-        let (members, next) = self.page(cursor, writer.room(Kind::Page).saturating_sub(head));
+        let (mut members, mut next) = self.page(cursor, writer.room(Kind::Page).saturating_sub(head));
+        if leaves_room {
+            members.retain(|member| member.point == cursor);
+            next = cursor + 1;
+        }
         debug_assert!(cursor < next || cursor == MEMBER_LIST_END, "each page brings the receiver further");
         cx.put(writer, Kind::Page, &RawPage::new(nonce, cursor, next, MEMBER_LIST_END));
         for Candidate { slot, .. } in members {

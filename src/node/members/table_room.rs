@@ -104,6 +104,7 @@ impl Members {
     /// Forgets a member that is down, earlier than usual, to make room for a live member.
     pub(super) fn evict(&mut self, cx: &mut Context, slot: u32) {
         cx.counters.down_evicted += 1;
+        self.note_displaced(cx, slot);
         self.forget(cx, slot);
     }
 

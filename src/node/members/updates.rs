@@ -139,6 +139,9 @@ impl Members {
             Some(slot) => self.apply_known(cx, slot, claim, source),
             None => {
                 cx.counters.claims_unknown_subject += 1;
+                if claim.state == State::Left {
+                    self.end_absence_of_name(claim.subject, None);
+                }
                 self.want_profile(cx, claim, source);
             }
         }
@@ -294,6 +297,12 @@ impl Members {
         self.end_suspicion(cx, slot);
         self.remove_from_fingerprint(now, slot);
         let texts_before = self.table.text_bytes().0;
+        if profile.boot != before.boot && profile.addr != self.table.addr(slot) {
+            self.note_displaced(cx, slot);
+        }
+        if before.state == State::Dead && profile.claim.state.is_up() {
+            self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
+        }
         self.table.set_profile(slot, profile);
         self.warn_when_texts_fill(cx, texts_before);
         if profile.boot == before.boot {
@@ -409,7 +418,7 @@ impl Members {
         let now = cx.now;
         self.remove_from_fingerprint(now, slot);
         let member = self.table.get_mut(slot);
-        let was = member.state;
+        let (was, was_since, boot) = (member.state, member.settles_or_down_at, member.boot);
         debug_assert_eq!(member.id, claim.subject, "a claim changes only the member that it is about");
         debug_assert!(claim.incarnation.life() >= member.incarnation.life(), "generations never decrease");
         member.incarnation = claim.incarnation;
@@ -421,7 +430,11 @@ impl Members {
             if was.is_up() {
                 self.greet_gone_member(cx, slot);
             }
+            if claim.state == State::Left {
+                self.end_absence_of_name(claim.subject, Some(boot));
+            }
         } else if !was.is_up() {
+            self.changes.note(MembershipChange::Returned(was_since));
             self.list_up(cx, slot);
         }
         self.update_fingerprint(cx, slot);
@@ -457,6 +470,7 @@ impl Members {
         cx.eager.note_change(self.table.get(slot).id, was_up, true);
         self.update_zone(cx, slot, true);
         self.changes.note(MembershipChange::Up { slot, was_up });
+        self.end_absences(slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.join.successors.forget(self.table.get(slot).id);
         self.arm_forget(cx);

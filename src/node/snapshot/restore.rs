@@ -7,8 +7,9 @@ use zerocopy::little_endian::U64;
 use super::format::{self, Kind, RawBegin, RawMember, RawOwn, Record};
 use crate::id::{BootId, Incarnation, Name, NodeId};
 use crate::membership::{LOCAL_SLOT, Tags, TagsError, encode_tags};
+use crate::node::extensions::fold_notes::RawFoldNotes;
 use crate::node::members::{Known, Presence};
-use crate::node::state::{PageFault, Pledges};
+use crate::node::state::PageFault;
 use crate::node::{Node, Phase};
 use crate::seal::KeyId;
 use crate::time::{Instant, Span};
@@ -100,7 +101,7 @@ impl<'a> Frame<'a> {
                 Kind::Own => own = Some(record.fields()?),
                 Kind::ConfiguredTags => configured_tags = record.body,
                 Kind::Tags => tags = record.body,
-                Kind::Pledges if record.body.len() > Pledges::new().capacity() => return Err(record.malformed()),
+                Kind::Pledges if record.body.len() < size_of::<RawFoldNotes>() => return Err(record.malformed()),
                 Kind::Pledges => pledges = record.body,
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
                 Kind::Member | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
@@ -224,7 +225,9 @@ impl Node {
                     let known = member_of(&record)?;
                     if known.id != self.cx.me.id {
                         self.members.recall(known);
-                        self.states.on_restored_member(&mut self.cx, known.id, known.presence.is_awaited());
+                        if known.presence.is_awaited() {
+                            self.members.note_absence(&self.cx, known.id, self.cx.now, None);
+                        }
                     }
                 }
                 Kind::Page => match self.states.restore_page(&mut self.cx, &self.members, &page_of(&record)?) {

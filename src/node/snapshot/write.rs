@@ -8,8 +8,9 @@ use crate::id::NAME_MAX;
 use crate::limits::{Limits, PROFILE_BYTES_MAX};
 use crate::membership::LOCAL_SLOT;
 use crate::node::Node;
+use crate::node::extensions::fold_notes::RawFoldNotes;
 use crate::node::members::KnownCursor;
-use crate::node::state::{PAGE_BYTES, Pledges};
+use crate::node::state::PAGE_BYTES;
 use crate::seal::KeyId;
 use crate::state::Store;
 use crate::time::Instant;
@@ -189,13 +190,12 @@ impl Node {
             instance_count: shorts.len() as u8,
             instances: core::array::from_fn(|nth| shorts.get(nth).copied().unwrap_or(0).into()),
         };
-        let mut pledges = Pledges::new();
-        self.states.write_pledges(&self.cx, &mut pledges);
+        let notes = RawFoldNotes::of(&self.states, self.cx.now);
         let out = &mut snapshots.records;
         put(out, Kind::Own, &[own.as_bytes()]);
         put(out, Kind::ConfiguredTags, &[&snapshots.configured_tags]);
         put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
-        put(out, Kind::Pledges, &[&pledges]);
+        put(out, Kind::Pledges, &[notes.as_bytes()]);
         put(out, Kind::End, &[&wall_ms.to_le_bytes()]);
         self.states.end_copy();
     }

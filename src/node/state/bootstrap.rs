@@ -360,7 +360,8 @@ impl States {
             let same = (record.owner, record.life) == (at.owner, at.life);
             let later = (record.owner, record.life) > (at.owner, at.life);
             let after = if same { at.after } else { 0 };
-            !record.is_empty() && (later || same) && record.complete > after
+            // An empty log with a floor shows which entries are gone, should a member return with them.
+            (!record.is_empty() || record.floor > 0) && (later || same) && record.complete > after
         };
         // Search one range of owner ids after the other, so that not all logs are read. The first range has one log on
         // average, and each further one is twice as wide.

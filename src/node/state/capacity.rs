@@ -1,8 +1,8 @@
 //! Makes room for new entries, if necessary by forgetting tombstones early.
 //!
-//! A member may write a new key as long as fewer than `limits.state_keys` entries are held, and their keys and values
-//! take less than `limits.state_bytes`. It accepts the writes of others until it holds twice as much, since several
-//! members may write at the same moment.
+//! A member may write a new key as long as fewer than `limits.state_keys` keys are held, and they take less than
+//! `limits.state_bytes`. Each writer of a shared key adds an entry, so such writes may exceed the limits by three eighths.
+//! A node accepts the writes of others until it holds three times the limits.
 //!
 //! A tombstone is kept for `tombstone_retention`, so that it can be sent like any other change. If room is short, the
 //! tombstones that are at least half as old as the oldest one are forgotten earlier. The version of a forgotten
@@ -16,28 +16,60 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::receive_pages::Replaced;
-use crate::state::Full;
+use crate::node::state::write::{Room, ttl_ms};
+use crate::state::{Contribution, Full, Store};
 use crate::time::Span;
-use crate::wire::Draft;
+use crate::wire::{Draft, Nature};
+
+/// The share of the limits, in eighths, up to which members write further contributions to shared keys.
+const WITH_WRITERS_EIGHTHS: usize = 11;
 
 impl States {
     /// Makes room for one of this node's own writes, which will replace the entries in the slots `replaced`.
     ///
     /// # Errors
     /// Returns the limit that is reached.
-    pub(super) fn make_room_to_write(
+    pub(super) fn make_room(
         &mut self,
         cx: &mut Context,
         members: &Members,
         draft: &Draft<'_>,
         replaced: &Replaced,
+        room: Room,
     ) -> Result<(), Refusal> {
-        while let Err(full) = self.room_to_write(cx, draft, replaced) {
+        loop {
+            let within_limits = if room == Room::ToWrite { self.room_to_write(cx, draft, replaced) } else { Ok(()) };
+            let Err(full) = within_limits.and_then(|()| self.room_to_hold(draft, replaced)) else { return Ok(()) };
             if !self.forget_older_tombstones(cx, members, replaced) {
+                self.note_refusal(cx, members);
                 return Err(self.full_refusal(cx, full));
             }
         }
+    }
+
+    /// Makes room for a new log of this node with this contribution.
+    pub(super) fn make_room_for_log(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (key, value): (&[u8], &[u8]),
+        (nature, ttl): (Nature, Option<Span>),
+    ) -> Result<(), Refusal> {
+        let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        self.make_room(cx, members, &draft, &Replaced::new(), Room::ToWrite)?;
+        self.release_old_logs(cx, members);
+        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits) && !self.unsets_held_key(&draft) {
+            self.note_refusal(cx, members);
+            return Err(Self::no_log_refusal(cx));
+        }
         Ok(())
+    }
+
+    /// Whether an entry unsets a shared key that has a value. That frees room, so the limits do not apply.
+    fn unsets_held_key(&self, draft: &Draft<'_>) -> bool {
+        draft.nature.shared
+            && Contribution::read(draft.value).is_some_and(|new| new.head.absent)
+            && self.counting(draft.key).any(|held| !held.head.absent)
     }
 
     /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
@@ -51,6 +83,7 @@ impl States {
     ) -> bool {
         while self.room_to_hold(draft, replaced).is_err() {
             if !self.forget_older_tombstones(cx, members, replaced) {
+                self.note_refusal(cx, members);
                 return false;
             }
         }
@@ -67,13 +100,18 @@ impl States {
     fn room_to_write(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
         let (store, limits) = (&self.store, &cx.params.limits);
         let (freed, bytes) = (self.stored_len_of(replaced), draft.text_len());
-        if replaced.is_empty() && store.len() >= limits.state_keys {
-            Err(Full::Entries)
-        } else if bytes > freed && store.bytes_used() + bytes - freed > limits.state_bytes as usize {
-            Err(Full::Bytes)
+        let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
+        let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
+        let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
+        let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
+        let full = if replaced.is_empty() && (has_all_keys || store.len() as usize >= with_writers(limits.state_keys)) {
+            Full::Entries
+        } else if bytes > freed && store.bytes_used() + bytes - freed > bytes_max {
+            Full::Bytes
         } else {
-            self.room_to_hold(draft, replaced)
-        }
+            return Ok(());
+        };
+        if self.unsets_held_key(draft) { Ok(()) } else { Err(full) }
     }
 
     /// Returns the number of bytes that the entries in the slots `replaced` take.
@@ -117,7 +155,6 @@ impl States {
     /// Forgets a tombstone early. Raises the floor of the log to the version of the tombstone. An entry up to the floor
     /// that is not held here counts as removed, so this node does not accept it again from another member.
     pub(super) fn forget_removal(&mut self, cx: &mut Context, slot: u32) {
-        self.note_removed_contribution(cx, slot);
         let now = cx.now;
         let entry = *self.store.get(slot);
         let log = self.store.log_mut(entry.log());

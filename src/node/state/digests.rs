@@ -9,6 +9,7 @@ use core::cmp::Ordering;
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::Marks;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::Phase;
@@ -45,7 +46,7 @@ struct ListingResponse {
     /// only to pull. The peer then needs a listing of this node.
     needs_listing_back: bool,
     /// For each log of this node, one bit that says whether the peer has listed the log.
-    listed_logs: Box<[u64]>,
+    listed_logs: Marks,
     /// The number of bits that are set in `listed_logs`.
     listed_count: u32,
     /// The versions that are missing here. Each item has a log, the version after which the missing ones begin, and the
@@ -59,7 +60,7 @@ struct ListingResponse {
 }
 
 impl ListingResponse {
-    fn new(directions: Directions, listed_logs: Box<[u64]>) -> Self {
+    fn new(directions: Directions, listed_logs: Marks) -> Self {
         Self {
             directions,
             needs_listing_back: false,
@@ -74,13 +75,13 @@ impl ListingResponse {
     /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
     fn mark_listed(&mut self, log: u32) -> bool {
         let is_new = !self.is_listed(log);
-        self.listed_logs[log as usize / 64] |= 1 << (log % 64);
+        self.listed_logs.insert(log);
         self.listed_count += u32::from(is_new);
         is_new
     }
 
     const fn is_listed(&self, log: u32) -> bool {
-        self.listed_logs[log as usize / 64] & 1 << (log % 64) != 0
+        self.listed_logs.contains(log)
     }
 
     /// Requests the versions after the one in `want` and up to `upto`, if `directions` says that this node requests
@@ -229,8 +230,7 @@ impl States {
         self.postpone_comparison(members, now);
         self.request_gap_from_owner(members, sender);
         let directions = Directions::between(cx.params.state_mode, listing.head.mode());
-        let mut response = ListingResponse::new(directions, core::mem::take(&mut self.listed_logs));
-        response.listed_logs.fill(0);
+        let mut response = ListingResponse::new(directions, self.take_log_marks());
         let theirs: Digests = listing.logs().collect();
         self.store.load_logs(theirs.iter().map(|log| log.owner));
         // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
@@ -255,7 +255,7 @@ impl States {
         response.requests.iter().for_each(|want| self.request_state_pages(cx, sender, *want));
         response.pages.iter().for_each(|want| self.send_state_pages(cx, sender, *want));
         self.on_listing_compared(cx, members, sender.slot, differs, &response.pages);
-        self.listed_logs = response.listed_logs;
+        self.log_marks = response.listed_logs;
     }
 
     /// Sends the logs that this node holds and the peer has not listed. If the peer has listed as many of this node's

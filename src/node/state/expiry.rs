@@ -6,7 +6,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::timers::Timer;
-use crate::state::{Entry, EntryStage};
+use crate::state::{Entry, EntryStage, LogKind};
 use crate::time::Instant;
 use crate::wire::STATE_BUCKETS;
 
@@ -28,9 +28,8 @@ impl States {
             EntryStage::Free | EntryStage::Superseded => return,
         };
         let end = self.ends_at(cx, slot, &entry);
-        let takeover = self.takeover_due_at(cx, members, slot).filter(|at| settles || *at > now).map(|at| at.max(now));
         let stranded_check = self.is_after_gap(cx, slot).then(|| now + settle);
-        match settling.into_iter().chain(end).chain(takeover).chain(stranded_check).min() {
+        match settling.into_iter().chain(end).chain(stranded_check).min() {
             Some(due) => {
                 debug_assert!(now <= due, "a step that is due was taken before");
                 self.deadlines.set(now, slot, due);
@@ -45,7 +44,7 @@ impl States {
 
     /// Returns the time at which an entry is removed: the end of its time to live, or for a tombstone the end of its
     /// retention time.
-    fn ends_at(&self, cx: &Context, slot: u32, entry: &Entry) -> Option<Instant> {
+    pub(super) fn ends_at(&self, cx: &Context, slot: u32, entry: &Entry) -> Option<Instant> {
         let ttl = self.store.ttl(slot).map(|ttl| entry.born.at_age(ttl));
         let removal = entry.is_tombstone().then(|| entry.born.at_age(cx.params.tombstone_retention));
         ttl.into_iter().chain(removal).min()
@@ -76,7 +75,17 @@ impl States {
                     }
                     self.end_entry(cx, slot, &entry);
                 }
-                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, slot) => {
+                EntryStage::Settling | EntryStage::Settled
+                    if self.is_stranded(cx, members, slot) && self.stamp_of(slot).log().kind().is_of_writer() =>
+                {
+                    // The entry may have replaced an account that nobody holds any more. So close the gap in its place.
+                    // If a member has the missing writes after all, a comparison brings them.
+                    self.store.log_mut(entry.log()).complete = entry.version();
+                    self.resume_gossip(entry.log());
+                    self.settle_or_schedule(cx, members, slot);
+                    self.schedule_obsolete_checks(cx, slot);
+                }
+                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
                     self.emit_changed(cx, slot, entry.is_tombstone());
                     self.drop_entry(now, slot);
                 }
@@ -96,10 +105,13 @@ impl States {
     /// nothing of the log is being requested. Such an entry cannot be forwarded, because a page must contain all
     /// entries in its range of versions (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison
     /// brings the entry back.
-    fn is_stranded(&mut self, cx: &mut Context, slot: u32) -> bool {
+    fn is_stranded(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
         let log = self.store.log(self.store.get(slot).log());
-        let (owner, life, owner_is_up) = (log.owner, log.life, log.owner_is_up);
-        !owner_is_up && self.is_after_gap(cx, slot) && self.fetching.gaps.find(owner, life).is_none()
+        let (owner, life) = (log.owner, log.life);
+        self.is_after_gap(cx, slot)
+            && !log.owner_is_up
+            && self.writer_slot(members, self.store.get(slot).log()).is_none()
+            && self.fetching.gaps.find(owner, life).is_none()
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
@@ -111,13 +123,14 @@ impl States {
     }
 
     /// Removes an entry that has expired, or a tombstone whose retention time is over. All members do so at the same
-    /// age of the entry. For a tombstone, also raises the floor of the log to the version of the tombstone. An entry up
+    /// age of the entry. For a tombstone, and in the log of a writer, also raises the floor to its version. An entry up
     /// to the floor that is not held here counts as removed, so this node does not accept it again.
     fn end_entry(&mut self, cx: &mut Context, slot: u32, entry: &Entry) {
-        if entry.is_tombstone() {
+        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named {
             let log = self.store.log_mut(entry.log());
             log.floor = log.floor.max(entry.version());
-        } else {
+        }
+        if !entry.is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
         self.store.remove(slot);
@@ -176,6 +189,8 @@ impl States {
         self.store.remove_corrupt(slot);
         self.note_root_change(now, root);
         self.forget_gaps(log);
+        // A writer cannot go on with a log of which an account may be missing.
+        self.writers.finish(self.store.log(log).id());
         let life = members.table.get(LOCAL_SLOT).incarnation.life();
         let record = self.store.log_mut(log);
         let is_own = record.owner == cx.me.id && record.life == life;

@@ -19,6 +19,7 @@ use crate::node::state::States;
 use crate::node::state::gaps::Gaps;
 use crate::node::state::serve::WINDOW_MAX;
 use crate::node::state::sync_session::GRAIN_PART;
+use crate::node::state::writer_logs::member_behind;
 use crate::node::timers::Timer;
 use crate::state::{EntryStage, SENDS_DONE};
 use crate::time::{Instant, Span};
@@ -288,7 +289,10 @@ impl States {
     /// Returns the member to ask next for the log of an owner, instead of the member `former`. This is the owner
     /// itself, because it has all of the log. If the owner is not up or is `former`, returns a random member.
     fn other_supplier(&mut self, cx: &mut Context, members: &Members, owner: NodeId, former: u32) -> Option<u32> {
-        let owner = members.table.find(owner).filter(|slot| *slot != former && can_supply(members, *slot));
+        let owner = members
+            .table
+            .find(member_behind(&self.store, owner))
+            .filter(|slot| *slot != former && can_supply(members, *slot));
         owner.or_else(|| {
             let mut peer = [0];
             (members.roster.sample(&mut cx.rng, &mut peer, |slot| slot != former) == 1).then_some(peer[0])
@@ -366,7 +370,10 @@ impl States {
     /// answered and may lack these versions too. An owner in another zone is not asked.
     fn ask_owners_instead(&mut self, members: &Members, supplier: u32) {
         let may_ask = |slot: &u32| can_supply(members, *slot) && !members.is_far(*slot);
-        self.fetching.gaps.ask_owners(supplier, |owner| members.table.find(owner).filter(may_ask));
+        let store = &self.store;
+        self.fetching
+            .gaps
+            .ask_owners(supplier, |owner| members.table.find(member_behind(store, owner)).filter(may_ask));
     }
 
     /// Writes the request for the missing versions that the receiver should have.
@@ -425,7 +432,11 @@ impl States {
 
     /// Forgets which versions of a log are missing here. The next comparison finds them again.
     pub(super) fn forget_gaps(&mut self, log: u32) {
-        let (owner, life) = (self.store.log(log).owner, self.store.log(log).life);
+        self.forget_gaps_of(self.store.log(log).owner, self.store.log(log).life);
+    }
+
+    /// Does the same for a log that need not be held.
+    pub(super) fn forget_gaps_of(&mut self, owner: NodeId, life: u32) {
         if let Some(index) = self.fetching.gaps.find(owner, life) {
             self.fetching.gaps.forget(index);
         }
@@ -434,13 +445,11 @@ impl States {
     /// Drops the entries of a log that have the mark [`MAYBE_REMOVED`]. All missing versions have arrived, and have not
     /// replaced these entries. So the keys were removed, or have expired.
     fn drop_maybe_removed(&mut self, cx: &mut Context, log: u32) {
-        let now = cx.now;
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
             if self.store.get(slot).sends == MAYBE_REMOVED {
-                self.emit_changed(cx, slot, true);
-                self.drop_entry(now, slot);
+                self.drop_omitted(cx, slot);
             }
         }
     }
@@ -462,7 +471,7 @@ impl States {
 
     /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
     /// nothing of it.
-    fn resume_gossip(&mut self, log: u32) {
+    pub(super) fn resume_gossip(&mut self, log: u32) {
         let first = self.store.entries_to_gossip(log).next();
         if let Some(slot) = first.filter(|_| self.gossip_queue.status(log).is_none()) {
             let class = self.store.get(slot).nature().class;

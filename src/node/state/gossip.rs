@@ -207,7 +207,7 @@ impl States {
         let (mut after, mut upto) = (0, complete);
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
         // writes must spread nevertheless. So ignore the gaps in this case.
-        let is_own = owner == cx.me.id && owner_is_up;
+        let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
         if let Some(index) = self.fetching.gaps.find(owner, life).filter(|_| !is_own) {
             let gaps = &self.fetching.gaps;
             (after, upto) = match occasion {
@@ -399,7 +399,7 @@ impl States {
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
     #[inline]
     pub(in crate::node) const fn has_state_to_push(&self) -> bool {
-        self.urgent_push.is_some() || self.serving.is_any_open() || self.own_writes.unsent
+        self.urgent_push.is_some() || self.serving.is_any_open() || !self.own_writes.unsent.is_empty()
     }
 
     /// Pushes new urgent changes. Then, if nothing else waits to be sent, continues with the pages that members have

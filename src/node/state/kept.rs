@@ -1,4 +1,4 @@
-//! Knows which part of the replicated state is on disk, and has the calls through which snapshots carry pledges.
+//! Knows which part of the replicated state is on disk.
 //!
 //! Snapshots are numbered from 1 in the order in which they end. A snapshot has everything that the node holds when it
 //! ends. So the number of the next one is a *ticket*: once that snapshot or a later one is stored, the present state is.
@@ -14,9 +14,6 @@ use crate::node::state::stored_surveys::WaitingSurveys;
 
 /// The maximum number of logs with gaps whose repair leads to another snapshot.
 const GAPPED_MAX: usize = 16;
-
-/// The body of the record that has this node's pledges.
-pub(in crate::node) type Pledges = ArrayVec<u8, 128>;
 
 /// The number of a snapshot for which somebody waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,7 +123,6 @@ impl States {
             (kept.stored, kept.is_failing) = (kept.ended, false);
         }
         self.answer_waiting_surveys(cx, members);
-        self.on_snapshot_stored(cx, members);
     }
 
     /// Notes that the present snapshot cannot be stored.
@@ -135,20 +131,4 @@ impl States {
             (kept.is_failing, tracker.is_copying) = (true, false);
         }
     }
-}
-
-/// The calls through which folding takes part in snapshots.
-impl States {
-    /// Writes the pledges into a snapshot, at the moment at which it ends.
-    pub(in crate::node) fn write_pledges(&self, _cx: &Context, _pledges: &mut Pledges) {}
-
-    /// Takes the pledges of a snapshot back, before its members and pages. `was_handed_over` says whether another member
-    /// had confirmed that it held the state when the node stopped.
-    pub(super) fn restore_pledges(&mut self, _cx: &mut Context, _pledges: &[u8], _was_handed_over: bool) {}
-
-    /// Takes a member of a snapshot, before the pages. `is_awaited` is set unless the member had left or was forgotten.
-    pub(in crate::node) fn on_restored_member(&mut self, _cx: &mut Context, _id: NodeId, _is_awaited: bool) {}
-
-    /// Continues the work that has waited for a [`Ticket`], because a snapshot was stored.
-    fn on_snapshot_stored(&mut self, _cx: &mut Context, _members: &Members) {}
 }

@@ -186,12 +186,7 @@ impl States {
         if !self.is_plausible_page(cx, members, held, (owner, life), upto) {
             return None;
         }
-        let log = self.log_of(cx, members, owner, life);
-        if log.is_none() {
-            cx.counters.state_refused += 1;
-            self.stop_fetching(members, cx.now, owner, life);
-        }
-        log
+        held.or_else(|| self.log_for_page(cx, members, (owner, life)))
     }
 
     /// Whether a long page with these versions has to be put together. This may be so even if its entry is held: the

@@ -8,6 +8,9 @@
 //!
 //! - `write`: writes of this node's own keys
 //! - `shared_keys`: writes of keys that all members may write
+//! - `writer_logs`: the logs of this process, which hold these writes
+//! - `overwriting`: chooses the earlier writes that such a write names
+//! - `copies`: reads what older members have taken over from other writers
 //! - `shared_values`: merges the contributions to such a key into its value
 //! - `set_elements`: the elements of shared sets
 //! - `read`: reads keys, and reports changes to the embedder (the program that uses this library)
@@ -28,7 +31,6 @@
 //! - `sync`: compares the fingerprints of two nodes, and then those of each part of the state (the buckets)
 //! - `digests`: lists the logs of the buckets that differ, and compares the listings of peers with this node's logs
 //! - `sync_session`: repeats the lost steps of a comparison, until both nodes have equal fingerprints
-//! - `reused_generation`: prevents the loss of the first writes of a process that reuses a generation
 //! - `send_pages`: sends a peer the pages that it lacks according to a listing
 //! - `fetch`: requests missing versions
 //! - `gaps`: records which versions are missing here
@@ -52,18 +54,16 @@
 //!   expired ones, and looks for memory errors
 //! - `owners`: handles owners that come up or go down
 //! - `obsolete`: removes contributions to shared keys that have no effect any more
-//! - `takeover`: takes over the contributions of members that have gone
-//! - `own_accounts`: checks what the contributions of other members say about this node's own writes
-//! - `accounts`: collects the *accounts* for a new contribution: what each generation of a member has contributed to a
-//!   shared key
+//! - `fold`: replaces the logs of former writers by a checkpoint
 //! - `capacity`: makes room for new keys
 
-mod accounts;
 mod bootstrap;
 mod capacity;
+mod copies;
 mod digests;
 mod expiry;
 mod fetch;
+mod fold;
 mod gaps;
 mod gossip;
 mod kept;
@@ -72,7 +72,7 @@ mod long_entries;
 mod memory_errors;
 mod missing_ranges;
 mod obsolete;
-mod own_accounts;
+mod overwriting;
 mod own_pages;
 mod owners;
 mod peer_check;
@@ -82,7 +82,6 @@ mod read;
 mod receive_pages;
 mod replication;
 mod reset;
-mod reused_generation;
 mod send_pages;
 mod serve;
 mod set_elements;
@@ -93,11 +92,12 @@ mod store_entries;
 mod stored_surveys;
 mod sync;
 mod sync_session;
-mod takeover;
 mod write;
+mod writer_logs;
 
 pub(super) use bootstrap::Walk;
-pub(super) use kept::Pledges;
+pub use fold::Folding;
+pub(super) use fold::{PLEDGES_MAX, Pledge};
 pub(super) use peer_check::Scope;
 pub use read::StateView;
 pub use replication::{Coverage, Inability};
@@ -106,15 +106,15 @@ pub use shared_values::{SharedContribution, SharedValue};
 pub(super) use snapshot_pages::{PAGE_BYTES, PageFault};
 pub use write::Write;
 
+use arrayvec::ArrayVec;
 use missing_ranges::MissingRanges;
 
-use crate::bounded::{CompactTimers, TransmitQueue, boxed_slice};
+use crate::bounded::{CompactTimers, Marks, TransmitQueue};
 use crate::class::Class;
 use crate::limits::Limits;
-use crate::state::{Stamp, Store, Watches};
+use crate::state::{Store, Watches};
 use crate::time::Instant;
-use crate::wire::KEY_MAX;
-use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage};
+use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage, StateWant};
 
 /// The maximum number of logs from which one datagram can have entries. A log has the entries of one generation of an
 /// owner, and needs a page of its own.
@@ -142,11 +142,8 @@ pub(super) struct States {
     urgent_push: Option<UrgentPush>,
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
-    /// The latest write among the contributions to shared keys that this node has written and then removed.
-    latest_removed_contribution: Option<Stamp>,
-    /// The latest generation of this node in which a member has ignored a contribution, because an earlier process had
-    /// used that generation.
-    reused_life: Option<u32>,
+    writers: writer_logs::WriterLogs,
+    pub folds: fold::Folds,
     /// The time since which a rate limit has kept this node from pushing its urgent changes.
     push_held_since: Option<Instant>,
     /// The comparison of the replicated state that this node has begun with a peer. `None` if there is none in
@@ -183,8 +180,9 @@ pub(super) struct States {
     fetching: fetch::Fetching,
     /// The requests of other members that this node is answering.
     serving: serve::Serving,
-    /// One bit for each log of the store. It is set if the log occurs in the peer's listing that is being read.
-    listed_logs: Box<[u64]>,
+    /// Room to mark logs, and entries, during one step.
+    log_marks: Marks,
+    slot_marks: Marks,
     survey: replication::Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
@@ -196,14 +194,10 @@ pub(super) struct States {
 
 /// The progress of sending this node's own writes to its bridges. Bridges are members of other zones, which forward the
 /// writes there.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::node) struct OwnWrites {
-    /// Whether this node has writes that it has not sent to other zones yet.
-    pub unsent: bool,
-    /// The generation of this node in which it last sent its writes to other zones.
-    pub sent_life: u32,
-    /// The version up to which this node has sent its writes of the generation `sent_life` to other zones.
-    pub sent_upto: u64,
+    /// The logs with writes that this node has not sent to other zones yet, each with the version before these.
+    pub unsent: ArrayVec<StateWant, { writer_logs::RECENT_LOGS + 1 }>,
     /// The earliest time at which this node sends further writes to other zones.
     pub send_at: Instant,
 }
@@ -216,16 +210,6 @@ struct UrgentPush {
     from: Option<u32>,
 }
 
-/// Returns the length of [`States::listed_logs`].
-const fn listed_logs_len(limits: &Limits) -> usize {
-    Store::log_slots(limits).div_ceil(u64::BITS as usize)
-}
-
-/// Returns the maximum length of key and value together, in bytes, of an entry that this node writes.
-const fn own_entry_len_max(limits: &Limits) -> usize {
-    KEY_MAX + limits.state_value as usize
-}
-
 impl States {
     pub(super) fn new(limits: &Limits, now: Instant) -> Self {
         Self {
@@ -236,9 +220,9 @@ impl States {
             burst: 0,
             urgent_push: None,
             push_held_since: None,
-            own_writes: OwnWrites { unsent: false, sent_life: 0, sent_upto: 0, send_at: now },
-            latest_removed_contribution: None,
-            reused_life: None,
+            own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now },
+            writers: writer_logs::WriterLogs::default(),
+            folds: fold::Folds::new(limits, now),
             pull_rounds_left: 0,
             root_changed_at: now,
             joined_at: now,
@@ -247,7 +231,8 @@ impl States {
             sent_pages: sync_session::SentPages::default(),
             fetching: fetch::Fetching::new(now),
             serving: serve::Serving::new(),
-            listed_logs: boxed_slice(listed_logs_len(limits), 0),
+            log_marks: Marks::new(Store::log_slots(limits)),
+            slot_marks: Marks::new(Store::entry_slots(limits)),
             walk: None,
             is_copy_complete: false,
             is_restored: false,
@@ -259,7 +244,7 @@ impl States {
             survey: replication::Survey::new(limits.members as usize),
             scrub_slot: 0,
             scrub_bucket: 0,
-            scratch: crate::node::buffer(own_entry_len_max(limits), 0),
+            scratch: crate::node::buffer(Store::entry_len_max(limits), 0),
         }
     }
 
@@ -272,8 +257,10 @@ impl States {
             + replication::Survey::memory_bytes(limits.members as usize)
             + CompactTimers::memory_bytes(Store::entry_slots(limits))
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(Store::log_slots(limits), LOGS_IN_A_DATAGRAM)
-            + listed_logs_len(limits) * size_of::<u64>()
-            + own_entry_len_max(limits)
+            + Marks::memory_bytes(Store::log_slots(limits))
+            + Marks::memory_bytes(Store::entry_slots(limits))
+            + fold::Folds::memory_bytes(limits)
+            + Store::entry_len_max(limits)
     }
 
     /// Whether gossip rounds have sent all changes often enough.
@@ -294,6 +281,12 @@ impl States {
     fn take_scratch(&mut self) -> Box<[u8]> {
         debug_assert!(!self.scratch.is_empty(), "one entry is written at a time");
         core::mem::take(&mut self.scratch)
+    }
+
+    /// Takes the empty marks for logs out of this struct. The caller must put them back.
+    fn take_log_marks(&mut self) -> Marks {
+        self.log_marks.clear();
+        core::mem::take(&mut self.log_marks)
     }
 
     /// Records that the fingerprint has changed, unless it still is `before`.

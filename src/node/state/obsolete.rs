@@ -1,40 +1,42 @@
-//! Removes contributions to shared keys that are *obsolete*: they have no effect any more. Either another contribution
-//! has superseded them, or they only unset the key, and no member holds a value of the key any more.
+//! Removes contributions to shared keys that are *obsolete*: another one has overwritten them, or they only unset a key
+//! of which nothing is left.
 //!
-//! A writer that is up removes its obsolete contribution itself, like any of its entries. Once the writer has gone, no
-//! member can write in its name, so each member drops the contribution on its own. All of them do so at nearly the same
-//! time: when the writer has gone, and the contribution that superseded the obsolete one is so old that all members
-//! should hold it.
-//!
-//! The head of `takeover` explains the words that are used here, such as *superseded* and *outdated*.
+//! This needs no agreement. The log of the contribution stays, and shows a member that returns with it that it is gone.
+//! A writer removes a contribution from its open log like any entry, by a tombstone. From other logs each member drops
+//! it by itself, all at the same age of the contribution that has overwritten it.
 
+use crate::class::Class;
+use crate::membership::LOCAL_SLOT;
+use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
-use crate::node::state::takeover::OtherAccounts;
-use crate::state::{Contribution, EntryStage, Stamp};
+use crate::node::state::shared_values::Held;
+use crate::state::{Contribution, EntryStage, Key, LogKind, Stamp};
 use crate::time::Instant;
-use crate::wire::{Draft, Nature, State};
+use crate::wire::{Nature, State};
 
-/// The number of settle times within which a member that has come back should have compared its state with others. A
-/// settle time is the time in which a change reaches all members.
+/// The number of settle times within which a member that has come back should have compared its state with others.
 const CATCH_UP_SETTLE_TIMES: u32 = 8;
+/// The number of settle times after an overwrite for which members wait for the tombstone of a writer that is up. If none
+/// comes, the writer has finished that log.
+const TOMBSTONE_SETTLE_TIMES: u32 = 4;
+/// The maximum number of contributions that are removed together with an expired one that had replaced them.
+const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
 impl States {
-    /// Schedules an immediate check of the contributions to a shared key that may have become obsolete, because the
-    /// contribution in the slot `settled` has just settled: from now on, all members should hold it.
+    /// Schedules an immediate check of the contributions that may have become obsolete, because the one in the slot
+    /// `settled` has just settled.
     pub(super) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: u32) {
-        let now = cx.now;
-        let store = &self.store;
+        let (now, store) = (cx.now, &self.store);
         let (key, value) = store.key_value(settled);
         let Some(new) = Contribution::read(value) else { return };
-        let is_superseded = self.is_superseded_everywhere(cx, key, settled);
-        for slot in store.contributions(key) {
-            let has_copies =
-                || Contribution::read(store.value(slot)).is_some_and(|held| held.copied_stamps().next().is_some());
-            let needs_check =
-                if slot == settled { is_superseded } else { new.supersedes(&self.stamp_of(slot)) || has_copies() };
-            if needs_check {
+        if self.held_at(settled).is_some_and(|held| self.is_superseded(&held)) {
+            self.deadlines.set(now, settled, now);
+        }
+        for slot in store.contributions(key).filter(|slot| *slot != settled) {
+            let has_copies = || Contribution::read(store.value(slot)).is_some_and(|held| held.has_only_copies());
+            if new.supersedes(&self.stamp_of(slot)) || has_copies() {
                 self.deadlines.set(now, slot, now);
             }
         }
@@ -43,118 +45,111 @@ impl States {
     /// Schedules an immediate check of all contributions in a log, because its owner has gone.
     pub(super) fn schedule_contribution_checks(&mut self, cx: &mut Context, log: u32) {
         let now = cx.now;
-        let mut next = self.store.first_after(log, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_shared() {
-                self.deadlines.set(now, slot, now);
-            }
+        for slot in self.store.entries_after(log, 0).filter(|slot| self.store.get(*slot).is_shared()) {
+            self.deadlines.set(now, slot, now);
         }
         self.arm_deadlines(cx);
     }
 
-    /// Does what a settled contribution needs:
-    ///
-    /// - If it is obsolete, removes it.
-    /// - If it is this node's own, and has outdated copies of other contributions, writes it again without them.
-    /// - If the key has a copy of an account that this node has removed, outdates the copy (see `own_accounts`).
-    /// - If its writer has gone, and this node is the member that has to take over the content (see `takeover`), does
-    ///   so.
-    ///
-    /// Returns whether the contribution was removed, written again or taken over.
+    /// Removes a settled contribution if it is obsolete, or sets the time for that. Returns whether it has done either.
     pub(super) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
-        let entry = *self.store.get(slot);
-        if !entry.is_shared() || entry.is_tombstone() || entry.stage() != EntryStage::Settled {
+        let (now, entry) = (cx.now, *self.store.get(slot));
+        let held =
+            self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !self.stays_until_folded(held));
+        let Some(held) = held else { return false };
+        // A target that has not arrived must still be named when it does.
+        let replaces = |other: &Held<'_>| {
+            held.named_stamps()
+                .all(|target| !self.is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target))
+        };
+        let namers = self.others(&held).filter(|other| {
+            other.supersedes(&held.stamp)
+                && self.is_at_all_members(cx, other.slot)
+                && !self.awaits_fold(other)
+                && replaces(other)
+        });
+        let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
+        let overdue_at = namers.map(|other| self.store.get(other.slot).born.at_age(wait)).min();
+        let is_obsolete = overdue_at.is_some()
+            || self.has_only_outdated_copies(&held, |other| self.is_at_all_members(cx, other))
+            || entry.born.age(now) >= cx.params.tombstone_retention && self.is_removal(now, members, slot);
+        if !is_obsolete {
             return false;
         }
-        let is_own = self.is_own_present_contribution(cx, members, slot);
-        if self.is_obsolete(cx, members, slot) {
-            return if is_own {
-                cx.is_member() && self.give_up_own_contribution(cx, members, slot, OtherAccounts::Keep)
-            } else {
-                self.drop_if_writer_has_gone(cx, members, slot)
-            };
+        if self.is_in_open_log(cx, members, slot) {
+            return cx.is_member() && self.remove_own_contribution(cx, members, slot);
         }
-        let is_outdated = is_own && cx.is_member() && self.has_outdated_copies(cx, slot);
-        if is_outdated && self.write_own_accounts_again(cx, members, slot, OtherAccounts::Keep) {
+        if self.store.log(entry.log()).owner_is_up {
+            return false;
+        }
+        if let Some(at) = overdue_at.filter(|at| *at > now && self.writer_slot(members, entry.log()).is_some()) {
+            self.deadlines.set(now, slot, self.ends_at(cx, slot, &entry).map_or(at, |end| end.min(at)));
+            self.arm_deadlines(cx);
             return true;
         }
-        self.withdraw_copied_account(cx, members, slot);
-        self.take_over(cx, members, slot)
-    }
-
-    /// Drops another member's obsolete contribution, unless the writer is up: then the writer removes it. Returns
-    /// whether the contribution was dropped.
-    fn drop_if_writer_has_gone(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
-        let log = self.store.get(slot).log();
-        if self.store.log(log).owner_is_up {
-            return false;
-        }
-        while let Some(superseded) = self.superseded_only_by(cx, members, slot) {
-            self.drop_obsolete(cx, superseded);
-        }
+        self.drop_targets(cx, &[slot], None);
         self.drop_obsolete(cx, slot);
         true
     }
 
-    /// Returns the slot of a contribution that only the one in `slot` has replaced. The replaced contribution must be
-    /// dropped first, because it would count again if the one in `slot` were gone.
-    fn superseded_only_by(&self, cx: &Context, members: &Members, slot: u32) -> Option<u32> {
-        let key = self.store.key(slot);
-        let this = Contribution::read(self.store.value(slot)).filter(|_| self.is_at_all_members(cx, slot))?;
-        let is_superseded = |other: u32| {
-            let stamp = self.stamp_of(other);
-            let mut others = self.contributions_to(key).filter(|(by, _)| *by != slot && *by != other);
-            this.supersedes(&stamp) && !others.any(|(_, held)| held.supersedes(&stamp))
-        };
-        let mut others = self.contributions_to(key).map(|(other, _)| other).filter(|other| *other != slot);
-        others.find(|other| !self.is_own_present_contribution(cx, members, *other) && is_superseded(*other))
+    /// Whether a contribution unsets a total, or has done so. It is the evidence if that came too late for a checkpoint.
+    fn stays_until_folded(&self, held: &Held<'_>) -> bool {
+        held.stamp.log().kind() == LogKind::Totals && (held.head.absent || self.unfolded_targets(held).next().is_some())
     }
 
-    /// Drops the contributions that would count again when `new` replaces the entries in the slots `replaced`. These are
-    /// contributions of writers that have gone, which a replaced entry supersedes, and no remaining one does.
-    ///
-    /// Usually, the writer of `new` has dropped them when its previous write settled, and so has stopped naming them.
-    /// But `new` can arrive before the previous write has settled here. For example, a node that was paused reads
-    /// several writes at once.
-    pub(super) fn drop_no_longer_named(&mut self, cx: &mut Context, new: &Draft<'_>, replaced: &[u32]) {
-        while let Some(mut slot) = self.named_only_by(replaced, new, replaced) {
+    /// Whether this node still writes to the log of an entry.
+    fn is_in_open_log(&self, cx: &Context, members: &Members, slot: u32) -> bool {
+        let log = self.stamp_of(slot).log();
+        self.writers.is_open(log) || log == Self::named_log(cx, members)
+    }
+
+    /// Whether all members should hold an entry: it has settled, and no earlier version of its log is missing here.
+    pub(super) fn is_at_all_members(&self, cx: &Context, slot: u32) -> bool {
+        self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
+    }
+
+    /// Drops the contributions that would count again when those in the slots `going` are gone, and `successor` has taken
+    /// their place. Those in the named logs of members that are up stay, since their owners remove them.
+    pub(super) fn drop_targets(&mut self, cx: &mut Context, going: &[u32], successor: Option<&Contribution<'_>>) {
+        while let Some(mut slot) = self.named_only_by(going, successor, going) {
             // This contribution may be the last to name another one, which has to be dropped first. The loop ends: a
             // contribution that it has passed is named by the one before, so it is not found again.
-            while let Some(named) = self.named_only_by(&[slot], new, replaced) {
+            while let Some(named) = self.named_only_by(&[slot], successor, going) {
                 slot = named;
             }
             self.drop_obsolete(cx, slot);
         }
     }
 
-    /// Returns the slot of a contribution whose writer has gone, and which an entry in the slots `going` supersedes, but
-    /// neither `new` nor any other entry. The result is none of the slots `replaced`.
-    fn named_only_by(&self, going: &[u32], new: &Draft<'_>, replaced: &[u32]) -> Option<u32> {
-        let store = &self.store;
-        let new_contribution = Contribution::read(new.value);
-        let loses_last_mention = |slot: &u32| {
-            let stamp = self.stamp_of(*slot);
-            let names_it = |by: &u32| by != slot && self.contribution_at(*by).is_some_and(|by| by.supersedes(&stamp));
-            going.iter().any(names_it)
-                && !new_contribution.is_some_and(|new| new.supersedes(&stamp))
-                && !store.contributions(new.key).any(|by| !going.contains(&by) && names_it(&by))
+    /// Returns the slot of a contribution that one in the slots `namers` supersedes, but neither `successor` nor any
+    /// other one. The result is none of the slots `going`.
+    fn named_only_by(&self, namers: &[u32], successor: Option<&Contribution<'_>>, going: &[u32]) -> Option<u32> {
+        let namer = namers
+            .iter()
+            .filter_map(|slot| self.held_at(*slot))
+            .find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        let loses_last_mention = |held: &Held<'_>| {
+            let names_it = |by: Held<'_>| by.slot != held.slot && by.supersedes(&held.stamp);
+            namers.iter().filter_map(|slot| self.held_at(*slot)).any(names_it)
+                && !successor.is_some_and(|new| new.supersedes(&held.stamp))
+                && !self.others(held).filter(|by| !namers.contains(&by.slot)).any(names_it)
         };
-        let has_gone = |slot: &u32| !store.log(store.get(*slot).log()).owner_is_up && !replaced.contains(slot);
-        store.contributions(new.key).filter(has_gone).find(loses_last_mention)
+        let may_go = |held: &Held<'_>| {
+            !self.store.log(self.store.get(held.slot).log()).owner_is_up
+                && !going.contains(&held.slot)
+                && !self.stays_until_folded(held)
+        };
+        self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
     }
 
-    /// Drops an obsolete contribution of a writer that has gone, and raises the floor of its log to the version of the
-    /// contribution. An entry up to the floor that is not held here counts as removed, so this node does not accept the
-    /// contribution again.
+    /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
     pub(super) fn drop_obsolete(&mut self, cx: &mut Context, slot: u32) {
         let now = cx.now;
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
-        let log = self.store.log_mut(entry.log());
-        log.floor = log.floor.max(entry.version());
         self.drop_entry(now, slot);
         let log = self.store.log_mut(entry.log());
+        log.floor = log.floor.max(entry.version());
         if log.is_empty() && !log.owner_is_up {
             // Keep the log for a while. Other members may drop the contribution a little later, and only the log shows
             // that it was dropped here on purpose.
@@ -163,90 +158,78 @@ impl States {
         cx.counters.state_obsolete += 1;
     }
 
-    /// Removes this node's contribution to a shared key, because it is obsolete or other members have dropped it. But
-    /// if a part of its content still counts, writes that part again instead, because it is not certain that another
-    /// member has a copy of it. `others` says whether the copies of other members' contributions are written again too.
-    /// Returns whether anything was written.
-    pub(super) fn give_up_own_contribution(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: u32,
-        others: OtherAccounts,
-    ) -> bool {
-        let (key, value) = self.store.key_value(slot);
-        let has_accounts =
-            Contribution::read(value).is_some_and(|held| !held.head.absent && !held.head.rule.replaces());
-        if has_accounts && !self.own_accounts(cx, members, key, &self.own_sources(cx, members, key), others).is_empty()
-        {
-            return self.write_own_accounts_again(cx, members, slot, others);
+    /// Removes the contributions that an expired one had replaced, so that they do not count again.
+    pub(super) fn remove_replaced_by_expired(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+        self.retract_unseen_targets(cx, members, expired);
+        for _ in 0..REMOVED_WITH_EXPIRED_MAX {
+            let Some(slot) = self.replaced_by_expired(expired) else { return };
+            if !self.is_in_open_log(cx, members, slot) {
+                self.drop_targets(cx, &[slot, expired], None);
+                if self.store.get(slot).is_held() {
+                    self.drop_obsolete(cx, slot);
+                }
+            } else if !self.remove_own_contribution(cx, members, slot) {
+                return;
+            }
         }
-        self.remove_own_contribution(cx, members, slot)
     }
 
-    /// Whether a contribution of this node has an outdated copy of another member's contribution, which can be left
-    /// out. Such a copy does harm, because members that run an earlier build would still count it.
-    fn has_outdated_copies(&self, cx: &Context, slot: u32) -> bool {
-        let (key, value) = self.store.key_value(slot);
-        let by = self.stamp_of(slot);
-        let Some(held) = Contribution::read(value) else { return false };
-        held.copies(&by).any(|copy| {
-            let mut others =
-                self.contributions_to(key).filter(|(other, _)| *other != slot && self.is_at_all_members(cx, *other));
-            !copy.stamp.has_same_generation(&by)
-                && others.any(|(other, held)| self.outdates(other, &held, &by, &copy))
-                && !self.proves_copies_outdated(key, &held, &copy.stamp)
-        })
+    /// Returns the slot of a contribution that the one in the slot `expired` has replaced.
+    fn replaced_by_expired(&self, expired: u32) -> Option<u32> {
+        let by = self.held_at(expired)?;
+        // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
+        let wins_by_time = by.head.rule == MergeRule::Latest && !self.is_superseded(&by);
+        let is_replaced = |held: &Held<'_>| {
+            let is_earlier =
+                held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
+            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !self.stays_until_folded(held)
+        };
+        self.others(&by).find(is_replaced).map(|held| held.slot)
     }
 
-    /// Whether a contribution was superseded by one that all members should hold. If that were not required, some
-    /// members could drop the old contribution before others receive the new one, and the key could seem to have no
-    /// value.
-    fn is_superseded_everywhere(&self, cx: &Context, key: &[u8], slot: u32) -> bool {
-        let stamp = self.stamp_of(slot);
-        let is_everywhere = |other: u32| self.is_at_all_members(cx, other);
-        self.contributions_to(key).any(|(other, held)| other != slot && is_everywhere(other) && held.supersedes(&stamp))
-            || self.has_only_outdated_copies(key, slot, is_everywhere)
-    }
-
-    /// Whether a contribution has no effect any more, so that it can be removed. A contribution that only unsets the
-    /// key is kept for at least as long as a tombstone.
-    fn is_obsolete(&self, cx: &Context, members: &Members, slot: u32) -> bool {
-        let now = cx.now;
-        let is_old = self.store.get(slot).born.age(now) >= cx.params.tombstone_retention;
-        self.is_superseded_everywhere(cx, self.store.key(slot), slot) || is_old && self.is_removal(now, members, slot)
+    /// Goes on overwriting those targets of an expired contribution that have not arrived here. No log shows yet that
+    /// they are gone. One member does this for all that it reaches.
+    fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+        let Some(held) = self.held_at(expired) else { return };
+        let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
+            states.is_unseen(stamp) && !states.others(held).any(|other| other.supersedes(stamp))
+        };
+        let is_first = || {
+            members
+                .roster
+                .up()
+                .iter()
+                .all(|slot| members.table.get(*slot).id > cx.me.id || !members.is_reachable(*slot))
+        };
+        let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
+        let Some(key) = Key::new(held.key).filter(|_| is_needed) else { return };
+        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
+            let mut targets = states
+                .held_at(expired)
+                .into_iter()
+                .flat_map(|held| held.named_stamps().filter(move |stamp| is_unseen(states, &held, stamp)));
+            targets.all(|stamp| writer.add_stamp(stamp).is_some())
+        });
+        cx.counters.state_refused += u64::from(written.is_err());
     }
 
     /// Whether an entry only says that a key has no value, and nothing depends on it any more. This is so for each
-    /// tombstone. It is also so for a contribution that unsets a shared key, once all contributions that it has
-    /// superseded are gone. As long as a writer may have missed that the key was unset, its contribution does not count
-    /// as gone.
+    /// tombstone, and for an unset whose targets are gone.
     pub(super) fn is_removal(&self, now: Instant, members: &Members, slot: u32) -> bool {
-        let store = &self.store;
-        let entry = store.get(slot);
-        if entry.is_tombstone() || !entry.is_shared() {
-            return entry.is_tombstone();
-        }
-        let (key, value) = store.key_value(slot);
-        let unset = Contribution::read(value).filter(|held| held.head.absent);
-        // Keep this entry while another member's contribution has a copy of a contribution that this entry has unset.
-        // Without this entry, the copy would count again.
-        let has_unset_copy = |(other, held): (u32, Contribution<'_>), unset: &Contribution<'_>| {
-            let by = self.stamp_of(other);
-            other != slot && held.copies(&by).any(|copy| self.outdates(slot, unset, &by, &copy))
+        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !self.stays_until_folded(held)) else {
+            return self.store.get(slot).is_tombstone();
         };
-        unset.is_some_and(|unset| {
-            !unset.named_stamps().any(|stamp| self.may_have_missed_writes(now, members, &stamp))
-                && !store.contributions(key).any(|other| unset.supersedes(&self.stamp_of(other)))
-                && !self.contributions_to(key).any(|held| has_unset_copy(held, &unset))
-        })
+        let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
+        let needs_unset = |held: Held<'_>| {
+            unset.supersedes(&held.stamp) || held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy))
+        };
+        !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
     }
 
-    /// Whether the member that made the write `stamp` is still in the same generation, and may have missed later
-    /// changes. This is so if it is dead, because it may come back with its old contribution. It is also so if it is up
-    /// but its record has changed lately, because it may have just come back.
+    /// Whether a write is in the named log of a member that may have missed later changes, and is in the same generation.
+    /// This is so if it is dead, or if its record has changed lately, because it may have just come back.
     pub(super) fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
-        members.table.find(stamp.owner).is_some_and(|writer| {
+        members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
             let writer = members.table.get(writer);
             let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
             writer.incarnation.life() == stamp.life
@@ -254,19 +237,11 @@ impl States {
         })
     }
 
-    /// Replaces this node's contribution to a shared key by a tombstone. Returns whether there was room for it.
-    pub(super) fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
-        debug_assert!(self.is_own_present_contribution(cx, members, slot));
-        self.note_removed_contribution(cx, slot);
-        let class = self.store.get(slot).nature().class;
-        let mut scratch = self.take_scratch();
-        let key = self.store.key(slot);
-        let len = key.len();
-        scratch[..len].copy_from_slice(key);
-        let nature = Nature { class, durable: true, shared: true, removed: true };
-        let written = self.write_own(cx, members, &scratch[..len], &[], nature, None);
-        self.scratch = scratch;
-        // If there is no room, the contribution stays, and is checked again later.
+    /// Replaces a contribution in an open log of this node by a tombstone. Returns whether that was possible.
+    fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+        let Some(key) = Key::new(self.store.key(slot)) else { return false };
+        let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
+        let written = self.write_to_log(cx, members, self.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
         cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }

@@ -9,8 +9,6 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::state::States;
-use crate::node::state::reused_generation::is_too_young_to_drop;
-use crate::node::state::takeover::OtherAccounts;
 use crate::state::Log;
 use crate::wire::{StateEntry, WholePage};
 
@@ -141,14 +139,11 @@ impl States {
     ///
     /// - Tombstones that the sender has forgotten because its store was full. Otherwise both nodes would differ until
     ///   this node forgets them too.
-    /// - Contributions to shared keys that were superseded while other members believed that this node had gone. This
-    ///   node may never receive the write that superseded them, because a later write may have replaced it. If such a
-    ///   contribution has content of this node's own that still counts, this node writes that content again, because
-    ///   the member that had a copy of it may have gone since.
+    /// - Contributions to shared keys that were overwritten or copied while other members believed that this node had
+    ///   gone. That takes at least a settle time.
     ///
     /// Any other missing entry is written again. The sender has ignored it, because an earlier process with this node's
-    /// name had used its generation and version for an entry that is gone. If such an entry is a young contribution, this
-    /// node takes a higher generation instead (see `reused_generation`).
+    /// name had used its generation and version for an entry that is gone.
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
@@ -172,11 +167,9 @@ impl States {
             if was_dropped {
                 self.forget_removal(cx, slot);
             }
-        } else if entry.is_shared() && was_dropped && is_too_young_to_drop(members, age) && !may_have_expired {
-            self.reused_life = Some(self.stamp_of(slot).life);
-            cx.requests.raise_above = cx.requests.raise_above.max(self.reused_life);
-        } else if entry.is_shared() && was_dropped {
-            self.give_up_own_contribution(cx, members, slot, OtherAccounts::Omit);
+        } else if entry.is_shared() && was_dropped && age >= members.settle_time() {
+            self.emit_changed(cx, slot, true);
+            self.drop_obsolete(cx, slot);
         } else if !may_have_expired && !self.write_again(cx, members, slot) {
             // The next comparison leads to another attempt.
             cx.counters.state_refused += 1;

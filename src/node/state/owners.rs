@@ -24,10 +24,7 @@ impl States {
         if let Some(log) = self.store.find_log(owner, life) {
             return Some(log);
         }
-        let recent = now - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
-        // All restored logs are recent, and a search for each of them would take quadratic time.
-        let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
-        while self.store.log_count() >= owners_max && self.release_an_empty_log(recent) {}
+        self.release_old_logs(cx, members);
         let added = self.store.add_log(owner, life, now);
         let log = match added {
             None if self.release_an_empty_log(now) || self.release_log_of_member(cx) => {
@@ -38,6 +35,14 @@ impl States {
         let is_up = self.is_owner_up(cx, members, owner, life);
         self.store.set_owner_up(log, is_up);
         Some(log)
+    }
+
+    /// Releases empty logs whose owners have been gone for a while, until there are fewer than `limits.state_owners`.
+    pub(super) fn release_old_logs(&mut self, cx: &Context, members: &Members) {
+        let recent = cx.now - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
+        // All restored logs are recent, and a search for each of them would take quadratic time.
+        let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
+        while self.store.log_count() >= owners_max && self.release_an_empty_log(recent) {}
     }
 
     /// Whether an owner is up in this generation. This node itself always counts as up.
@@ -70,16 +75,22 @@ impl States {
         while let Some(log) = self.store.first_log_from(at) {
             at = log + 1;
             let record = self.store.log(log);
-            let empty = record.is_empty() && record.ghosts == 0 && may_go(record);
+            let empty = record.is_empty() && record.ghosts == 0 && may_go(record) && !self.is_installed(record.id());
             if empty && longest.is_none_or(|(since, _)| record.owner_down_since < since) {
                 longest = Some((record.owner_down_since, log));
             }
         }
         let Some((_, log)) = longest else { return false };
+        self.release_log(log);
+        true
+    }
+
+    /// Releases a log that has no entries.
+    pub(super) fn release_log(&mut self, log: u32) {
+        self.writers.finish(self.store.log(log).id());
         self.gossip_queue.remove(log);
         self.forget_gaps(log);
         self.store.release_log(log);
-        true
     }
 
     /// Handles a member that is up, perhaps in another generation than before. The ephemeral entries of earlier

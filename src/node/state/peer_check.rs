@@ -115,6 +115,14 @@ impl States {
         self.peer_check = None;
     }
 
+    /// Lets a check begin anew, because logs that it may ask about were folded.
+    pub(super) fn restart_peer_check(&mut self, cx: &Context) {
+        let step = self.step_from(cx, 0);
+        if let Some(check) = self.peer_check.as_mut().filter(|check| matches!(check.step, Step::Log { .. })) {
+            (check.step, check.nonce) = (step, check.nonce.wrapping_add(1));
+        }
+    }
+
     /// Returns the step for the first log, from the slot `first` on, that has young entries of this node or of an owner
     /// that has gone. After the last such log, the fingerprints are compared.
     fn step_from(&self, cx: &Context, first: u32) -> Step {

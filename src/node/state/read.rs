@@ -9,7 +9,7 @@ use crate::node::Node;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
-use crate::state::{Key, StateRef};
+use crate::state::{Key, LogId, Stamp, StateRef};
 use crate::time::{Instant, Span};
 
 /// A key of one owner, with its value.
@@ -43,7 +43,13 @@ debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, 
 impl States {
     /// Returns the version up to which no write of one generation of an owner is missing here.
     pub(in crate::node) fn watermark(&self, owner: NodeId, life: u32) -> u64 {
-        self.store.find_log(owner, life).map_or(0, |log| self.store.log(log).complete)
+        let held = self.store.find_log(owner, life).map(|log| self.store.log(log).complete);
+        held.unwrap_or_else(|| self.folded_version(LogId { owner, life }))
+    }
+
+    /// Whether programs see an entry. They see neither reserved keys nor a checkpoint that is not complete.
+    fn is_shown(&self, slot: u32) -> bool {
+        !self.store.key(slot).starts_with(&[0]) && !self.is_pending(self.stamp_of(slot).log())
     }
 
     /// Returns the key and the value in a slot as the embedder sees them. Returns `None` if the entry has no value or a
@@ -52,7 +58,7 @@ impl States {
         let store = &self.store;
         let entry = store.try_get(slot)?;
         let log = store.log(entry.log());
-        let is_held = entry.is_held() && !store.key(slot).starts_with(&[0]);
+        let is_held = entry.is_held() && self.is_shown(slot);
         let is_own = log.owner == cx.me.id && log.life == members.table.get(LOCAL_SLOT).incarnation.life();
         let is_unreachable = members.zones.unreachable_len() > 0
             && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
@@ -61,9 +67,10 @@ impl States {
             return None;
         }
         let draft = store.draft(slot);
+        let Stamp { owner, life, .. } = self.shown_stamp(slot);
         Some(StateView {
-            owner: log.owner,
-            life: log.life,
+            owner,
+            life,
             version: draft.version,
             key: draft.key,
             value: draft.value,
@@ -79,7 +86,7 @@ impl States {
     /// no value any more.
     pub(super) fn emit_changed(&mut self, cx: &mut Context, slot: u32, removed: bool) {
         let store = &self.store;
-        if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) {
+        if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) || !self.is_shown(slot) {
             return;
         }
         let changed = self.state_ref(slot, removed);
@@ -89,8 +96,7 @@ impl States {
     /// Describes the key in a slot for an event.
     pub(super) fn state_ref(&self, slot: u32, removed: bool) -> StateRef {
         let entry = self.store.get(slot);
-        let log = self.store.log(entry.log());
-        let (owner, life, version) = (log.owner, log.life, entry.version());
+        let Stamp { owner, life, version } = self.shown_stamp(slot);
         let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");
         StateRef { owner, life, version, key, removed, shared: entry.is_shared(), slot }
     }
@@ -147,12 +153,14 @@ impl Node {
         }
     }
 
-    /// Returns the last write of this node in its present generation: the owner, the generation and the version. With
-    /// these three, a survey finds out which members hold the write.
+    /// Returns the last write of this node: the owner and the generation of its log, and its version. With these three, a
+    /// survey or [`Node::watermark`] finds out which members hold the write.
+    ///
+    /// A process writes shared keys to logs of its own, whose owner id and generation are not those of the node.
     #[must_use]
     pub fn last_write(&self) -> (NodeId, u32, u64) {
-        let life = self.members.table.get(LOCAL_SLOT).incarnation.life();
-        (self.cx.me.id, life, self.states.watermark(self.cx.me.id, life))
+        let LogId { owner, life } = self.states.writers.last.unwrap_or(States::named_log(&self.cx, &self.members));
+        (owner, life, self.states.watermark(owner, life))
     }
 
     /// Returns the version up to which no write of one generation of an owner is missing here: this node holds each of

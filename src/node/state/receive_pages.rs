@@ -5,6 +5,10 @@
 //! Each log has two limits. Up to its *watermark* ([`Log::complete`](crate::state::Log::complete)), no version is
 //! missing here. Up to its *floor*, tombstones may be forgotten. So if a version up to both limits is not held here,
 //! its entry was superseded or removed, or has expired, and this node does not accept it again.
+//!
+//! The logs of writers and checkpoints are more careful. Every removal raises their floor. So an entry above the floor
+//! that a page lacks was only superseded, by a write that may never arrive. It stays until that write does, and a node
+//! that lacks both takes it. Otherwise the death of a writer could take all its earlier additions to a counter along.
 
 use arrayvec::ArrayVec;
 
@@ -16,10 +20,10 @@ use crate::node::receive::Sender;
 use crate::node::state::States;
 use crate::node::state::fetch::MAYBE_REMOVED;
 use crate::node::timers::Timer;
-use crate::state::{Born, Contribution, Log, SENDS_DONE, Stamp};
+use crate::state::{Born, Contribution, Log, LogId, LogKind, SENDS_DONE, Stamp};
 use crate::time::Span;
-use crate::wire::Draft;
 use crate::wire::{Checks, Section, Sections, StateEntry, StatePage, WholePage};
+use crate::wire::{Draft, RawSequence};
 
 /// The number of times that this node forwards an entry that arrives so late that all members should already hold it.
 /// The number is a compromise, because this node does not know whether half of the cluster lacks the entry, or hardly
@@ -70,6 +74,9 @@ pub(super) enum EntryResult {
     Old,
     /// The entry was not stored, because there is no room.
     NoRoom,
+    /// The entry was not stored, because it unsets a total of a checkpoint that has not arrived yet. If that never does,
+    /// the entry would count as received and have no effect.
+    Early,
 }
 
 impl States {
@@ -98,7 +105,6 @@ impl States {
         page: &StatePage<'_>,
     ) {
         debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateAges), "no deadline is missed");
-        let now = cx.now;
         let head = page.head();
         if !cx.is_member() && !self.walks_state_with(sender) {
             return;
@@ -120,16 +126,39 @@ impl States {
             return;
         }
         self.on_page_from(cx, members, sender.slot);
-        let Some(log) = held.or_else(|| self.log_of(cx, members, head.owner, head.life)) else {
+        if let Some(log) = held.or_else(|| self.log_for_page(cx, members, (head.owner, head.life))) {
+            self.apply_to_log(cx, members, sender, log, page);
+            self.install_if_complete(cx, members, log);
+        }
+    }
+
+    /// Returns the log for a page, and adds it if it is new. Returns `None` if the log is void, or there is no room.
+    pub(super) fn log_for_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (owner, life): (NodeId, u32),
+    ) -> Option<u32> {
+        if self.is_void(LogId { owner, life }) {
+            cx.counters.state_void += 1;
+            self.forget_gaps_of(owner, life);
+            return None;
+        }
+        let log = self.log_of(cx, members, owner, life);
+        if log.is_none() {
             cx.counters.state_refused += 1;
-            self.stop_fetching(members, now, head.owner, head.life);
-            return;
-        };
-        self.show_log_if_reused(cx, members, log, page);
+            self.stop_fetching(members, cx.now, owner, life);
+            self.note_refusal(cx, members);
+        }
+        log
+    }
+
+    fn apply_to_log(&mut self, cx: &mut Context, members: &Members, sender: Sender, log: u32, page: &WholePage<'_>) {
+        let (now, head) = (cx.now, page.head());
         let record = self.store.log(log);
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
-        let floor = if head.partial { 0 } else { head.floor };
+        let floor = if head.partial || self.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
         if head.base > needed || self.fetching.gaps.find(head.owner, head.life).is_some() {
             self.apply_page_with_gaps(cx, members, sender, log, page, needed);
@@ -157,6 +186,15 @@ impl States {
         debug_assert!(complete <= log.complete, "a page never lowers the watermark");
         log.floor = log.floor.max(floor.min(head.upto).min(log.complete));
         self.note_root_change(now, root);
+    }
+
+    /// Whether the floor of a page is the version of an entry that will expire here too. The sender's clock is then only a
+    /// little ahead, and nothing has to be fetched again.
+    fn is_about_to_end(&self, log: u32, floor: u64) -> bool {
+        let record = self.store.log(log);
+        floor > record.floor
+            && record.id().kind() != LogKind::Named
+            && self.store.find_version(log, floor).is_some_and(|slot| self.store.get(slot).has_ttl())
     }
 
     /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
@@ -252,7 +290,6 @@ impl States {
         page: &WholePage<'_>,
         reused_versions: &mut ReusedVersions,
     ) {
-        let now = cx.now;
         let head = page.head();
         let gaps = self.fetching.gaps.find(head.owner, head.life);
         let mut drafts = page.entries().map(|entry| entry.draft).peekable();
@@ -274,6 +311,7 @@ impl States {
                     continue;
                 }
                 Some(_) | None if head.lost || entry.is_ephemeral() && head.partial => continue,
+                Some(_) | None if version > head.floor && self.store.log(log).id().kind() != LogKind::Named => continue,
                 // The key is not gone: the page has a later write of it.
                 Some(_) | None if self.is_replaced_by(slot, log, page) => continue,
                 Some(_) | None => {}
@@ -285,8 +323,7 @@ impl States {
                 self.fetching.gaps.get_mut(index).has_maybe_removed = true;
                 continue;
             }
-            self.emit_changed(cx, slot, true);
-            self.drop_entry(now, slot);
+            self.drop_omitted(cx, slot);
         }
     }
 
@@ -315,15 +352,20 @@ impl States {
         let source = self.source_of(members, sender, page);
         let mut any_new = false;
         let advances = watermark == Watermark::Advances;
+        let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
         debug_assert!(!advances || head.base <= self.store.log(log).complete, "no version before the page is missing");
         for entry in page.entries() {
             let complete = self.store.log(log).complete;
-            if entry.draft.version <= complete && !reused_versions.contains(&entry.draft.version) {
+            if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
                 EntryResult::New => any_new = true,
                 EntryResult::Old => {}
+                EntryResult::Early => {
+                    self.forget_gaps(log);
+                    return false;
+                }
                 EntryResult::NoRoom => {
                     // There is no room for this entry. The watermark (the version up to which nothing is missing) stays
                     // before it. So later comparisons request it again, less and less often.
@@ -368,6 +410,19 @@ impl States {
         let age = entry.age_ms.map_or(settle, |ms| Span::millis(u64::from(ms)) + source.transit);
         if self.is_expired(cx, draft, age) {
             return EntryResult::Old;
+        }
+        let id = self.store.log(log).id();
+        if let Some(new) =
+            (draft.nature.shared && id.kind() != LogKind::Values).then(|| Contribution::read(draft.value)).flatten()
+        {
+            let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
+            if id.kind() == LogKind::Named && is_total && self.is_folded(&id.at(draft.version)) {
+                return EntryResult::Old;
+            }
+            let is_early = |named: Stamp| named.version < RawSequence::MAX && self.is_awaited(named.log());
+            if id.kind() == LogKind::Totals && cx.is_member() && new.named_stamps().any(is_early) {
+                return EntryResult::Early;
+            }
         }
         let born = Born::ago(now, age);
         let same_version = self.store.find_version(log, draft.version);

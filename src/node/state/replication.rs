@@ -8,6 +8,7 @@ use crate::error::Refusal;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
+use crate::node::extensions::survey_of_logs::LOGS_MAX;
 use crate::node::extensions::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
 use crate::node::members::Members;
 use crate::node::messages::Message;
@@ -126,11 +127,15 @@ impl States {
             Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
         }
         let nonce = cx.rng.next_u32();
-        let Stamp { owner, life, version } = write;
-        let is_asked = |log: &Stamp| (log.owner, log.life) == (owner, life);
-        let mut logs = Logs::from_iter([write]);
-        if self.own_logs(cx, members).any(|log| is_asked(&log)) {
-            let others = self.own_logs(cx, members).filter(|log| log.version > 0 && !is_asked(log));
+        // A program knows a contribution by the id and generation of its writer, and not by those of its log.
+        let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
+        if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
+            logs.insert(0, write);
+        }
+        let Stamp { owner, life, version } = logs[0];
+        if self.is_own_log_id(cx, members, logs[0].log()) {
+            let others =
+                self.last_writes(cx, members).filter(|log| log.version > 0 && (log.owner, log.life) != (owner, life));
             logs.extend(others.take(logs.remaining_capacity()));
         }
         let survey = &mut self.survey;
@@ -149,12 +154,6 @@ impl States {
         });
         self.on_survey_timer(cx, members);
         Ok(())
-    }
-
-    /// Returns the logs into which this process has written, each with its last version.
-    pub(super) fn own_logs(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<> {
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        Logs::from_iter([Stamp { owner: cx.me.id, life, version: self.watermark(cx.me.id, life) }]).into_iter()
     }
 
     /// Ends the survey. The answers can still be read.

@@ -6,7 +6,6 @@
 
 use crate::class::Class;
 use crate::error::Refusal;
-use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
@@ -58,7 +57,9 @@ impl States {
         let mut at = 0;
         while let Some(log) = self.store.first_log_from(at) {
             at = log + 1;
-            if !self.is_own_log(cx, log) && Some(log) != command_log {
+            // The checkpoint has no owner that could send it again, and keeps the logs that it has replaced void.
+            let is_checkpoint = self.is_installed(self.store.log(log).id());
+            if !self.is_own_log(cx, log) && Some(log) != command_log && !is_checkpoint {
                 self.forget_log(cx, log);
             }
         }
@@ -69,7 +70,7 @@ impl States {
     }
 
     /// Forgets the log with the command to reset, and sends this node's own entries again.
-    pub(in crate::node) fn on_state_resend_timer(&mut self, cx: &mut Context, members: &Members) {
+    pub(in crate::node) fn on_state_resend_timer(&mut self, cx: &mut Context) {
         let now = cx.now;
         let root = self.root();
         let mut at = 0;
@@ -81,17 +82,21 @@ impl States {
             }
         }
         self.note_root_change(now, root);
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        if let Some(log) = self.store.find_log(cx.me.id, life) {
-            self.gossip_log_again(log);
-            cx.arm_gossip_round();
+        let mut at = 0;
+        while let Some(log) = self.store.first_log_from(at) {
+            at = log + 1;
+            if self.is_own_log(cx, log) {
+                self.gossip_log_again(log);
+                cx.arm_gossip_round();
+            }
         }
     }
 
-    /// Whether a log is of this node's present generation.
+    /// Whether a log is of this node's present generation, or of this process.
     fn is_own_log(&self, cx: &Context, log: u32) -> bool {
         let record = self.store.log(log);
         record.owner == cx.me.id && record.owner_is_up
+            || self.writer_of(record.id()).is_some_and(|writer| writer.boot == cx.me.boot)
     }
 
     /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.

@@ -1,217 +1,211 @@
-//! Decides which elements a shared set has, and writes this node's contribution to it. The head of `takeover` explains
-//! the words that are used here.
+//! Decides which elements a shared set has, and writes this node's contribution to it.
+//!
+//! A contribution has the elements that its log has added, and removals of the elements of other logs. A removal is
+//! repeated for as long as the log with the element can be written, unless that log has given the element up itself.
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::BloomFilter;
 use crate::id::NodeId;
+use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
-use crate::node::state::States;
-use crate::state::{AccountCopy, Contribution, Dot, ElementsWriter, Removals, Stamp, elements_of};
+use crate::node::state::shared_values::Held;
+use crate::node::state::{SharedOp, SharedWrite, States};
+use crate::state::{Dot, ElementsWriter, LogKind, Removals, Stamp, elements_of};
 
-/// An element that this node adds to a set. The two numbers are this node's generation, and the version of the write
-/// that adds the element.
-type AddedElement<'a> = ((u32, u32), &'a [u8]);
+/// The number of removals of a set that a read can look up quickly. For each further one it searches all contributions.
+const INDEXED_REMOVALS: usize = 1_536;
+/// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
+/// of a program that inserts its name would leave an entry.
+const DUPLICATES_REMOVED: usize = 8;
+/// The maximum number of rounds in which [`States::drop_spent_sets`] looks for contributions that have to stay.
+const PIN_ROUNDS: usize = 16;
 
-/// How much a contribution to a set leaves out to save room. Each variant also leaves out what the one before it does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum LeftOut {
-    Nothing,
-    /// Removals that matter only if a dead member comes back with the removed element.
-    RemovalsForDeadMembers,
-    /// All but one addition of an element that several members have added.
-    RepeatedAdditions,
+/// One addition of an element that is in a set.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Element<'a> {
+    pub holder: Held<'a>,
+    pub dot: Dot,
+    pub element: &'a [u8],
 }
 
-/// Whether `remover` removes the addition `dot` in the format of earlier builds. That format names the member that holds
-/// the element (`holder`), not the one that added it.
-fn has_inexact_removal(remover: &Contribution<'_>, holder: NodeId, dot: Dot) -> bool {
-    dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
+/// The hashes of the removals of a set, in ascending order.
+struct RemovalIndex {
+    hashes: ArrayVec<u64, INDEXED_REMOVALS>,
+    /// Whether it has all removals, and none of them has the format of earlier builds.
+    is_exact: bool,
 }
 
-/// Returns the number that stands for the addition of an element in a Bloom filter.
+/// Returns the number that stands for the addition of an element.
 fn dot_hash(dot: Dot) -> u64 {
-    dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag))
+    dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Whether `remover` removes the addition `dot`. Earlier builds name the member that holds the element, and not the one
+/// that added it.
+fn removes(remover: &Held<'_>, holder: NodeId, dot: Dot) -> bool {
+    Removals::of(remover.content).any(|gone| gone == dot)
+        || dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
+}
+
+/// Whether a contribution has elements or removals, or could have some.
+pub(super) fn is_set(held: &Held<'_>) -> bool {
+    held.head.rule == MergeRule::Set && !held.head.absent
+}
+
+fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
+    is_set(held) && elements_of(held.stamp.owner, held.content).any(|(found, _)| found == dot)
 }
 
 impl States {
-    /// Returns a Bloom filter of the [`Dot`]s in all removals of a set.
-    pub(super) fn removal_filter(&self, key: &[u8]) -> BloomFilter {
-        let mut removed = BloomFilter::EMPTY;
-        for dot in self.contributions_to(key).flat_map(|(_, held)| Removals::of(held.content)) {
-            removed.insert(dot_hash(dot));
+    /// Returns the additions that are in a set. Those of one contribution follow each other.
+    pub(super) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+        let mut index = RemovalIndex { hashes: ArrayVec::new(), is_exact: true };
+        if self.contributions_to(key).any(|held| is_set(&held) && Removals::any_in(held.content)) {
+            for held in self.counting(key).filter(is_set) {
+                index.is_exact &= Removals::inexact_of(held.content).next().is_none();
+                index.is_exact &= Removals::of(held.content).all(|dot| index.hashes.try_push(dot_hash(dot)).is_ok());
+            }
+            index.hashes.sort_unstable();
         }
-        removed
-    }
-
-    /// Whether an element of the contribution in `slot` is still in the set: no member has removed it. `dot` identifies
-    /// the addition of the element, and `removal_filter` comes from [`States::removal_filter`].
-    ///
-    /// If the contribution has the element only in a copy of what a departed member had contributed, `copy_counts` must
-    /// also accept that copy.
-    pub(super) fn is_element(
-        &self,
-        key: &[u8],
-        removal_filter: &BloomFilter,
-        slot: u32,
-        dot: Dot,
-        copy_counts: impl Fn(&AccountCopy) -> bool,
-    ) -> bool {
-        let (writer, Dot { owner, life, .. }) = (self.stamp_of(slot), dot);
-        let is_own = (owner, life) == (writer.owner, writer.life);
-        let is_of_generation = |copy: &AccountCopy| (copy.stamp.owner, copy.stamp.life) == (owner, life);
-        // An element that another member has added is usually in a copy of what that member had contributed. If there
-        // is no such copy, the writer has merged that content into its own, and the element counts like one that the
-        // writer has added itself.
-        let copy = || self.contribution_at(slot).and_then(|held| held.copies(&writer).find(is_of_generation));
-        let mut with_removal = self.contributions_to(key).filter(|(_, held)| {
-            Removals::of(held.content).any(|gone| gone == dot) || has_inexact_removal(held, writer.owner, dot)
+        let all = self.counting(key).filter(is_set).flat_map(|holder| {
+            elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
         });
-        // Removals from earlier builds name the member that holds the element, not the one that added it. Look up both.
-        let may_be_removed =
-            [owner, writer.owner].into_iter().any(|owner| removal_filter.may_contain(dot_hash(Dot { owner, ..dot })));
-        let is_removed = may_be_removed && with_removal.any(|(slot, _)| !self.is_superseded(key, slot));
-        !is_removed && (is_own || copy().is_none_or(|copy| copy_counts(&copy)))
+        all.filter(move |Element { holder, dot, .. }| {
+            let is_remover = |held: Held<'_>| {
+                is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
+            };
+            let is_removed = index.hashes.binary_search(&dot_hash(*dot)).is_ok()
+                || !index.is_exact && self.contributions_to(key).any(is_remover);
+            // An older member may hold the element in a copy, or may have merged that into its own account.
+            let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
+            !is_removed
+                && (dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(holder, &copy)))
+        })
     }
 
-    /// Writes the content of this node's next contribution to a set into `buf`, and returns its length. The content
-    /// combines the contributions in the slots `sources`, and may add or remove one element. If not everything fits,
-    /// leaves out what is least important (see [`LeftOut`]).
+    /// Writes the content of the contribution to a set that will have the stamp `next`. Returns its length, and whether
+    /// there was room for all new removals. Returns `None` if there is no room for any progress.
     pub(super) fn encode_set(
         &self,
         cx: &Context,
         members: &Members,
-        (key, sources): (&[u8], &[u32]),
-        added: Option<AddedElement<'_>>,
-        removed: Option<&[u8]>,
+        next: Stamp,
+        write: &SharedWrite<'_>,
         buf: &mut [u8],
-    ) -> Option<usize> {
-        [LeftOut::Nothing, LeftOut::RemovalsForDeadMembers, LeftOut::RepeatedAdditions]
-            .into_iter()
-            .find_map(|left_out| self.encode_elements(cx, members, (key, sources), (added, removed), left_out, buf))
-    }
-
-    fn encode_elements(
-        &self,
-        cx: &Context,
-        members: &Members,
-        (key, sources): (&[u8], &[u32]),
-        (added, removed): (Option<AddedElement<'_>>, Option<&[u8]>),
-        left_out: LeftOut,
-        buf: &mut [u8],
-    ) -> Option<usize> {
-        let (me, removal_filter) = (cx.me.id, self.removal_filter(key));
+    ) -> Option<(usize, bool)> {
+        let (SharedOp::Insert(subject) | SharedOp::Remove(subject)) = write.op else { return None };
+        let (key, log, inserts) = (write.key, next.log(), matches!(write.op, SharedOp::Insert(_)));
         let mut writer = ElementsWriter::new(buf)?;
-        let stays =
-            |element: &[u8]| added.is_none_or(|(_, new)| new != element) && removed.is_none_or(|gone| gone != element);
-        // If a contribution was superseded, another one has taken over its copies of other members' contributions. So
-        // include only the elements that the writer of the superseded contribution has added itself.
-        let includes = |slot: u32, dot: Dot| {
-            let writer = self.stamp_of(slot);
-            let is_own = (dot.owner, dot.life) == (writer.owner, writer.life);
-            sources.contains(&slot)
-                && (is_own || !self.is_reliably_superseded(cx, key, slot))
-                && self
-                    .is_element(key, &removal_filter, slot, dot, |copy| !self.is_reliably_outdated(cx, key, slot, copy))
-        };
-        let is_first = move |slot: u32, dot: Dot| {
-            let mut before = self.contributions_to(key).take_while(|(other, _)| *other != slot);
-            !before.any(|(other, held)| {
-                elements_of(self.stamp_of(other).owner, held.content).any(|(found, _)| found == dot)
-                    && includes(other, dot)
-            })
-        };
-        let added_by_me = |by_me: bool| {
-            self.contributions_to(key).flat_map(move |(slot, held)| {
-                let found = elements_of(self.stamp_of(slot).owner, held.content);
-                let included = found
-                    .filter(move |(dot, _)| (dot.owner == me) == by_me && includes(slot, *dot) && is_first(slot, *dot));
-                included.filter(move |(_, element)| stays(element))
-            })
-        };
-        for (Dot { life, tag, .. }, element) in added_by_me(true) {
-            if left_out < LeftOut::RepeatedAdditions || !writer.has(element) {
-                writer.add_element((life, tag), element)?;
+        let mut is_elsewhere = false;
+        for Element { holder, dot, element } in self.elements(key) {
+            if element == subject {
+                is_elsewhere |= holder.stamp.log() != log;
+            } else if dot.log() == log {
+                writer.add_element((dot.life, dot.tag), element)?;
             }
         }
-        if let Some((dot, element)) = added {
-            writer.add_element(dot, element)?;
+        if inserts {
+            writer.add_element((next.life, u32::try_from(next.version).ok()?), subject)?;
         }
-        let mut owners: ArrayVec<NodeId, { u8::MAX as usize }> = ArrayVec::new();
-        for (Dot { owner, life, tag }, element) in added_by_me(false) {
-            if left_out < LeftOut::RepeatedAdditions || !writer.has(element) {
-                writer.add_element((life, tag), element)?;
-                owners.try_push(owner).ok()?;
+        if let Some(former) = self.contribution_in(log, key).filter(is_set) {
+            for dot in Removals::of(former.content).filter(|dot| self.needs_removal(cx, members, key, *dot, |_| true)) {
+                writer.add_removal(dot)?;
             }
         }
-        self.encode_removals(cx, members, (key, sources), removed, left_out, &mut writer)?;
-        for owner in owners {
-            writer.add_owner(owner)?;
+        if !is_elsewhere {
+            return Some((writer.finish(), true));
         }
-        writer.finish()
+        let has_gone =
+            |found: &Element<'_>| self.writer_slot(members, self.store.get(found.holder.slot).log()).is_none();
+        let additions = || {
+            let all = self.elements(key).filter(|found| found.element == subject && found.holder.stamp.log() != log);
+            all.filter(|found| !inserts || has_gone(found)).take(if inserts { DUPLICATES_REMOVED } else { usize::MAX })
+        };
+        let (mut removed, mut is_whole) = (0, true);
+        for found in additions() {
+            is_whole &= writer.add_removal(found.dot).is_some();
+            removed += usize::from(is_whole);
+        }
+        for found in additions().take(removed) {
+            self.adopt_removals(&found.holder, &mut writer);
+        }
+        (inserts || removed > 0).then(|| (writer.finish(), is_whole || inserts))
     }
 
-    /// Writes the removals of this node's next contribution: those in `sources` that are still needed, and those of the
-    /// element `removed`. Returns `None` if they do not fit.
-    fn encode_removals(
+    /// Repeats, as far as there is room, the removals of a contribution that concern contributions with elements. These
+    /// removals would keep it in the store, and its removed elements would keep the next contribution, without end.
+    fn adopt_removals(&self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
+        for dot in Removals::of(from.content) {
+            if self.elements(from.key).any(|found| has_dot(&found.holder, dot)) {
+                let _left_out_if_full = writer.add_removal(dot);
+            }
+        }
+    }
+
+    /// Whether an element would return without its removal. `stays` selects the contributions that remain.
+    fn needs_removal(
         &self,
         cx: &Context,
         members: &Members,
-        (key, sources): (&[u8], &[u32]),
-        removed: Option<&[u8]>,
-        left_out: LeftOut,
-        writer: &mut ElementsWriter<'_>,
-    ) -> Option<()> {
-        // Repeat the removals of earlier contributions as long as any contribution may still have the removed element.
-        // The member that added it may also seem dead, and come back with its contribution.
-        let may_return = |&Dot { owner, life, tag }: &Dot| {
-            let added = Stamp { owner, life, version: tag.into() };
-            left_out == LeftOut::Nothing && self.may_have_missed_writes(cx.now, members, &added)
-        };
-        for source in sources.iter().filter_map(|slot| self.contribution_at(*slot)) {
-            for removal in Removals::of(source.content).filter(|dot| self.may_be_held(key, *dot) || may_return(dot)) {
-                writer.add_removal(removal)?;
-            }
-            for (slot, held) in self.contributions_to(key) {
-                let holder = self.stamp_of(slot).owner;
-                for (dot, _) in elements_of(holder, held.content) {
-                    if has_inexact_removal(&source, holder, dot) {
-                        writer.add_removal(dot)?;
-                    }
-                }
-            }
+        key: &[u8],
+        dot: Dot,
+        stays: impl Fn(&Held<'_>) -> bool,
+    ) -> bool {
+        let added = dot.log().at(dot.tag.into());
+        if self.is_unseen(&added) || self.contributions_to(key).any(|held| has_dot(&held, dot) && stays(&held)) {
+            return true;
         }
-        if let Some(removed) = removed {
-            let removal_filter = self.removal_filter(key);
-            for (slot, held) in self.contributions_to(key) {
-                for (dot, element) in elements_of(self.stamp_of(slot).owner, held.content) {
-                    // This node's own additions in `sources` need no removal: the new contribution replaces them, and
-                    // leaves this element out.
-                    let needs_removal = !sources.contains(&slot) || dot.owner != cx.me.id;
-                    let is_in_set = || {
-                        !self.is_superseded(key, slot)
-                            && self
-                                .is_element(key, &removal_filter, slot, dot, |copy| self.copy_counts(key, slot, copy))
-                    };
-                    if element == removed && needs_removal && is_in_set() {
-                        writer.add_removal(dot)?;
-                    }
-                }
-            }
+        match self.contribution_in(dot.log(), key).filter(&stays) {
+            Some(rewritten) => !self.is_at_all_members(cx, rewritten.slot),
+            None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now, members, &added),
+            None => !self.is_closed(dot.log()),
         }
-        Some(())
     }
 
-    /// Whether any contribution may have an element that was added to a set: either one has it, or the write that added
-    /// it is missing here. `dot` identifies the addition.
-    fn may_be_held(&self, key: &[u8], dot: Dot) -> bool {
-        let Dot { owner, life, tag } = dot;
-        let has_element = |(slot, held): (u32, Contribution<'_>)| {
-            elements_of(self.stamp_of(slot).owner, held.content).any(|(found, _)| found == dot)
+    /// Drops the contributions to a set that have no element left, unless their logs can still be written or their
+    /// removals are needed. They are dropped together, since two of them may remove each other's elements.
+    pub(super) fn drop_spent_sets(&mut self, cx: &mut Context, members: &Members, key: &[u8]) {
+        let mut spent = self.take_log_marks();
+        let log_of = |held: &Held<'_>| self.store.get(held.slot).log();
+        let is_final = |held: &Held<'_>| {
+            self.is_closed(held.stamp.log())
+                && !self.store.log(log_of(held)).owner_is_up
+                && !self.is_after_gap(cx, held.slot)
+                && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(key, &stamp))
         };
-        let log = self.store.find_log(owner, life).map(|log| self.store.log(log));
-        let is_missing = log.is_some_and(|log| log.complete < tag.into());
-        is_missing || self.contributions_to(key).any(has_element)
+        self.counting(key).filter(|held| is_set(held) && is_final(held)).for_each(|held| spent.insert(log_of(&held)));
+        self.elements(key).for_each(|found| spent.remove(log_of(&found.holder)));
+        if self.counting(key).filter(is_set).all(|held| spent.contains(log_of(&held))) {
+            // An empty set is a value, so one contribution stays.
+            let rank = |held: &Held<'_>| (elements_of(held.stamp.owner, held.content).count(), held.stamp);
+            self.counting(key).filter(is_set).min_by_key(rank).into_iter().for_each(|held| spent.remove(log_of(&held)));
+        }
+        let is_settled = (0..PIN_ROUNDS).any(|_| {
+            let mut is_unchanged = true;
+            for held in self.contributions_to(key) {
+                let stays = |other: &Held<'_>| !spent.contains(log_of(other));
+                let is_needed = |dot: Dot| {
+                    let repeats = |other: Held<'_>| {
+                        is_set(&other)
+                            && stays(&other)
+                            && removes(&other, dot.owner, dot)
+                            && !self.is_superseded(&other)
+                    };
+                    self.needs_removal(cx, members, key, dot, stays) && !self.contributions_to(key).any(repeats)
+                };
+                if !stays(&held) && Removals::of(held.content).any(is_needed) {
+                    spent.remove(log_of(&held));
+                    is_unchanged = false;
+                }
+            }
+            is_unchanged
+        });
+        let next_spent =
+            |states: &Self| states.store.contributions(key).find(|slot| spent.contains(states.store.get(*slot).log()));
+        while let Some(slot) = next_spent(self).filter(|_| is_settled) {
+            self.drop_obsolete(cx, slot);
+        }
+        self.log_marks = spent;
     }
 }

@@ -1,9 +1,10 @@
-//! Merges the contributions of all writers of a shared key into its value. The head of `takeover` explains the words
-//! that are used here, such as *account*, *superseded* and *outdated*.
+//! Merges the contributions of all writers of a shared key into its value.
 //!
-//! Any contribution may replace any other one, but most replace none. To compare all pairs would take long if a key has
-//! many writers. So a read first collects in a Bloom filter what the contributions replace or remove. A contribution
-//! or an element is compared with all contributions only if the filter may contain it.
+//! Any contribution may overwrite any other one, but most overwrite none. To compare all pairs would take long if a key
+//! has many writers. So a read first collects in a Bloom filter what the contributions name. A contribution is compared
+//! with all others only if the filter may contain it.
+
+use core::ops::Deref;
 
 use crate::bounded::BloomFilter;
 use crate::event::Event;
@@ -11,9 +12,8 @@ use crate::merge_rule::MergeRule;
 use crate::node::Node;
 use crate::node::context::Context;
 use crate::node::state::States;
-use crate::node::state::accounts::clamped;
 use crate::node::state::shared_keys::LOGICAL_BITS;
-use crate::state::{AccountCopy, Contribution, Stamp, elements_of, greater};
+use crate::state::{Contribution, LogKind, Stamp, greater};
 
 /// The merged value of a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,8 +32,10 @@ pub enum SharedValue<'a> {
 
 /// The contribution of one writer to a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct SharedContribution<'a> {
-    /// The identity of the write: its owner, generation and version.
+    /// The writer, the generation in which it began to write shared keys, and the number of the write in one of its
+    /// logs. The owner is no member if the contribution is the sum of many former writers.
     pub stamp: Stamp,
     /// The rule by which concurrent writes are merged.
     pub rule: MergeRule,
@@ -49,183 +51,141 @@ pub struct SharedContribution<'a> {
     /// bytes, little-endian). It can include amounts of members that have gone. Use [`Node::shared_elements`] for a
     /// set.
     pub said: &'a [u8],
-    slot: u32,
 }
 
-/// Returns the number that stands for the owner and the generation of a write in a Bloom filter.
-fn generation_hash(write: &Stamp) -> u64 {
-    write.owner.as_u64() ^ u64::from(write.life)
+/// A contribution in the store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Held<'a> {
+    pub slot: u32,
+    pub stamp: Stamp,
+    pub key: &'a [u8],
+    contribution: Contribution<'a>,
+}
+
+impl<'a> Deref for Held<'a> {
+    type Target = Contribution<'a>;
+
+    fn deref(&self) -> &Contribution<'a> {
+        &self.contribution
+    }
+}
+
+/// Returns the number that stands for the log of a write in a Bloom filter.
+fn log_hash(write: &Stamp) -> u64 {
+    write.owner.as_u64().rotate_left(32) ^ u64::from(write.life)
+}
+
+/// Returns the nearest number that fits into 64 bits.
+pub(super) fn clamped(amount: i128) -> i64 {
+    i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
+}
+
+/// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
+pub(super) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
+    if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
 }
 
 impl States {
-    /// Returns all contributions to a shared key that are held here, with their slots. Tombstones are left out.
-    pub(super) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (u32, Contribution<'a>)> + 'a {
-        let store = &self.store;
-        let held = store.contributions(key).filter(|slot| !store.get(*slot).is_tombstone());
-        held.filter_map(|slot| Some((slot, Contribution::read(store.value(slot))?)))
+    /// Returns the contribution in a slot, unless the entry is something else or belongs to a checkpoint that is not
+    /// installed.
+    pub(super) fn held_at(&self, slot: u32) -> Option<Held<'_>> {
+        let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
+        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) {
+            return None;
+        }
+        let (key, value) = self.store.key_value(slot);
+        Some(Held { slot, stamp, key, contribution: Contribution::read(value)? })
     }
 
-    /// Whether a contribution does not count any more. Either another one names it as replaced, or it contains only
-    /// copies of other contributions, and all of these are out of date.
-    pub(super) fn is_superseded(&self, key: &[u8], slot: u32) -> bool {
-        let stamp = self.stamp_of(slot);
-        let others = || self.contributions_to(key).filter(|(other, _)| *other != slot);
-        if others().any(|(_, held)| held.supersedes(&stamp)) {
-            return true;
-        }
-        self.has_only_outdated_copies(key, slot, |_| true)
+    /// Returns all contributions to a shared key.
+    pub(super) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions(key).filter_map(|slot| self.held_at(slot))
     }
 
-    /// Returns the same as [`States::contributions_to`], and for each contribution whether it
-    /// [is superseded](States::is_superseded).
-    fn contributions_with_superseded_flag<'a>(
-        &'a self,
-        key: &'a [u8],
-    ) -> impl Iterator<Item = (u32, Contribution<'a>, bool)> + 'a {
-        let mut replaced = BloomFilter::EMPTY;
-        for (slot, held) in self.contributions_to(key) {
-            // Skip the writer's own generation. It has only this contribution, which cannot supersede itself.
-            for write in held.named_stamps().filter(|write| !write.has_same_generation(&self.stamp_of(slot))) {
-                replaced.insert(generation_hash(&write));
-            }
+    /// Returns the other contributions to the key of a contribution.
+    pub(super) fn others<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+        let slot = held.slot;
+        self.contributions_to(held.key).filter(move |other| other.slot != slot)
+    }
+
+    /// Returns the first slot from `from` on with a contribution that `is_wanted` accepts, and that is the first such one
+    /// of its key. So a search through the store finds each key once.
+    pub(super) fn next_key_with(&self, from: u32, is_wanted: impl Fn(&Held<'_>) -> bool) -> Option<Held<'_>> {
+        let slots =
+            core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot + 1));
+        let mut wanted = slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted);
+        wanted
+            .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
+    }
+
+    /// Whether a contribution does not count any more, because another one names it or outdates all of its copies.
+    pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
+        self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
+    }
+
+    /// Returns all contributions to a key, and for each whether it [is superseded](States::is_superseded).
+    fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
+        let mut named = BloomFilter::EMPTY;
+        for held in self.contributions_to(key).filter(|held| held.has_stamps()) {
+            held.named_stamps().for_each(|write| named.insert(log_hash(&write)));
         }
-        self.contributions_to(key).map(move |(slot, held)| {
-            let needs_check = replaced.may_contain(generation_hash(&self.stamp_of(slot))) || held.has_only_copies();
-            debug_assert!(needs_check || !self.is_superseded(key, slot));
-            (slot, held, needs_check && self.is_superseded(key, slot))
+        self.contributions_to(key).map(move |held| {
+            let needs_check = named.may_contain(log_hash(&held.stamp)) || held.has_only_copies();
+            (held, needs_check && self.is_superseded(&held))
         })
-    }
-
-    /// Whether a contribution contains nothing but copies of others, and none of them counts any more. Other
-    /// contributions show whether a copy counts. `is_evidence` selects those that are examined.
-    pub(super) fn has_only_outdated_copies(&self, key: &[u8], slot: u32, is_evidence: impl Fn(u32) -> bool) -> bool {
-        let by = self.stamp_of(slot);
-        let is_outdated = |copy: AccountCopy| {
-            let mut others = self.contributions_to(key).filter(|(other, _)| *other != slot && is_evidence(*other));
-            others.any(|(other, held)| self.outdates(other, &held, &by, &copy))
-        };
-        let held = Contribution::read(self.store.value(slot)).filter(Contribution::has_only_copies);
-        held.is_some_and(|held| held.copies(&by).all(is_outdated))
-    }
-
-    /// Whether the contribution `held` in `slot` shows that a copy in another contribution is outdated. `copy` is a
-    /// copy of the account of a member A: of everything that A had contributed up to one of its writes. The copy is in
-    /// the contribution with the stamp `by`. It is outdated in each of these cases:
-    ///
-    /// - `held` has replaced that write of A or a later one, and has no copy of A's account up to the replaced write.
-    /// - `held` is a later write of A, or has a later copy of A's account.
-    /// - `held` has replaced or copied a contribution from the writer of `by` that had the copy already, but has no
-    ///   copy of A's account itself. Then the writer of `held` has merged this account into its own, or another member
-    ///   has taken it over.
-    ///
-    /// If A itself has written `by` in the same generation, only the first case applies, because `by` is then A's
-    /// latest write.
-    pub(super) fn outdates(&self, slot: u32, held: &Contribution<'_>, by: &Stamp, copy: &AccountCopy) -> bool {
-        let (stamp, account) = (self.stamp_of(slot), &copy.stamp);
-        let is_copied = |named: Stamp| held.copied_stamps().any(|other| other == named);
-        let mut covering = held.named_stamps().filter(|named| named.covers(account));
-        if account.has_same_generation(by) {
-            return covering.any(|named| !is_copied(named));
-        }
-        stamp.has_same_generation(account) && stamp.version > account.version
-            || covering.any(|named| named.version > account.version || !is_copied(named))
-            || held.named_stamps().any(|named| named.has_same_generation(by) && named.version >= copy.since)
-                && !held.copied_stamps().any(|other| other.has_same_generation(account))
     }
 
     /// Returns the contributions that count in the value of a key.
-    pub(super) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.shared_contributions(key).filter(|held| !held.dominated)
-    }
-
-    pub(in crate::node) fn shared_contributions<'a>(
-        &'a self,
-        key: &'a [u8],
-    ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.contributions_with_superseded_flag(key).map(move |(slot, held, is_superseded)| SharedContribution {
-            stamp: self.stamp_of(slot),
-            rule: held.head.rule,
-            absent: held.head.absent,
-            dominated: held.head.retracts || is_superseded,
-            wall_ms: held.head.clock >> LOGICAL_BITS,
-            // The content of a counter begins with the total, in 8 bytes. The amounts of the copies follow, and are
-            // left out here.
-            said: if held.head.rule == MergeRule::Counter {
-                held.content.get(..8).unwrap_or(held.content)
-            } else {
-                held.content
-            },
-            slot,
-        })
-    }
-
-    #[cfg(any(test, feature = "sim"))]
-    pub(in crate::node) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Stamp, Stamp)> + 'a {
-        self.contributions_to(key).flat_map(|(slot, held)| {
-            let holder = self.stamp_of(slot);
-            held.copied_stamps().chain(core::iter::once(holder)).map(move |write| (holder, write))
-        })
+    pub(super) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
     pub(in crate::node) fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
-        let mut rules = self.counting(key).filter(|held| !held.absent).map(|held| held.rule);
-        let rule = rules.next().or_else(|| self.counting(key).next().map(|held| held.rule))?;
-        if rules.any(|other| other != rule) {
-            return Some((MergeRule::Conflict, SharedValue::Conflict));
+        let (mut unset, mut merged, mut last) = (None, None::<(MergeRule, &[u8])>, None::<Held<'_>>);
+        // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
+        let (mut sum, mut all_equal) = (0, true);
+        for held in self.counting(key) {
+            let rule = held.head.rule;
+            if last.is_none_or(|last| (last.head.clock, last.stamp) < (held.head.clock, held.stamp)) {
+                last = Some(held);
+            }
+            if held.head.absent {
+                unset = Some(rule);
+                continue;
+            }
+            let (first_rule, value) = merged.get_or_insert((rule, held.content));
+            if *first_rule != rule {
+                return Some((MergeRule::Conflict, SharedValue::Conflict));
+            }
+            match rule {
+                MergeRule::Conflict => all_equal &= *value == held.content,
+                MergeRule::Max | MergeRule::Min => *value = extreme(rule, value, held.content),
+                MergeRule::Counter => sum += self.counted_amount(&held),
+                MergeRule::Latest | MergeRule::Set => {}
+            }
         }
-        let mut values = self.counting(key).filter(|held| !held.absent);
-        let value = match (rule, values.next()) {
-            (MergeRule::Conflict, first) => {
-                let absent = self.counting(key).any(|held| held.absent);
-                match first {
-                    None => SharedValue::Absent,
-                    // Two equal values are no conflict.
-                    Some(one) if !absent && values.all(|other| other.said == one.said) => SharedValue::Bytes(one.said),
-                    Some(_) => SharedValue::Conflict,
-                }
-            }
-            (_, None) => SharedValue::Absent,
-            (MergeRule::Latest, Some(_)) => {
-                let clock = |held: &SharedContribution<'_>| (self.clock_of(held), held.stamp);
-                let last = self.counting(key).max_by_key(clock)?;
-                if last.absent { SharedValue::Absent } else { SharedValue::Bytes(last.said) }
-            }
-            (MergeRule::Max, Some(one)) => SharedValue::Bytes(
-                values.map(|other| other.said).fold(one.said, |a, b| if greater(b, a) { b } else { a }),
-            ),
-            (MergeRule::Min, Some(one)) => SharedValue::Bytes(
-                values.map(|other| other.said).fold(one.said, |a, b| if greater(a, b) { b } else { a }),
-            ),
-            (MergeRule::Counter, Some(_)) => SharedValue::Number(self.sum_of(key)),
-            (MergeRule::Set, Some(_)) => SharedValue::Set,
+        let Some((rule, value)) = merged else { return unset.map(|rule| (rule, SharedValue::Absent)) };
+        let value = match rule {
+            MergeRule::Conflict if unset.is_some() || !all_equal => SharedValue::Conflict,
+            MergeRule::Conflict | MergeRule::Max | MergeRule::Min => SharedValue::Bytes(value),
+            MergeRule::Latest => last
+                .filter(|last| !last.head.absent)
+                .map_or(SharedValue::Absent, |last| SharedValue::Bytes(last.content)),
+            MergeRule::Counter => SharedValue::Number(clamped(sum)),
+            MergeRule::Set => SharedValue::Set,
         };
         Some((rule, value))
-    }
-
-    /// Returns the hybrid clock of a contribution. Unlike [`SharedContribution::wall_ms`], it also counts the writes
-    /// within one millisecond.
-    fn clock_of(&self, held: &SharedContribution<'_>) -> u64 {
-        Contribution::read(self.store.value(held.slot)).map_or(0, |held| held.head.clock)
-    }
-
-    /// Returns the sum of a counter. The sum is computed in 128 bits and limited to 64 bits only at the end, so it does
-    /// not depend on the order of the contributions.
-    fn sum_of(&self, key: &[u8]) -> i64 {
-        let counting = self.contributions_with_superseded_flag(key).filter(|(_, _, is_superseded)| !is_superseded);
-        clamped(counting.map(|(slot, held, _)| self.counted_amount(key, slot, &held)).sum())
     }
 
     /// Reports a conflict to the embedder, if concurrent writes to the key of the contribution in `slot` conflict.
     /// Called when this contribution was stored.
     pub(super) fn emit_conflict(&mut self, cx: &mut Context, slot: u32) {
-        let (key, value) = self.store.key_value(slot);
-        let rule = Contribution::read(value).map(|held| held.head.rule);
-        let is_same = |(_, held): (u32, Contribution<'_>)| Some(held.head.rule) == rule;
-        if rule != Some(MergeRule::Conflict) && self.contributions_to(key).all(is_same) {
-            // All contributions have the same rule, and it merges concurrent writes without a conflict.
-            return;
-        }
-        if matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
+        let key = self.store.key(slot);
+        let rule = self.held_at(slot).map(|held| held.head.rule);
+        let merges =
+            rule != Some(MergeRule::Conflict) && self.contributions_to(key).all(|held| Some(held.head.rule) == rule);
+        let is_sum = self.stamp_of(slot).log().kind() == LogKind::Checkpoint;
+        if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
             cx.counters.state_conflicts += 1;
             let conflict = self.state_ref(slot, false);
             cx.emit(Event::Conflict(conflict));
@@ -237,15 +197,15 @@ impl Node {
     /// Returns the contributions of all writers to a shared key, in no particular order. Contributions that do not
     /// count any more are included until they are removed.
     pub fn shared_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.states.shared_contributions(key)
-    }
-
-    /// Returns the writes that the contributions to a shared key hold: the contribution's own, and the last write in
-    /// each of its copies. Each pair has the stamp of the contribution, and then that of the write. Only tests and
-    /// simulations use this.
-    #[cfg(any(test, feature = "sim"))]
-    pub(crate) fn shared_writes<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Stamp, Stamp)> + 'a {
-        self.states.shared_writes(key)
+        self.states.judged(key).map(|(held, is_superseded)| SharedContribution {
+            stamp: self.states.shown_stamp(held.slot),
+            rule: held.head.rule,
+            absent: held.head.absent,
+            dominated: held.head.retracts || is_superseded,
+            wall_ms: held.head.clock >> LOGICAL_BITS,
+            // The content of a counter begins with the total, in 8 bytes. The amounts of copies may follow.
+            said: held.content.get(..8).filter(|_| held.head.rule == MergeRule::Counter).unwrap_or(held.content),
+        })
     }
 
     /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key.
@@ -257,12 +217,6 @@ impl Node {
     /// Returns the elements of a set, in no particular order. An element that several members have added may occur
     /// repeatedly.
     pub fn shared_elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
-        let (states, removals) = (&self.states, self.states.removal_filter(key));
-        let all = states.counting(key).flat_map(|held| {
-            elements_of(held.stamp.owner, held.said).map(move |(dot, element)| (held.slot, dot, element))
-        });
-        all.filter_map(move |(slot, dot, element)| {
-            states.is_element(key, &removals, slot, dot, |copy| states.copy_counts(key, slot, copy)).then_some(element)
-        })
+        self.states.elements(key).map(|found| found.element)
     }
 }

@@ -9,6 +9,7 @@ use zerocopy::IntoBytes;
 use crate::id::NodeId;
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::{Context, MemberRequests};
+use crate::node::extensions::fold_notes::RawFoldNotes;
 use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::snapshot::format::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
@@ -17,6 +18,7 @@ use crate::node::timers::Timer;
 use crate::state::{Born, CopiedLog, Log, Stamp, Store};
 use crate::time::{Instant, Span};
 use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage};
+use zerocopy::FromBytes;
 
 /// A page takes no further entry once it has this many bytes.
 pub(in crate::node) const PAGE_BYTES: usize = 8_192;
@@ -180,7 +182,10 @@ impl States {
         }
         // No member can be asked for the versions in a gap.
         self.fetching.no_room_until = cx.now + Span::nanos(1);
-        self.restore_pledges(cx, pledges, was_handed_over);
+        self.folds.has_handed_over = was_handed_over;
+        if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
+            self.on_fold_notes(cx, notes);
+        }
     }
 
     /// Applies a page of a snapshot like one that a member has sent.

@@ -8,7 +8,7 @@ use crate::node::receive::Sender;
 use crate::node::state::States;
 use crate::node::state::UrgentPush;
 use crate::node::state::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
-use crate::state::{Born, EntryStage, Full, SENDS_DONE, Stamp};
+use crate::state::{Born, Contribution, EntryStage, Full, SENDS_DONE, Stamp};
 use crate::time::Instant;
 use crate::wire::Draft;
 
@@ -46,8 +46,9 @@ impl States {
         }
         if entry.is_shared() {
             self.emit_conflict(cx, slot);
-            if from.is_some() {
-                self.raise_if_generation_was_used(cx, members, slot);
+            self.note_contribution(cx, members);
+            if from.is_some() && cx.is_member() {
+                self.report_if_late(cx, slot);
             }
         }
         if from.is_some() {
@@ -77,7 +78,7 @@ impl States {
         let new = Stamp { owner: record.owner, life: record.life, version: draft.version };
         debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
         if draft.nature.shared && !replaced.is_empty() {
-            self.drop_no_longer_named(cx, draft, &replaced);
+            self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());
         }
         let Some(last) = replaced.pop() else { return self.store.insert(log, draft, born) };
         for slot in replaced {
@@ -121,6 +122,13 @@ impl States {
             let record = self.store.log_mut(old_log);
             record.floor = record.floor.max(old_version);
         }
+    }
+
+    /// Removes an entry that a page of its log shows to be gone, and reports that.
+    pub(super) fn drop_omitted(&mut self, cx: &mut Context, slot: u32) {
+        self.emit_changed(cx, slot, true);
+        self.drop_targets(cx, &[slot], None);
+        self.drop_entry(cx.now, slot);
     }
 
     /// Removes an entry. Its hash leaves the fingerprint at once, unlike that of an entry that a later write has

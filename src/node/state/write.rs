@@ -1,15 +1,16 @@
-//! Writes entries to this node's own log: its own keys, and its contributions to shared keys.
+//! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 
 use crate::class::Class;
 use crate::error::Refusal;
+use crate::id::Incarnation;
 use crate::membership::LOCAL_SLOT;
+use crate::merge_rule::MergeRule;
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::long_entries::TEXT_LEN_MAX;
-use crate::node::state::receive_pages::Replaced;
-use crate::state::{Born, Entry, Full};
+use crate::state::{Born, Dot, Entry, Full, LogKind, Removals, Stamp, elements_of};
 use crate::time::Span;
 use crate::wire::RawSequence;
 use crate::wire::{Draft, KEY_MAX, Nature, StateWant};
@@ -31,6 +32,20 @@ pub struct Write<'a> {
     /// When the time is over, all members forget the write, and no tombstone remains. An older durable value of the
     /// key, from an earlier generation of this node, can then come back from a member that was disconnected until now.
     pub ttl: Option<Span>,
+}
+
+/// The room that an entry of this node may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Room {
+    /// The room up to which members write.
+    ToWrite,
+    /// Also the room that is kept for the writes of others.
+    ToHold,
+}
+
+/// Returns a time to live as an entry has it.
+pub(super) fn ttl_ms(ttl: Option<Span>) -> u32 {
+    ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1))
 }
 
 /// Checks that the embedder may write this key: it must have a valid length, and must not be reserved.
@@ -82,8 +97,7 @@ impl States {
         (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
     }
 
-    /// Writes an entry to this node's own log. A refused write does not use up a version, so the versions of this node
-    /// have no gaps (rule R8 in `docs/rules.md`).
+    /// Writes an entry to the log of this node's name.
     pub(super) fn write_own(
         &mut self,
         cx: &mut Context,
@@ -93,81 +107,102 @@ impl States {
         nature: Nature,
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
-        self.write_with_room(cx, members, (key, value), nature, ttl, Self::make_room_to_write)
-    }
-
-    /// Writes a contribution that replaces other contributions, so that they can be removed. Unlike an ordinary write,
-    /// it may use the room that is reserved for the entries of other members.
-    pub(super) fn write_to_clean_up(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        key: &[u8],
-        value: &[u8],
-        nature: Nature,
-    ) -> Result<(), Refusal> {
-        self.write_with_room(cx, members, (key, value), nature, None, |states, cx, members, draft, replaced| {
-            let has_room = states.make_room_to_hold(cx, members, draft, replaced);
-            if has_room { Ok(()) } else { Err(states.full_refusal(cx, Full::Entries)) }
-        })
-    }
-
-    /// Writes an entry to this node's own log. `make_room` makes room for the entry, or refuses the write.
-    fn write_with_room(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (key, value): (&[u8], &[u8]),
-        nature: Nature,
-        ttl: Option<Span>,
-        make_room: impl Fn(&mut Self, &mut Context, &Members, &Draft<'_>, &Replaced) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
-        let now = cx.now;
         check_phase(cx)?;
         let (got, max) = (value.len(), self.value_len_max(cx, key));
         if got > max {
             return Err(Refusal::ValueTooLong { got, max });
         }
         let log = self.own_log(cx, members)?;
+        self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite)
+    }
+
+    /// Writes the next entry of a log of this node. A refused write does not use up a version, so the versions have no
+    /// gaps (rule R8 in `docs/rules.md`).
+    pub(super) fn append(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: u32,
+        (key, value): (&[u8], &[u8]),
+        (nature, ttl): (Nature, Option<Span>),
+        room: Room,
+    ) -> Result<(), Refusal> {
+        let now = cx.now;
         let version = self.store.log(log).complete + 1;
         if version > RawSequence::MAX {
             return Err(Refusal::NotRunning);
         }
-        let life = self.store.log(log).life;
-        let ttl_ms = ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1));
-        let mut draft = Draft { version, check: 0, nature, ttl_ms, key, value };
+        let id = self.store.log(log).id();
+        let mut draft = Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
         let replaced = self.replaced_by(log, &draft).unwrap_or_default();
         // A tombstone that replaces a durable value is durable too. Otherwise it would end with this node, and the
         // value could come back from a member that had missed the removal.
         let replaces_durable = replaced.iter().any(|slot| !self.store.get(*slot).is_ephemeral());
         draft.nature.durable |= nature.removed && replaces_durable;
-        draft.check = draft.hash(cx.me.id, life);
+        draft.check = draft.hash(id.owner, id.life);
         if nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
             return Err(Refusal::NoSuchKey);
         }
-        make_room(self, cx, members, &draft, &replaced)?;
+        self.make_room(cx, members, &draft, &replaced, room)?;
         debug_assert!(self.store.find_version(log, version).is_none(), "no version is used twice");
         let born = Born::ago(now, Span::ZERO);
         let slot =
             self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| self.full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
-        cx.counters.state_written += 1;
+        cx.counters.state_written +=
+            u64::from(id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer());
         self.on_entry_stored(cx, members, slot, None);
         self.schedule_round_within(cx, Span::ZERO);
-        self.own_writes.unsent = true;
-        debug_assert_eq!(self.next_version(cx, members), version + 1, "each write uses up one version");
+        self.writers.note_write(id);
+        let (unsent, want) =
+            (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.life, after: version - 1 });
+        if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.life)) {
+            // If the list is full, gossip and comparisons bring the writes to the other zones.
+            let _is_listed = unsent.try_push(want);
+        }
         Ok(())
     }
 
-    /// Returns the range of this node's writes that were not sent yet to its bridges (members that forward them in
-    /// other zones), and the version of its last write. Returns `None` if it has written nothing in its present
-    /// generation.
-    pub(in crate::node) fn own_writes_after(&self, cx: &Context, members: &Members) -> Option<(StateWant, u64)> {
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        let complete = self.store.log(self.store.find_log(cx.me.id, life)?).complete;
-        let after = if self.own_writes.sent_life == life { self.own_writes.sent_upto } else { 0 };
-        Some((StateWant { owner: cx.me.id, life, after }, complete))
+    /// Returns the version of this node's next write to the log of its name.
+    pub(super) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
+        self.next_stamp(Self::named_log(cx, members)).version
+    }
+
+    /// Returns the last write of each log that this process has written lately: that of its name, and then the others
+    /// from the latest on.
+    pub(in crate::node) fn last_writes(
+        &self,
+        cx: &Context,
+        members: &Members,
+    ) -> impl Iterator<Item = Stamp> + use<'_> {
+        let logs = core::iter::once(Self::named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
+        logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.life)?).complete)))
+    }
+
+    /// Returns the latest generation in which a node with this node's name has written, according to the logs and the
+    /// contributions that are held here. The result is an incarnation with this generation and no refutations.
+    ///
+    /// `known` is the highest incarnation of the name that member tables show. A generation that a contribution names
+    /// is ignored if it is implausibly far above this.
+    pub(in crate::node) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
+        let (store, me) = (&self.store, cx.me.id);
+        let in_logs = Incarnation::new(store.logs_in(me, me).map(|log| store.log(log).life).max().unwrap_or(0), 0);
+        let held =
+            (0..store.slots_used()).filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
+        let named = held.flat_map(|held| {
+            let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
+            let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
+            held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
+        });
+        let lives = named.filter(|log| log.owner == me).map(|log| log.life).chain([self.last_folded_life(me)]);
+        let lives = lives.map(|life| Incarnation::new(life, 0));
+        lives.filter(|life| life.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
+    }
+
+    /// Returns the refusal of a write for whose log there is no room.
+    pub(super) fn no_log_refusal(cx: &Context) -> Refusal {
+        Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
     }
 
     /// Returns the refusal of a write for which there is no room, with the setting that limits the room.
@@ -182,9 +217,7 @@ impl States {
     /// Returns the log of this node's present generation, and adds it if there is none.
     pub(super) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<u32, Refusal> {
         let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        let max = cx.params.limits.state_owners;
-        let log = self.log_of(cx, members, cx.me.id, life);
-        let log = log.ok_or(Refusal::StateFull { what: "limits.state_owners", max })?;
+        let log = self.log_of(cx, members, cx.me.id, life).ok_or(Self::no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
         // node has lost and received back from other members.
         let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
@@ -202,12 +235,8 @@ impl States {
         self.for_each_own_entry(old, (0, u64::MAX), |states, slot| {
             let entry = states.store.get(slot);
             let is_tombstone = entry.is_tombstone();
-            if entry.is_shared() {
-                // Contributions to shared keys stay valid in the new generation, unless members have ignored them.
-                if states.reused_life == Some(former) {
-                    states.renew_if_young(cx, members, slot);
-                }
-            } else if !states.write_again(cx, members, slot) {
+            // Contributions to shared keys stay valid in the new generation.
+            if !entry.is_shared() && !states.write_again(cx, members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
                 // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
                 // values.

@@ -7,11 +7,11 @@
 //! ..  content: a value, the amounts of a counter, or the elements of a set
 //! ```
 //!
-//! Flag 1 means that the writer has unset the key. Flag 2 only occurs together with flag 1. It means that the writer
-//! does not unset the key, but only withdraws what it has contributed itself.
+//! Flag 1 means that the writer has unset the key. Flag 2 only occurs together with flag 1. It means that the
+//! contribution says nothing about the key, and only overwrites the writes that it names.
 //!
-//! An *account* is everything that one generation of a member has contributed to the key. If a member has gone, a
-//! living one keeps a copy of the departed member's account, and includes it in each of its own writes to the key. If
+//! An *account* is everything that one log has contributed to the key. If a member has gone, a
+//! member of an earlier build keeps a copy of its account, and includes that in each of its own writes to the key. If
 //! the key is a counter, the content is the total in 8 bytes, and then the amount of each copy in 8 bytes. The total
 //! includes these amounts.
 //!
@@ -29,7 +29,6 @@
 //! of date.
 
 use super::stamp::Stamp;
-use crate::id::NodeId;
 use crate::merge_rule::MergeRule;
 use crate::wire::RawSequence;
 
@@ -59,17 +58,11 @@ pub struct ContributionHead {
     pub rule: MergeRule,
     /// Whether the writer has unset the key.
     pub absent: bool,
-    /// Whether the contribution only withdraws what its writer has contributed. It then neither sets nor unsets the
-    /// key.
+    /// Whether the contribution only overwrites the writes that it names. It then neither sets nor unsets the key.
     pub retracts: bool,
     /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
     /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].
     pub clock: u64,
-}
-
-impl ContributionHead {
-    /// The length of the encoded head in bytes.
-    pub const LEN: usize = HEAD;
 }
 
 /// A copy of everything that one generation of a member has contributed to a key (its account), up to one of its
@@ -116,6 +109,12 @@ impl<'a> Contribution<'a> {
     /// last write that each copied contribution in it includes.
     pub fn named_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
         self.all_stamps().filter(|stamp| stamp.version > 0)
+    }
+
+    /// Whether the contribution names any write.
+    #[must_use]
+    pub const fn has_stamps(&self) -> bool {
+        !self.stamps.is_empty()
     }
 
     /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
@@ -176,9 +175,8 @@ impl<'a> Contribution<'a> {
     }
 }
 
-/// Encodes a contribution: first its content, then its stamps, most of which identify writes. A stamp is inserted
-/// before the content, which moves towards the end of the buffer. The stamps of copied contributions are added first,
-/// then those of the overwritten writes, as long as they fit.
+/// Encodes a contribution: first its content, then the stamps of the writes that it overwrites. A stamp is inserted
+/// before the content, which moves towards the end of the buffer.
 #[derive(Debug)]
 pub struct ContributionWriter<'b> {
     buf: &'b mut [u8],
@@ -202,6 +200,14 @@ impl<'b> ContributionWriter<'b> {
         debug_assert!(HEAD + len <= buf.len());
         debug_assert!(len == 0 || !head.absent, "a key without a value has no content");
         Some(Self { buf, content: (HEAD, HEAD + len) })
+    }
+
+    /// Does the same as [`Self::new`] with content that is at hand.
+    pub fn with(head: &ContributionHead, buf: &'b mut [u8], content: &[u8]) -> Option<Self> {
+        Self::new(head, buf, |rest| {
+            rest.get_mut(..content.len())?.copy_from_slice(content);
+            Some(content.len())
+        })
     }
 
     /// Returns the maximum length of the content of a contribution of `len` bytes that names `stamps` writes.
@@ -237,37 +243,6 @@ impl<'b> ContributionWriter<'b> {
         Some(())
     }
 
-    /// Writes the stamp and the age of each of these copies of other contributions. `version` is the version of this
-    /// contribution, and `has_only_copies` says whether it contains nothing but copies. Must be called before
-    /// [`Self::add_stamp`]. Returns `None` if there is no room.
-    pub fn add_copies(&mut self, copies: &[AccountCopy], version: u64, has_only_copies: bool) -> Option<()> {
-        debug_assert_eq!(self.stamp_count(), 0, "copies come first");
-        debug_assert!(copies.iter().all(|copy| copy.stamp.version > 0 && copy.since <= version));
-        if copies.is_empty() {
-            return Some(());
-        }
-        for copy in copies {
-            self.append(copy.stamp)?;
-        }
-        self.append(Stamp { owner: NodeId::from_u64(has_only_copies.into()), life: 0, version: 0 })?;
-        let Some(last) = copies.iter().rposition(|copy| copy.since < version) else { return Some(()) };
-        for copies in copies[..=last].chunks(AGES_IN_A_MARK) {
-            let mut mark = [0; Stamp::LEN];
-            for (bytes, copy) in mark.chunks_exact_mut(AGE).zip(copies) {
-                let age = version.saturating_sub(copy.since);
-                bytes.copy_from_slice(&u16::try_from(age).unwrap_or(u16::MAX).to_le_bytes());
-            }
-            self.append(Stamp::from_bytes(&mark))?;
-        }
-        debug_assert!(self.stamp_count() * Stamp::LEN <= Self::copies_len_max(copies.len()));
-        Some(())
-    }
-
-    /// Returns the maximum number of bytes that [`Self::add_copies`] needs for this many copies.
-    pub const fn copies_len_max(copies: usize) -> usize {
-        if copies == 0 { 0 } else { (copies + 1 + copies.div_ceil(AGES_IN_A_MARK)) * Stamp::LEN }
-    }
-
     /// Returns the number of stamps, including those with version 0, which identify no write.
     #[must_use]
     pub const fn stamp_count(&self) -> usize {
@@ -284,6 +259,7 @@ impl<'b> ContributionWriter<'b> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::id::NodeId;
 
     const HEAD_OF_VALUE: ContributionHead =
         ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 7 };
@@ -292,17 +268,10 @@ mod tests {
         Stamp { owner: NodeId::from_u64(owner), life: 1, version }
     }
 
-    fn writes(content: &[u8]) -> impl FnOnce(&mut [u8]) -> Option<usize> {
-        |rest| {
-            rest.get_mut(..content.len())?.copy_from_slice(content);
-            Some(content.len())
-        }
-    }
-
     #[test]
     fn contributions_survive_a_round_trip() {
         let mut buf = [0xff; 100];
-        let mut writer = ContributionWriter::new(&HEAD_OF_VALUE, &mut buf, writes(b"value")).expect("room");
+        let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, b"value").expect("room");
         for stamp in [stamp(1, 5), stamp(2, 1), stamp(1, 3)] {
             writer.add_stamp(stamp).expect("room");
         }
@@ -320,20 +289,17 @@ mod tests {
 
     #[test]
     fn continued_and_overwritten_stamps_are_distinct() {
-        let mut buf = [0; 160];
-        let amounts = [15_i64, 3, 5].map(i64::to_le_bytes).concat();
-        let head = ContributionHead { rule: MergeRule::Counter, ..HEAD_OF_VALUE };
-        let mut writer = ContributionWriter::new(&head, &mut buf, writes(&amounts)).expect("room");
+        // Two copies, the mark, the ages 0 and 2, and one overwritten write, as an older member encodes them.
+        let marks = [1, 2 << 16].map(|owner| Stamp { owner: NodeId::from_u64(owner), life: 0, version: 0 });
+        let stamps = [stamp(4, 2), stamp(5, 1), marks[0], marks[1], stamp(6, 9)].map(Stamp::to_bytes);
+        let head = [4, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        let bytes = [&head, stamps.as_flattened(), [15_i64, 3, 5].map(i64::to_le_bytes).as_flattened()].concat();
         let copies = [(stamp(4, 2), 3, 9), (stamp(5, 1), 5, 7)].map(|(stamp, amount, since)| AccountCopy {
             stamp,
             amount,
             since,
         });
-        writer.add_copies(&copies, 9, true).expect("room");
-        writer.add_stamp(stamp(6, 9)).expect("room");
-        writer.add_stamp(stamp(4, 1)).expect("it is named already");
-        let len = writer.len();
-        let read = Contribution::read(&buf[..len]).expect("a contribution");
+        let read = Contribution::read(&bytes).expect("a contribution");
         assert_eq!(read.copies(&stamp(1, 9)).collect::<Vec<_>>(), copies);
         assert_eq!(read.named_stamps().collect::<Vec<_>>(), [stamp(4, 2), stamp(5, 1), stamp(6, 9)]);
         assert!(read.has_only_copies() && read.total() == 15);
@@ -343,13 +309,13 @@ mod tests {
     fn stamps_fill_the_available_room() {
         for len in 17..100 {
             let mut buf = vec![0; len];
-            let mut writer = ContributionWriter::new(&HEAD_OF_VALUE, &mut buf, writes(b"value")).expect("room");
+            let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, b"value").expect("room");
             let written = (0..10).take_while(|n| writer.add_stamp(stamp(*n, 1)).is_some()).count();
             assert_eq!(written, (len - 17) / Stamp::LEN);
             let len = writer.len();
             let read = Contribution::read(&buf[..len]).expect("a contribution");
             assert_eq!((read.content, read.named_stamps().count()), (&b"value"[..], written));
         }
-        assert!(ContributionWriter::new(&HEAD_OF_VALUE, &mut [0; 16], writes(b"value")).is_none());
+        assert!(ContributionWriter::with(&HEAD_OF_VALUE, &mut [0; 16], b"value").is_none());
     }
 }

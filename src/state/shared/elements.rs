@@ -13,11 +13,12 @@
 //! identifies the addition. A member that removes an element removes only the additions that it knows of. So a
 //! concurrent addition stays (an observed-remove set).
 //!
-//! If a member has gone, another one takes over its elements, and lists them after its own. The ids at the end say
-//! which member added each of these elements. Earlier builds do not read the ids, and treat the elements as the
+//! An older member takes over the elements of a member that has gone, and lists them after its own. The ids at the end
+//! say which member added each of these elements. The oldest builds do not read the ids, and treat the elements as the
 //! writer's own. So their removals name this writer. Later builds append the byte 1 to show that their removals name the
 //! member that added the element.
 
+use super::log_id::LogId;
 use crate::id::NodeId;
 
 /// The last byte of a content whose removals are exact: each names the member that added the element.
@@ -46,6 +47,14 @@ pub struct Dot {
     pub life: u32,
     /// The version of the write that added the element.
     pub tag: u32,
+}
+
+impl Dot {
+    /// Returns the log in which the element was added.
+    #[must_use]
+    pub const fn log(self) -> LogId {
+        LogId { owner: self.owner, life: self.life }
+    }
 }
 
 /// Returns the elements in the content of a contribution to a set, each with the identity of the write that added it.
@@ -92,6 +101,12 @@ impl<'a> Removals<'a> {
         Self { left: content.get(1).copied().unwrap_or(0), rest: elements.rest }
     }
 
+    /// Whether the content has any removal.
+    #[must_use]
+    pub fn any_in(content: &[u8]) -> bool {
+        content.get(1).is_some_and(|count| *count > 0)
+    }
+
     /// Returns the removals if an earlier build has written the content, and none otherwise. These may name the member
     /// that has taken over an element, in place of the one that added it.
     #[must_use]
@@ -116,8 +131,7 @@ impl Iterator for Removals<'_> {
     }
 }
 
-/// Encodes the content of a contribution to a set. The elements come first, then the removals, and then the ids of
-/// departed members.
+/// Encodes the content of a contribution to a set. The elements come first, and then the removals.
 #[derive(Debug)]
 pub struct ElementsWriter<'b> {
     buf: &'b mut [u8],
@@ -143,33 +157,26 @@ impl<'b> ElementsWriter<'b> {
         self.append(element)
     }
 
-    /// Writes the removal of an element. Returns `None` if there is no room.
-    pub fn add_removal(&mut self, Dot { owner, life, tag }: Dot) -> Option<()> {
-        self.buf[1] = self.buf[1].checked_add(1)?;
-        self.append(&owner.as_u64().to_le_bytes())?;
-        self.append(&life.to_le_bytes())?;
-        self.append(&tag.to_le_bytes())
-    }
-
-    /// Whether [`Self::add_element`] has already written this element.
-    #[must_use]
-    pub fn has(&self, element: &[u8]) -> bool {
-        Elements::of(&self.buf[..self.len]).any(|(.., other)| other == element)
-    }
-
-    /// Writes the id of the departed member that added an element. The elements of departed members must be the last
-    /// ones. Call this for each of these elements, in the same order, after all removals. Returns `None` if there is no
+    /// Writes the removal of an element, unless it is there already. Returns `None` and changes nothing if there is no
     /// room.
-    pub fn add_owner(&mut self, owner: NodeId) -> Option<()> {
-        self.append(&owner.as_u64().to_le_bytes())
+    pub fn add_removal(&mut self, dot: Dot) -> Option<()> {
+        if Removals::of(&self.buf[..self.len]).any(|other| other == dot) {
+            return Some(());
+        }
+        // One byte stays free for the end.
+        self.buf[1] = self.buf[1].checked_add(1).filter(|_| self.len + 16 < self.buf.len())?;
+        self.append(&dot.owner.as_u64().to_le_bytes())?;
+        self.append(&dot.life.to_le_bytes())?;
+        self.append(&dot.tag.to_le_bytes())
     }
 
-    /// Ends the content, and returns its length. Returns `None` if there is no room.
-    pub fn finish(mut self) -> Option<usize> {
-        if self.buf[1] > 0 {
-            self.append(&[EXACT_REMOVALS])?;
+    /// Ends the content, and returns its length.
+    pub const fn finish(self) -> usize {
+        if self.buf[1] == 0 {
+            return self.len;
         }
-        Some(self.len)
+        self.buf[self.len] = EXACT_REMOVALS;
+        self.len + 1
     }
 
     fn append(&mut self, bytes: &[u8]) -> Option<()> {
@@ -197,7 +204,7 @@ mod tests {
         writer.add_element((1, 8), b"").expect("room");
         writer.add_removal(REMOVED).expect("room");
         assert_eq!(writer.add_element((1, 9), b"late"), None, "removals have begun");
-        let len = writer.finish().expect("room");
+        let len = writer.finish();
         let content = &buf[..len];
         assert_eq!(Elements::of(content).collect::<Vec<_>>(), [(1, 7, &b"seven"[..]), (1, 8, &b""[..])]);
         assert_eq!(Removals::of(content).collect::<Vec<_>>(), [REMOVED]);
@@ -208,13 +215,10 @@ mod tests {
         for cut in 0..len {
             assert!(Elements::of(&content[..cut]).count() <= 2 && Removals::of(&content[..cut]).count() <= 1);
         }
-        let mut taken_over = [0; 64];
-        let mut writer = ElementsWriter::new(&mut taken_over).expect("room");
-        writer.add_element((1, 7), b"own").expect("room");
-        writer.add_element((5, 6), b"of 4").expect("room");
-        writer.add_removal(REMOVED).expect("room");
-        writer.add_owner(NodeId::from_u64(4)).expect("room");
-        let len = writer.finish().expect("room");
+        // An older member has taken over the second element from the member 4.
+        let elements = [&b"\x02\x01"[..], b"\x01\0\0\0\x07\0\0\0\x03own", b"\x05\0\0\0\x06\0\0\0\x04of 4"].concat();
+        let taken_over = [&elements[..], &content[len - 17..len - 1], &4_u64.to_le_bytes(), &[EXACT_REMOVALS]].concat();
+        let len = taken_over.len();
         let found: Vec<_> = elements_of(NodeId::from_u64(9), &taken_over[..len]).collect();
         let expected = [(dot(9, 1, 7), &b"own"[..]), (dot(4, 5, 6), b"of 4")];
         assert_eq!(found, expected);

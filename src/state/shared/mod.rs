@@ -9,7 +9,8 @@
 //! overwrites them.
 //!
 //! The files are `contribution` (the format of a contribution), `stamp` (the identity of a write), `greater` (the order
-//! of values) and `elements` (the elements of a set).
+//! of values), `elements` (the elements of a set), `log_id` (the logs of writers, and their eras) and `checkpoint` (what
+//! replaces the logs of former writers).
 //!
 //! # Papers
 //! Version vectors (Parker et al., IEEE TSE 1983), with dots (Preguiça et al., 2010): here a dot is a [`Stamp`], the
@@ -17,12 +18,16 @@
 //! sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014): they decide which write is the last one, for keys whose
 //! last write wins.
 
+mod checkpoint;
 mod contribution;
 mod elements;
 mod greater;
+mod log_id;
 mod stamp;
 
+pub(crate) use checkpoint::{Checkpoint, Fate, Line, SEAL_KEY, Seal, manifest_key};
 pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter};
 pub(crate) use elements::{Dot, ElementsWriter, Removals, elements_of};
 pub(crate) use greater::greater;
+pub(crate) use log_id::{LogId, LogKind};
 pub use stamp::Stamp;

@@ -1,5 +1,6 @@
 //! Identifies a write among the writes of all members. This is a dot, as in dotted version vectors.
 
+use super::log_id::LogId;
 use crate::id::NodeId;
 use crate::wire::RawSequence;
 
@@ -42,6 +43,11 @@ impl Stamp {
             life: u32::from_le_bytes([i, j, k, l]),
             version: u64::from_le_bytes([m, n, o, p, q, r, 0, 0]),
         }
+    }
+
+    /// Returns the log of the write.
+    pub(crate) const fn log(&self) -> LogId {
+        LogId { owner: self.owner, life: self.life }
     }
 
     /// Whether both writes belong to the same generation of the same member.

@@ -90,6 +90,11 @@ impl Store {
         (at..self.records.logs.len() as u32).find(|at| self.records.logs[*at as usize].in_use)
     }
 
+    /// Returns the slots of all logs, in ascending order.
+    pub fn logs(&self) -> impl Iterator<Item = u32> + Clone + '_ {
+        (0..self.records.logs.len() as u32).filter(|at| self.records.logs[*at as usize].in_use)
+    }
+
     /// Returns the number of logs in one bucket, which is a range of the ids of owners.
     #[must_use]
     pub fn bucket_log_count(&self, bucket: usize) -> u32 {

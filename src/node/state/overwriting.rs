@@ -1,0 +1,187 @@
+//! Chooses the writes that a new contribution names as overwritten: its *targets*.
+//!
+//! Only the logs of totals name totals, and such contributions stay until they are folded. So a member that has missed
+//! a checkpoint can still tell that its unset came too late for it.
+
+use crate::class::Class;
+use crate::error::Refusal;
+use crate::merge_rule::MergeRule;
+use crate::node::context::Context;
+use crate::node::members::Members;
+use crate::node::state::shared_values::Held;
+use crate::node::state::{SharedWrite, States};
+use crate::state::{ContributionHead, ContributionWriter, LogId, LogKind, Stamp};
+use crate::wire::{Nature, RawSequence};
+
+/// If there is room, a write also names this many of the writes that its targets had overwritten. A member that has
+/// missed a few writes of a key then still sees that they followed each other, and were not concurrent.
+const EARLIER_WANTED: usize = 8;
+
+/// How much of what a write overwrites it has named.
+pub(super) struct Overwritten {
+    /// Whether there was room for all contributions that it may name.
+    pub has_all: bool,
+    /// Whether no other contribution counts beside it.
+    pub is_whole: bool,
+}
+
+/// Whether a contribution has the value of a counter, a maximum or a minimum.
+pub(super) fn is_total(held: &Held<'_>) -> bool {
+    !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
+}
+
+/// Whether a write with this rule wins against a contribution by its time alone.
+fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
+    rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
+}
+
+/// Names a contribution, and the writes of which it has copies.
+fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
+    core::iter::once(held.stamp).chain(held.copied_stamps()).all(|stamp| writer.add_stamp(stamp).is_some())
+}
+
+impl States {
+    /// Names the contributions that the next one of a log overwrites, because it unsets the key or sets its whole value.
+    pub(super) fn name_overwritten(
+        &self,
+        members: &Members,
+        log: LogId,
+        (key, head): (&[u8], &ContributionHead),
+        writer: &mut ContributionWriter<'_>,
+    ) -> Overwritten {
+        // The former contribution of the same log is replaced without being named.
+        let is_other = |stamp: &Stamp| stamp.log() != log;
+        let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || !is_total(held);
+        let mut result = Overwritten { has_all: true, is_whole: true };
+        if log.kind() == LogKind::Totals {
+            self.name_proposals(writer);
+        }
+        if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
+            return result;
+        }
+        for held in self.counting(key).filter(|held| is_other(&held.stamp)) {
+            let is_named = may_name(&held) && name(&held, writer);
+            result.has_all &= is_named || !may_name(&held);
+            result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
+        }
+        // Those that were overwritten before must not count again when the former contribution of this log is gone.
+        self.name_former_targets(log, key, writer);
+        for held in
+            self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && !held.head.absent)
+        {
+            name(&held, writer);
+        }
+        if log.kind() != LogKind::Totals {
+            let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
+            let of_values = self.contributions_to(key).filter(|held| held.stamp.log().kind() != LogKind::Totals);
+            let earlier = of_values.flat_map(|held| held.named_stamps()).filter(is_other);
+            for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
+                if writer.stamp_count() >= stamps_max || writer.add_stamp(stamp).is_none() {
+                    break;
+                }
+            }
+        }
+        result
+    }
+
+    /// Names those targets of a log's contribution that its next one has to keep. Returns whether there was room.
+    pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
+        let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
+        // If any target is folded elsewhere, so is the one of the lowest era.
+        let oldest = self
+            .unfolded_targets(&former)
+            .min_by_key(|stamp| stamp.log().era())
+            .filter(|_| log.kind() == LogKind::Totals);
+        let needed = former.named_stamps().filter(|stamp| self.is_unseen(stamp) || self.holds_write(key, stamp));
+        oldest.into_iter().chain(needed).all(|stamp| writer.add_stamp(stamp).is_some())
+    }
+
+    /// Returns the targets of a contribution that no checkpoint has folded.
+    pub(super) fn unfolded_targets<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Stamp> + use<'a> {
+        held.named_stamps().filter(|stamp| !self.is_folded(stamp))
+    }
+
+    /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.
+    fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
+        self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+    }
+
+    /// Whether an unset names a proposed checkpoint. Its targets then stay until the fold: a member that only saw them
+    /// vanish would still count their sum.
+    pub(super) fn awaits_fold(&self, unset: &Held<'_>) -> bool {
+        unset.named_stamps().any(|named| self.is_awaited(named.log()))
+    }
+
+    /// Overwrites further contributions that this node's last write had to overwrite and did not name. Returns whether
+    /// none is left.
+    pub(super) fn retract_the_rest(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        rule: MergeRule,
+    ) -> Result<bool, Refusal> {
+        let written = self.writers.last_contribution;
+        let mut is_whole = true;
+        self.retract(cx, members, (write.key, write.class), |states, writer| {
+            let (before, mut has_named) = (writer.stamp_count(), false);
+            let is_left = |held: &Held<'_>| Some(held.stamp.log()) != written && !is_decided_by_clock(rule, held);
+            for held in states.counting(write.key).filter(is_left) {
+                is_whole &= name(&held, writer);
+                has_named = writer.stamp_count() > before;
+            }
+            has_named || is_whole
+        })?;
+        Ok(is_whole)
+    }
+
+    /// Writes a contribution that only overwrites others, to a log of its own. `name` adds their stamps, and returns
+    /// `false` if there is no room for any.
+    pub(super) fn retract(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (key, class): (&[u8], Class),
+        name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
+    ) -> Result<(), Refusal> {
+        let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
+        let mut scratch = self.take_scratch();
+        let max = self.value_len_max(cx, key);
+        let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
+            .and_then(|mut writer| (self.name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len()));
+        let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
+            let nature = Nature { class, durable: true, shared: true, removed: false };
+            self.write_to_log(cx, members, self.new_log(cx, LogKind::Totals), (key, &scratch[..len]), nature, None)
+        });
+        self.scratch = scratch;
+        written
+    }
+
+    /// Whether a write has not arrived here, and would be accepted.
+    pub(super) fn is_unseen(&self, stamp: &Stamp) -> bool {
+        let id = stamp.log();
+        let complete = self.store.find_log(id.owner, id.life).map(|log| self.store.log(log).complete);
+        match id.kind() {
+            // The log of a name is released when it is empty.
+            LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
+            LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
+                complete.unwrap_or(0) < stamp.version && !self.is_void(id)
+            }
+        }
+    }
+
+    /// Whether this node holds the write `stamp` of a key, or an earlier one of the same log, itself or as a copy.
+    pub(super) fn holds_write(&self, key: &[u8], stamp: &Stamp) -> bool {
+        self.contributions_to(key)
+            .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
+    }
+
+    /// Whether another member may still hold a contribution that was overwritten. This is so if its writer is not up, if
+    /// the write has not arrived here, or if this node still holds an entry of the same log for the key.
+    fn may_be_held_elsewhere(&self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
+        let log = self.store.find_log(stamp.owner, stamp.life);
+        let has_entry = || self.store.contributions(key).any(|slot| self.stamp_of(slot).has_same_generation(stamp));
+        let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
+        !self.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
+    }
+}
