@@ -13,8 +13,8 @@ const ORIGINS: u32 = 256;
 const ORIGINS_MAX: u32 = 1 << 16;
 /// The default of [`Limits::state_keys`].
 const STATE_KEYS: u32 = 4_096;
-/// The highest default of [`Limits::state_owners`]. With the default of `state_keys`, no more owners can have keys, since
-/// a node holds at most twice as many keys as members may write.
+/// The highest default of [`Limits::state_owners`]. With the default of `state_keys`, there is room for about as many
+/// logs anyway.
 const STATE_OWNERS_MAX: u32 = 2 * STATE_KEYS;
 
 /// The capacities of a node: how much its tables and queues can hold.
@@ -93,23 +93,25 @@ pub struct Limits {
     /// The maximum number of topics that this node subscribes to by name. Default: 64. Beyond this limit, a
     /// subscription is refused.
     pub topics: u32,
-    /// The number of owners (members that have written keys) whose keys this node holds, with one entry for each
-    /// generation of an owner. Default: 1,280, which is a quarter more than the number of members, but at most 8,192.
-    /// The additional quarter is for the durable keys of members that are gone. Beyond this limit, a new entry replaces
-    /// one without keys. The number of entries exceeds this limit only if all entries have keys, had keys a moment ago,
-    /// or belong to members that are up.
+    /// The number of logs that this node holds: one for each generation of a member that has written keys of its own, and
+    /// one or two for each process that has written shared keys. Default: 1,280, which is a quarter more than the number
+    /// of members, but at most 8,192. Beyond this limit, a new log replaces one without keys, and the members
+    /// [fold](crate::Node::folding) the logs of former writers once there are this many of them.
     ///
-    /// There is always room for as many owners as [`state_keys`](Self::state_keys), so that each key can have another
-    /// owner. Only a higher limit takes more memory: 111 bytes for each further owner.
+    /// There is always room for as many logs as [`state_keys`](Self::state_keys), so that each key can have another
+    /// owner. Only a higher limit takes more memory: 230 bytes for each further log.
     pub state_owners: u32,
     /// The maximum number of keys of all owners together, including tombstones (the marks of removed keys). Default:
-    /// 4,096. Beyond this limit, this node refuses to write a new key. It still stores the keys of others until it
-    /// holds twice as many, because no member knows what others write at the same moment. Further ones are refused and
-    /// counted, and are missing at this node. Before a key is refused, older tombstones are forgotten.
+    /// 4,096. Beyond this limit, this node refuses to write a new key. Before that, older tombstones are forgotten.
+    ///
+    /// A shared key counts once, but has an entry for each process that has written it, and each such process has one or
+    /// two more. A node writes further contributions until it holds 11/8 of this limit in entries. It stores the entries of
+    /// others until it holds three times the limit, because no member knows what others write at the same moment. Further
+    /// ones are refused and counted, and are missing at this node.
     pub state_keys: u32,
     /// The maximum length of all keys and values together, in bytes. Default: 512 KiB. Each key with a time to live
     /// counts four bytes more. Beyond this limit, new entries are refused as for [`Limits::state_keys`]: those of
-    /// others only when this node holds twice as much.
+    /// others only when this node holds three times as much.
     pub state_bytes: u32,
     /// The maximum length of a value that this node writes, in bytes. Default: 1,024; at most 64,000. An entry that is
     /// too long for one datagram travels in pieces of 1,024 bytes, so it takes longer to reach all members. Values of

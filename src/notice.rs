@@ -203,7 +203,8 @@ pub enum Notice {
     /// A write to a shared key does not count, or an unset has not removed all that it should. The cluster has
     /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member was
     /// away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was restored,
-    /// or clusters that were founded apart have met. Check the value of the key. This notice is not repeated.
+    /// or clusters that were founded apart have met. Check the value of the key: a node that has missed several folds
+    /// cannot tell which of its writes they contain, and reports all. This notice is not repeated.
     WriteDropped {
         /// The key.
         key: Key,

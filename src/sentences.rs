@@ -268,8 +268,8 @@ impl fmt::Display for Notice {
             Self::Released(member) => write!(f, "{member} holds no fence any more, so others can take over its work"),
             Self::WriteDropped { key, .. } => write!(
                 f,
-                "a write to the shared key {key:?} was dropped, because the cluster folded its keys while the write was \
-                 out of its reach; check the value, and write it again if needed"
+                "a write to the shared key {key:?} may be lost, because the cluster folded its keys while this node or the \
+                 writer was out of its reach; check the value, and write it again if needed"
             ),
             Self::MoreWritesDropped { count } => {
                 write!(f, "{count} further writes to shared keys were dropped; compare all keys with a backup")

@@ -11,8 +11,7 @@ use super::support::{Cluster, cluster, converged};
 const NODES: u32 = 7;
 const STEPS: u32 = 12;
 
-/// The duration of a partition. It is long enough that each side declares the members of the other side dead, and
-/// merges their contributions to shared keys into its own.
+/// The duration of a partition. It is long enough that each side declares the members of the other side dead.
 const APART: Span = Span::secs(40);
 
 fn shared<'a>(key: &'a str, rule: MergeRule, op: SharedOp<'a>) -> SharedWrite<'a> {

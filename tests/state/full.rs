@@ -49,7 +49,7 @@ fn removed_keys_make_room() {
     }
     fill(&mut world, hosts[2], 0..KEYS / 2).expect("nothing else is there");
     assert!(world.run_until(Span::secs(60), |world| converged(world, &hosts)).is_some());
-    assert_eq!(held(&world, hosts[0]).len() as u32, KEYS / 2);
+    assert_eq!(held(&world, hosts[0]).keys().filter(|(_, key)| !key.starts_with("shared-")).count() as u32, KEYS / 2);
 }
 
 #[test]
@@ -75,22 +75,22 @@ fn concurrent_writes_may_exceed_the_limit() {
 #[test]
 fn members_without_keys_make_room_for_other_owners() {
     let config = Config { tombstone_retention: Duration::from_millis(500), ..Config::default() };
-    let (mut world, hosts) = cluster(9, 19, &config, 0);
-    // This member has room for the entries of 17 owners. Its own key takes one of them.
-    let few = Limits { state_owners: 2, state_keys: 16, ..Limits::for_members(27) };
+    let (mut world, hosts) = cluster(9, 36, &config, 0);
+    // This member has room for the entries of 34 owners. Its own key takes one of them.
+    let few = Limits { state_owners: 2, state_keys: 16, ..Limits::for_members(44) };
     let small = world.start(&Spec::new("small", params(&config, &few)), &[world.addr(hosts[0])]).expect("a good spec");
     world.run_for(Span::secs(2));
     write(&mut world, small, own("k", "v")).expect("taken");
-    for host in &hosts[..16] {
+    for host in &hosts[..33] {
         write(&mut world, *host, own("k", "v")).expect("taken");
         write(&mut world, *host, removed("k")).expect("taken");
     }
     world.run_for(Span::secs(3));
-    for host in &hosts[16..] {
+    for host in &hosts[33..] {
         write(&mut world, *host, own("late", "v")).expect("taken");
     }
     world.run_for(Span::secs(1));
-    assert!(hosts[16..].iter().all(|host| value_at(&world, small, *host, "late").is_some()));
+    assert!(hosts[33..].iter().all(|host| value_at(&world, small, *host, "late").is_some()));
     let node = world.node(small).expect("it runs");
-    assert_eq!((node.state_used().1, node.counters().state_refused), (17, 0));
+    assert_eq!((node.state_used().1, node.counters().state_refused), (34, 0));
 }

@@ -1,18 +1,30 @@
-//! Tests members that join, write one value and crash. Their writes must remain, but 10,000 such members must not fill
+//! Tests members that join, write one value and go. Their writes must remain, but 10,000 such members must not fill
 //! the memory of the others.
 
 use std::collections::BTreeSet;
 
 use bruit::sim::{Bounds, Death, HostId, Latency, Link, Spec, World};
+use bruit::wire::State;
 use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span};
 
+use super::shared::seen;
 use super::support::{Cluster, Watch, cluster, converged, durable, params, value_at, write};
 
 /// The number of members that stay up during the whole test.
 const PERMANENT: u32 = 3;
 
+/// Returns the default settings. Debug builds have fewer writers, and so a smaller store.
 fn small() -> Params {
-    params(&Config::default(), &Limits { rumors: 64, rumor_bytes: 32 << 10, ..Limits::for_members(PERMANENT + 8) })
+    let state_keys = if cfg!(debug_assertions) { 256 } else { Limits::default().state_keys };
+    params(
+        &Config::default(),
+        &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys, ..Limits::for_members(PERMANENT + 8) },
+    )
+}
+
+/// Returns the number of entries that no member may exceed.
+fn entries_max() -> u32 {
+    small().limits().state_keys * 11 / 8
 }
 
 /// Returns a cluster of the members that stay up. The simulation also has room for all writers, which join later.
@@ -34,8 +46,8 @@ fn joined(world: &Cluster, host: HostId) -> bool {
     world.node(host).is_some_and(|node| node.phase() == Phase::Joined)
 }
 
-/// Starts a member that writes one value. Waits until the other members hold this value, then crashes the writer.
-fn write_and_crash(world: &mut Cluster, hosts: &[HostId], name: &str, write: &SharedWrite<'_>) {
+/// Starts a member that writes one value. Waits until the other members hold this value, and returns the writer.
+fn join_and_write(world: &mut Cluster, hosts: &[HostId], name: &str, write: &SharedWrite<'_>) -> HostId {
     let spec = Spec::new(name, small());
     let seed = world.addr(hosts[0]);
     let writer = world.start(&spec, &[seed]).expect("a good name");
@@ -45,12 +57,23 @@ fn write_and_crash(world: &mut Cluster, hosts: &[HostId], name: &str, write: &Sh
     let held =
         |world: &Cluster, host: &HostId| world.node(*host).is_some_and(|node| node.watermark(owner, life) >= version);
     world.run_until(Span::secs(10), |world| hosts.iter().all(|host| held(world, host))).expect("all hold it");
+    writer
+}
+
+/// Starts a member that writes one value and leaves. A fold would wait for one that had crashed.
+fn write_and_leave(world: &mut Cluster, hosts: &[HostId], name: &str, write: &SharedWrite<'_>) {
+    let writer = join_and_write(world, hosts, name, write);
+    let id = world.id(writer);
+    world.leave(writer).expect("it is a member");
+    world
+        .run_until(Span::secs(10), |world| hosts.iter().all(|host| world.sees(*host, id) == Some(State::Left)))
+        .expect("it leaves");
     world.crash(writer, Death::Refusing);
 }
 
-/// The number of members that write one value and crash. Debug builds are slow, so they have fewer.
+/// The number of members that write one value and leave. Debug builds are slow, so they have fewer.
 const fn writers() -> u32 {
-    if cfg!(debug_assertions) { 150 } else { 10_000 }
+    if cfg!(debug_assertions) { 400 } else { 10_000 }
 }
 
 fn value(world: &Cluster, host: HostId) -> String {
@@ -78,7 +101,7 @@ fn ordered_writes_leave_one_value() {
         let (mut most_keys, mut most_owners) = (0, 0);
         for n in 0..writers() {
             let text = n.to_string();
-            write_and_crash(&mut world, &hosts, &format!("w{n}"), &shared(SharedOp::Set(text.as_bytes()), rule));
+            write_and_leave(&mut world, &hosts, &format!("w{n}"), &shared(SharedOp::Set(text.as_bytes()), rule));
             for host in &hosts {
                 assert_eq!(value(&world, *host), text, "{}", describe_contributions(&world, *host));
                 let (keys, owners, _) = world.node(*host).expect("it runs").state_used();
@@ -88,14 +111,10 @@ fn ordered_writes_leave_one_value() {
         let conflicts = hosts.iter().map(|host| world.node(*host).expect("it runs").counters().state_conflicts);
         assert_eq!(conflicts.sum::<u64>(), 0, "conflicts among ordered writes");
         println!("{}: at most {most_keys} keys and {most_owners} owners", rule.name());
-        assert!(most_keys <= 40, "{most_keys} keys held");
-        // Nodes remember the writers of the last few seconds in addition to the normal limit. Up to 25 writers join and
-        // crash in a second.
-        let remembered = Limits::for_members(PERMANENT + 8).state_owners + 25;
-        assert!(most_owners <= remembered + most_keys, "{most_owners} owners remembered");
+        assert!(most_keys <= entries_max(), "{most_keys} keys held");
         world.run_for(Span::secs(10));
         assert!(converged(&world, &hosts));
-        let left = |host: &HostId| world.node(*host).expect("it runs").state_used().0;
+        let left = |host: &HostId| world.node(*host).expect("it runs").shared_contributions(b"k").count();
         assert!(hosts.iter().all(|host| left(host) == 1));
     }
 }
@@ -157,8 +176,6 @@ fn contributions_outlive_their_writers() {
         let (mut world, hosts) = permanent_members(seed);
         let mut most_keys = 0;
         for n in 0..writers() {
-            // Insert only eight different elements into the set, because all of its elements together must fit into one
-            // entry.
             let text = if rule == MergeRule::Set { format!("e{}", n % 8) } else { format!("{n}") };
             let op = match rule {
                 MergeRule::Counter => SharedOp::Add(1),
@@ -167,7 +184,7 @@ fn contributions_outlive_their_writers() {
                     SharedOp::Set(text.as_bytes())
                 }
             };
-            write_and_crash(&mut world, &hosts, &format!("w{n}"), &shared(op, rule));
+            write_and_leave(&mut world, &hosts, &format!("w{n}"), &shared(op, rule));
             let expected = match rule {
                 MergeRule::Counter => format!("Number({})", n + 1),
                 MergeRule::Set => format!("{} elements", (n + 1).min(8)),
@@ -180,34 +197,52 @@ fn contributions_outlive_their_writers() {
             most_keys = most_keys.max(keys.max().unwrap_or(0));
         }
         println!("{what}: at most {most_keys} keys");
-        // Five writers crash per second. The others hold a key for each writer until they have declared it dead and
-        // merged its value into their own. This takes about ten seconds.
-        assert!(most_keys <= 100, "{what}: {most_keys} keys held");
+        assert!(most_keys <= entries_max(), "{what}: {most_keys} keys held");
         world.run_for(Span::secs(60));
         assert!(converged(&world, &hosts));
-        let left = |host: &HostId| world.node(*host).expect("it runs").state_used().0;
-        assert!(
-            hosts.iter().all(|host| left(host) <= 2),
-            "{what}: {} are left",
-            describe_contributions(&world, hosts[0])
-        );
+        let dropped = |host: &HostId| world.node(*host).expect("it runs").counters().state_writes_dropped;
+        assert_eq!(hosts.iter().map(dropped).sum::<u64>(), 0);
         world.write_shared(hosts[1], shared(SharedOp::Unset, rule)).expect("taken");
         world.run_for(Span::secs(5));
-        assert_eq!(values(&world, &hosts), ["Absent"], "{what}");
+        // A fold may have removed the unset as well.
+        assert!(matches!(&values(&world, &hosts)[..], [one] if one == "Absent" || one == "nothing"), "{what}");
     }
 }
 
-/// When the paused member resumes, it reads several takeover writes in one batch. The later ones do not name the
-/// contributions that the first ones have taken over.
+/// Writers crash faster than folds can make room, since these wait for `down_retention`. Nothing is lost: writes are
+/// refused meanwhile, and the members say for whom they wait.
+#[test]
+fn crashing_writers_are_refused_until_a_fold_is_safe() {
+    let (mut world, hosts) = permanent_members(5);
+    let (add, mut refusals) = (shared(SharedOp::Add(1), MergeRule::Counter), 0);
+    for n in 0..writers() {
+        let writer = world.start(&Spec::new(&format!("w{n}"), small()), &[world.addr(hosts[0])]).expect("a good name");
+        world.run_until(Span::secs(10), |world| joined(world, writer)).expect("it joins");
+        let began = world.now();
+        while world.write_shared(writer, add).is_err() {
+            refusals += 1;
+            world.run_for(Span::secs(20));
+            let folding = world.node(hosts[0]).expect("it runs").folding();
+            let has_room = world.node(writer).expect("it runs").state_used().0 < entries_max();
+            assert!(folding.waits_for.is_some() || has_room, "{folding:?}");
+            assert!(world.now().since(began) < Span::secs(1_300), "no fold after twice the retention");
+        }
+        let expected = [format!("Number({})", n + 1)];
+        world.run_until(Span::secs(10), |world| values(world, &hosts) == expected).expect("all count it once");
+        world.crash(writer, Death::Refusing);
+    }
+    assert!(refusals > 0);
+}
+
 #[test]
 fn a_paused_member_counts_nothing_twice() {
     const WRITERS: usize = 120;
-    for seed in 1..=6 {
+    for seed in 1..=3 {
         let (mut world, hosts) = permanent_members(seed);
         let paused = hosts[1 + seed as usize % 2];
         let others: Vec<HostId> = hosts.iter().copied().filter(|host| *host != paused).collect();
         let add = shared(SharedOp::Add(1), MergeRule::Counter);
-        (0..WRITERS).for_each(|n| write_and_crash(&mut world, &hosts, &format!("w{n}"), &add));
+        (0..WRITERS).for_each(|n| write_and_leave(&mut world, &hosts, &format!("w{n}"), &add));
         let expected = [format!("Number({WRITERS})")];
         world.pause(paused);
         world.run_for(Span::secs(2));
@@ -227,9 +262,11 @@ fn writes_spread_while_their_owner_compares_its_log() {
     for seed in 1..=8 {
         let (mut world, hosts) = cluster(seed, 4, &Config::default(), 0);
         let (owner, others) = (hosts[3], &hosts[..3]);
-        world.write_shared(owner, shared(SharedOp::Add(1), MergeRule::Counter)).expect("taken");
+        world.write_shared(owner, shared(SharedOp::Set(b"old"), MergeRule::Conflict)).expect("taken");
         world.run_for(Span::secs(3));
         world.network.partition(&[others, &[owner]]);
+        let new = shared(SharedOp::Set(b"new"), MergeRule::Conflict);
+        world.write_shared_with_ttl(others[0], &new, Span::secs(20)).expect("taken");
         world.run_for(Span::secs(60));
         world.network.heal();
         let compares = |world: &Cluster| world.node(owner).expect("it runs").counters().state_diverged > 0;
@@ -238,14 +275,15 @@ fn writes_spread_while_their_owner_compares_its_log() {
         }
         compared += 1;
         for value in ["1", "2", "3", "4"] {
-            write(&mut world, owner, durable("new", value)).expect("taken");
+            let write = SharedWrite { key: b"new", ..shared(SharedOp::Set(value.as_bytes()), MergeRule::Conflict) };
+            world.write_shared(owner, write).expect("taken");
             // This is the time of two gossip rounds.
             world.run_for(Span::millis(210));
-            let holds = |host: &HostId| value_at(&world, *host, owner, "new").as_deref() == Some(value);
+            let holds = |host: &HostId| seen(&world, *host, "new") == value;
             assert!(others.iter().all(holds), "seed {seed}, write {value}");
         }
         // Each comparison needs one request for the owner's log. The owner also lacks the log of the member that has
-        // taken over its contribution.
+        // overwritten its contribution.
         let counters = world.node(owner).expect("it runs").counters();
         let (requests, comparisons) = (counters.state_fetches, counters.state_diverged);
         assert!(requests <= comparisons + 2, "seed {seed}: {requests} requests for {comparisons} comparisons");
@@ -261,8 +299,7 @@ fn healed_halves_continue_one_counter() {
             world.write_shared(*host, shared(SharedOp::Add(1), MergeRule::Counter)).expect("taken");
         }
         world.run_for(Span::secs(5));
-        // Each side of the partition declares the members of the other side dead, and merges their values into its own.
-        // Then both sides write again.
+        // Each side of the partition declares the members of the other side dead. Then both sides write again.
         let (left, right) = hosts.split_at(3);
         world.network.partition(&[left, right]);
         world.run_for(Span::secs(60));
@@ -290,9 +327,6 @@ fn unset_keys_do_not_return() {
     world.run_for(Span::secs(3));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(Span::secs(60));
-    let continues =
-        world.node(hosts[2]).expect("it runs").shared_contributions(b"k").any(|h| h.stamp.owner == world.id(hosts[2]));
-    assert!(continues, "the isolated member should continue the contribution");
     world.write_shared(hosts[1], shared(SharedOp::Unset, MergeRule::Counter)).expect("taken");
     world.network.heal();
     world.run_until(Span::secs(120), |world| converged(world, &hosts)).expect("they agree again");

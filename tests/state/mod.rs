@@ -7,6 +7,7 @@ mod bulk;
 mod busy;
 mod clocks;
 mod continued;
+mod folds;
 mod full;
 mod gone;
 mod join;

@@ -5,20 +5,20 @@ use bruit::{Class, Config, Event, MergeRule, Refusal, SharedOp, SharedValue, Sha
 
 use super::support::{Cluster, cluster, converged};
 
-fn op<'a>(key: &'a str, op: SharedOp<'a>) -> SharedWrite<'a> {
+pub fn op<'a>(key: &'a str, op: SharedOp<'a>) -> SharedWrite<'a> {
     SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: 0 }
 }
 
-fn set<'a>(key: &'a str, value: &'a str) -> SharedWrite<'a> {
+pub fn set<'a>(key: &'a str, value: &'a str) -> SharedWrite<'a> {
     op(key, SharedOp::Set(value.as_bytes()))
 }
 
-fn with(rule: MergeRule, write: SharedWrite<'_>) -> SharedWrite<'_> {
+pub fn with(rule: MergeRule, write: SharedWrite<'_>) -> SharedWrite<'_> {
     SharedWrite { rule: Some(rule), ..write }
 }
 
 /// Returns the value that a host has for a shared key, as text.
-fn seen(world: &Cluster, host: HostId, key: &str) -> String {
+pub fn seen(world: &Cluster, host: HostId, key: &str) -> String {
     let node = world.node(host).expect("it runs");
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("text");
     match node.shared(key.as_bytes()) {
@@ -41,7 +41,7 @@ fn seen(world: &Cluster, host: HostId, key: &str) -> String {
     }
 }
 
-fn all_see(world: &Cluster, hosts: &[HostId], key: &str, expected: &str) {
+pub fn all_see(world: &Cluster, hosts: &[HostId], key: &str, expected: &str) {
     for host in hosts {
         assert_eq!(seen(world, *host, key), expected, "{} of {key}", world.name(*host));
     }
@@ -96,13 +96,16 @@ fn unset_keys_are_eventually_forgotten() {
     world.write_shared(hosts[1], op("k", SharedOp::Unset)).expect("taken");
     world.run_for(Span::secs(3));
     all_see(&world, &hosts, "k", "absent");
-    world.write_shared(hosts[2], op("k", SharedOp::Add(5))).expect("a key without a value may get another rule");
+    world.write_shared(hosts[2], op("k", SharedOp::Insert(b"e"))).expect("a key without a value may get another rule");
     world.run_for(Span::secs(3));
-    all_see(&world, &hosts, "k", "5");
+    all_see(&world, &hosts, "k", "{e}");
     world.write_shared(hosts[2], op("k", SharedOp::Unset)).expect("taken");
     world.run_for(Span::secs(120));
     all_see(&world, &hosts, "k", "unknown");
-    assert!(hosts.iter().all(|host| world.node(*host).expect("it runs").state_used().0 == 0));
+    assert!(
+        hosts.iter().all(|host| world.node(*host).expect("it runs").state_used().0 == 3),
+        "a header for each writer"
+    );
     assert!(converged(&world, &hosts));
 }
 

@@ -103,7 +103,10 @@ pub fn held(world: &Cluster, host: HostId) -> BTreeMap<(NodeId, String), String>
     let mut slot = 0;
     while let Some((at, view)) = node.next_state_from(now, slot) {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let before = all.insert((view.owner, text(view.key)), text(view.value));
+        // A writer can have several contributions to a shared key, in different logs.
+        let write =
+            if view.shared { format!(" {} {} {}", view.life, view.version, text(view.value)) } else { String::new() };
+        let before = all.insert((view.owner, text(view.key) + &write), text(view.value)).filter(|_| !view.shared);
         assert_eq!(before, None, "one value for a key");
         slot = at + 1;
     }

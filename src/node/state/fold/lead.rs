@@ -61,7 +61,8 @@ pub(super) struct Leading {
     quick_rounds: u32,
     /// The number of members that have not pledged, as far as it has been counted.
     missing_votes: u32,
-    noticed_at: Option<Instant>,
+    /// The earliest time for the next notice that the fold waits.
+    notice_from: Instant,
 }
 
 impl States {
@@ -109,7 +110,7 @@ impl States {
             }
             if logs.is_some_and(|logs| logs != leading.logs) {
                 let Some(proposed) = self.propose(cx, members, leading.proposal.era()) else { return };
-                leading = Leading { noticed_at: leading.noticed_at, ..proposed };
+                leading = Leading { notice_from: leading.notice_from, ..proposed };
             } else if is_due && leading.missing_votes > 0 {
                 (leading.totals, leading.digests_at) = (self.totals_digest(leading.proposal), cx.now);
             }
@@ -156,7 +157,7 @@ impl States {
             is_slow_round: false,
             quick_rounds: 0,
             missing_votes: members.roster.up_len(),
-            noticed_at: None,
+            notice_from: cx.now + members.settle_time() * SLOW_ROUND,
         })
     }
 
@@ -173,8 +174,8 @@ impl States {
         let lagging = silent.filter(|_| leading.quick_rounds >= QUICK_ROUNDS).map(|slot| members.table.get(slot).id);
         let waits_for = absent.or(leading.awaited.filter(|_| is_anyone_waiting)).or(lagging);
         self.folds.status.waits_for = waits_for;
-        if let Some(member) = waits_for.filter(|_| leading.noticed_at.is_none_or(|at| cx.now >= at + NOTICE_PAUSE)) {
-            leading.noticed_at = Some(cx.now);
+        if let Some(member) = waits_for.filter(|_| cx.now >= leading.notice_from) {
+            leading.notice_from = cx.now + NOTICE_PAUSE;
             notify_wait(cx, members, member);
         }
         silent.is_none() && !is_anyone_waiting && absent.is_none()
