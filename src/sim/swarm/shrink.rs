@@ -51,7 +51,11 @@ impl History {
     /// found. Plays at most `plays` histories.
     #[must_use]
     pub fn shorter(&self, violation: &Violation, plays: u32) -> Self {
-        self.shorter_while(&|found| found.rule() == violation.rule(), plays)
+        // The oracle ends its messages with the kind of fault: a write is lost, counts twice, and so on.
+        let fault =
+            |of: &Violation| Some(of.what.split_once(", but ")?.1.rsplit(' ').next()?.replace(char::is_numeric, ""));
+        let is_same = |found: &Violation| found.check != Check::Replicas || fault(found) == fault(violation);
+        self.shorter_while(&|found| found.rule() == violation.rule() && is_same(found), plays)
     }
 
     fn shorter_while(&self, is_wanted: &dyn Fn(&Violation) -> bool, plays: u32) -> Self {

@@ -2,7 +2,7 @@
 //! updates have spread. Shared keys are left to the [`Oracle`].
 //!
 //! The check keeps a simple reference model, which contains each write that a node has accepted. Members that can
-//! exchange datagrams must hold the keys and values of that model. There are three exceptions:
+//! exchange datagrams must hold the keys and values of that model. There are four exceptions:
 //!
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
@@ -13,8 +13,11 @@
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
 //! - If some member has no room for another key, a member may lack writes, but not those that it says it has received
 //!   (rule R8).
+//! - A durable key of an earlier generation may come back from a member or a data folder that has missed its removal for
+//!   longer than `tombstone_retention` (see `removals`).
 
 mod owned;
+mod removals;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,6 +115,7 @@ impl Replicas {
             self.members.remove(&host);
             return;
         }
+        self.own.removals.stepped(at, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {
             return;
@@ -136,7 +140,7 @@ impl Replicas {
         let log = present_log(node);
         let version = node.watermark(log.owner, log.generation);
         if let Some(write) = self.requested.take() {
-            self.own.add(log, write.accepted(at, node.me().boot, version));
+            self.own.add(log, write.accepted(at, node.me().boot, version), node.params().tombstone_retention);
         }
     }
 

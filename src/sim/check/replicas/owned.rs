@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
 use crate::id::{BootId, NodeId};
 use crate::node::{Node, Write};
@@ -51,7 +52,10 @@ impl OwnWrite {
 
 /// All writes that nodes have accepted for their own keys, by owner and generation, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct OwnKeys(BTreeMap<LogId, Vec<OwnWrite>>);
+pub(super) struct OwnKeys {
+    logs: BTreeMap<LogId, Vec<OwnWrite>>,
+    pub removals: Removals,
+}
 
 /// A key of one owner.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,14 +66,21 @@ struct Key {
 
 impl OwnKeys {
     /// Adds an accepted write.
-    pub fn add(&mut self, log: LogId, write: OwnWrite) {
-        self.0.entry(log).or_default().push(write);
+    pub fn add(&mut self, log: LogId, write: OwnWrite, tombstone_retention: Span) {
+        if write.value.is_none() {
+            let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
+            let earlier = self.logs.range(LogId { generation: 0, ..log }..log);
+            for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
+                self.removals.add(&write.key, *earlier, (log, write.version), write.at + tombstone_retention);
+            }
+        }
+        self.logs.entry(log).or_default().push(write);
     }
 
     /// Notes that a process has taken a new generation and has written its current entries again, now to the log `to`
     /// instead of `from`. These writes have new versions, which are read from the node.
     pub fn renew(&mut self, now: Instant, from: LogId, to: LogId, node: &Node) {
-        let Some(all) = self.0.get(&from) else { return };
+        let Some(all) = self.logs.get(&from) else { return };
         let old: Vec<&OwnWrite> = all.iter().filter(|write| write.by == node.me().boot).collect();
         let keys: BTreeSet<&Vec<u8>> = old.iter().map(|write| &write.key).inserted();
         let last = keys.into_iter().filter_map(|key| old.iter().rev().find(|write| write.key == *key));
@@ -77,7 +88,7 @@ impl OwnKeys {
         let version = |write: &OwnWrite| node.own_state(Instant::ZERO, &write.key).map_or(1, |view| view.version);
         let mut renewed: Vec<OwnWrite> = current.map(|write| OwnWrite { version: version(&write), ..write }).collect();
         renewed.sort_by_key(|write| write.version);
-        self.0.entry(to).or_default().extend(renewed);
+        self.logs.entry(to).or_default().extend(renewed);
     }
 
     /// Returns an error message for the first key that has a wrong value at a node.
@@ -102,12 +113,12 @@ impl OwnKeys {
 
     /// Returns all logs that were written.
     pub fn logs(&self) -> impl Iterator<Item = LogId> + '_ {
-        self.0.keys().copied()
+        self.logs.keys().copied()
     }
 
     /// Returns all keys that were written.
     fn keys(&self) -> impl Iterator<Item = Key> + '_ {
-        self.0.iter().flat_map(|(log, all)| all.iter().map(|write| Key { owner: log.owner, key: write.key.clone() }))
+        self.logs.iter().flat_map(|(log, all)| all.iter().map(|write| Key { owner: log.owner, key: write.key.clone() }))
     }
 
     /// Returns the value that a key must have; `Some(None)` if the key must be absent. Returns `None` if several values
@@ -116,7 +127,7 @@ impl OwnKeys {
     fn expected(&self, now: Instant, received: &ReceivedWrites, key: &Key) -> Option<Option<&[u8]>> {
         let up = received.up.get(&key.owner).copied();
         let log_of = |generation| LogId { owner: key.owner, generation };
-        let logs = self.0.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX)));
+        let logs = self.logs.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX)));
         for (log, all) in logs.rev() {
             if received.ambiguous.contains(log) {
                 return None;
@@ -132,7 +143,10 @@ impl OwnKeys {
                 // value are correct.
                 let was_durable =
                     |(_, all): (&LogId, &Vec<OwnWrite>)| all.iter().any(|write| write.durable && write.key == key.key);
-                if write.has_expired(now) && self.0.range(log_of(0)..*log).any(was_durable) {
+                if write.has_expired(now) && self.logs.range(log_of(0)..*log).any(was_durable) {
+                    return None;
+                }
+                if write.value.is_none() && self.removals.may_be_undone(key.owner, &key.key) {
                     return None;
                 }
                 // A process that has lost the name may have had a higher generation than the one that keeps it. If it
@@ -141,7 +155,7 @@ impl OwnKeys {
                     let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
                     later.generation > log.generation && all.iter().any(is_lost)
                 };
-                if up != Some(log.generation) && self.0.range(*log..=log_of(u32::MAX)).any(was_replaced) {
+                if up != Some(log.generation) && self.logs.range(*log..=log_of(u32::MAX)).any(was_replaced) {
                     return None;
                 }
                 let is_present = (write.durable || up == Some(log.generation)) && !write.has_expired(now);
