@@ -25,7 +25,7 @@ pub struct Coverage {
 
 impl Observer for Coverage {
     fn crashed(&mut self, _at: Instant, _host: HostId, node: &Node) {
-        self.counters += node.counters();
+        self.add_node(node);
     }
 
     fn event(&mut self, _at: Instant, _host: HostId, event: &Event) {
@@ -49,8 +49,13 @@ impl Coverage {
 
     /// Adds the counters of the nodes that still run, and the counters of the network. Call this once, at the end.
     pub fn finish<O: Observer>(&mut self, world: &World<O>) {
-        world.hosts().filter_map(|host| world.node(host)).for_each(|node| self.counters += node.counters());
+        world.hosts().filter_map(|host| world.node(host)).for_each(|node| self.add_node(node));
         self.tally += world.tally();
+    }
+
+    fn add_node(&mut self, node: &Node) {
+        self.counters += node.counters();
+        *self.others.entry(("shared", "checkpoints_installed")).or_default() += node.folding().checkpoints;
     }
 
     /// Adds the counts of another run.

@@ -8,6 +8,9 @@ use crate::node::Phase;
 use crate::sim::{HostId, Observer, World};
 use crate::wire::State;
 
+/// A node holds the keys of others up to this many times `limits.state_keys`.
+const CAPACITY_FACTOR: u32 = 3;
+
 /// All processes of the simulated cluster that are not down, ordered by host. This includes paused ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Census(pub Vec<ProcessView>);
@@ -31,7 +34,7 @@ pub(super) struct ProcessView {
     pub rumor_root: u64,
     /// The fingerprint of the replicated state.
     pub state_root: u64,
-    /// Whether the process holds as many keys as its limits allow.
+    /// Whether the process holds as many keys as it has room for.
     pub state_full: bool,
     /// The member list of the process, which includes the process itself.
     pub members: Vec<MemberRecord>,
@@ -86,7 +89,7 @@ impl Census {
                 fingerprint: node.membership_fingerprint(),
                 rumor_root: node.rumor_root(),
                 state_root: node.state_root(),
-                state_full: node.state_used().0 >= node.params().limits.state_keys,
+                state_full: node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys,
                 members: node.members().map(record).collect(),
             });
         }

@@ -38,6 +38,7 @@ mod promises;
 mod quiet;
 mod raised;
 mod replicas;
+mod room;
 mod silence;
 mod stranger;
 mod watchers;
@@ -50,6 +51,7 @@ pub(crate) use oracle::Value as SharedKeyValue;
 pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
+pub(crate) use room::unfolded;
 pub use watchers::unwatched;
 
 use super::{Build, FolderEvent, HostId, Observer, Passing, World, Written};
@@ -86,7 +88,7 @@ closed_enum! {
         Precedence = "precedence",
         /// A node that has left the cluster has no timers, so it does nothing by itself.
         Silence = "silence",
-        /// No table of a node holds more than the node's limits allow.
+        /// No table of a node holds more than the node's limits allow, and a full store recovers its room.
         Capacity = "capacity",
         /// No datagram is longer than the sender's parameters allow.
         DatagramSize = "datagram_size",
@@ -261,8 +263,8 @@ impl Observer for Checks {
             self.note(host, Happening::Released(*member));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
-        } else if notice.name() == "write_dropped" {
-            let needless = self.oracle.dropped(at, &[]);
+        } else if let Notice::WriteDropped { key, .. } = notice {
+            let needless = self.oracle.dropped(at, key.as_bytes());
             self.report(Check::Replicas, at, host, needless);
         }
     }

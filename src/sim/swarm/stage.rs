@@ -9,7 +9,7 @@ use crate::id::Topic;
 use crate::merge_rule::MergeRule;
 use crate::node::{Input, Node, Phase, Publication, SharedOp, SharedWrite, Write};
 use crate::seal::Sealing;
-use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unwatched};
+use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unfolded, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::Stamp;
 use crate::time::{Instant, Span};
@@ -161,6 +161,7 @@ impl Stage {
         let mut found = self.world.observer.0.missing(&self.world);
         if self.promises.is_some() {
             found.extend(unwatched(&self.world));
+            found.extend(unfolded(&self.world));
         }
         found
     }

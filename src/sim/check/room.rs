@@ -1,0 +1,60 @@
+//! Checks that a store recovers its room: once all faults are repaired and absent members are forgotten, a fold that is
+//! needed succeeds.
+
+use std::collections::BTreeMap;
+
+use super::{Check, Violation, violations};
+use crate::membership::NEWEST_PROTOCOL;
+use crate::merge_rule::MergeRule;
+use crate::node::{Node, Phase};
+use crate::sim::{Observer, World};
+use crate::time::{Instant, Span};
+
+/// The longest `down_retention` that is over before a random history gives up waiting.
+const RETENTION_MAX: Span = Span::secs(60);
+
+/// Returns a violation of [`Check::Capacity`] for each member at which a fold still waits, or whose store is full of totals
+/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing.
+pub(crate) fn unfolded<O: Observer>(world: &World<O>) -> Vec<Violation> {
+    let members = || world.running().filter(|(_, node)| node.phase() == Phase::Joined);
+    if world.network.is_cut() || !members().all(|(_, node)| may_fold(node)) {
+        return Vec::new();
+    }
+    let found = members().filter_map(|(host, node)| Some((host, wrong(node)?))).collect();
+    violations([(Check::Capacity, found)], world.now())
+}
+
+/// Returns whether nothing keeps a node from folding for long.
+fn may_fold(node: &Node) -> bool {
+    let params = node.params();
+    let has_majority = params.voters.as_ref().is_none_or(|voters| {
+        let up = node.members().filter(|member| member.state.is_up() && voters.include(member.tags()));
+        up.count() as u32 * 2 > voters.count()
+    });
+    has_majority && params.newest_protocol == NEWEST_PROTOCOL && params.down_retention <= RETENTION_MAX
+}
+
+fn wrong(node: &Node) -> Option<String> {
+    if let Some(member) = node.folding().waits_for {
+        return Some(format!("still waits for {member:?} to fold"));
+    }
+    let (used, limit) = (node.state_used().0, node.params().limits().state_keys);
+    let foldable = if used >= limit { foldable_totals(node) } else { 0 };
+    (foldable >= limit / 4).then(|| format!("holds {used} entries, of which a fold would free {foldable}"))
+}
+
+/// Returns the number of contributions of departed writers to counters, maximums and minimums, except one for each key.
+fn foldable_totals(node: &Node) -> u32 {
+    let (mut counts, mut from) = (BTreeMap::<&[u8], u32>::new(), 0);
+    while let Some((slot, view)) = node.next_state_from(Instant::ZERO, from) {
+        from = slot + 1;
+        let rule = node.shared(view.key).filter(|_| view.shared).map(|(rule, _)| rule);
+        let is_up = node
+            .member(view.owner)
+            .is_some_and(|writer| writer.state.is_up() && writer.incarnation.life() == view.life);
+        if matches!(rule, Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) && !is_up {
+            *counts.entry(view.key).or_default() += 1;
+        }
+    }
+    counts.values().map(|count| count - 1).sum()
+}
