@@ -29,7 +29,18 @@ impl States {
     /// stays the same once all members have ended the era, unless one of them returns with further writes.
     ///
     /// Returns `None` while this node lacks a part of these logs or of its checkpoint.
+    pub(super) fn versions_digest(&self, era: u32) -> Option<u64> {
+        self.digest_with(era, |log| self.store.log(log).complete)
+    }
+
+    /// Returns the same as [`States::versions_digest`], but with the last entry that is held of each log. Members compare
+    /// this one. Their watermarks can differ for good, if the last entries of a log have ended before all had them.
     pub(super) fn logs_digest(&self, era: u32) -> Option<u64> {
+        let store = &self.store;
+        self.digest_with(era, |log| store.entries_after(log, 0).last().map_or(0, |slot| store.get(slot).version()))
+    }
+
+    fn digest_with(&self, era: u32, version_of: impl Fn(u32) -> u64) -> Option<u64> {
         let store = &self.store;
         if self.folds.installed.is_some_and(|installed| Checkpoint::in_log(store, installed.log) != Some(installed)) {
             return None;
@@ -43,7 +54,7 @@ impl States {
                 digest = totals.map(|slot| store.get(slot).check).fold(digest, u64::wrapping_add);
             } else if id.kind().is_of_writer() && id.era() <= era {
                 store.first_after(log, complete).is_none().then_some(())?;
-                digest = digest.wrapping_add(if complete > 0 { hash(&id.at(complete).to_bytes()) } else { 0 });
+                digest = digest.wrapping_add(if complete > 0 { hash(&id.at(version_of(log)).to_bytes()) } else { 0 });
             }
         }
         Some(digest)

@@ -45,6 +45,8 @@ pub(super) enum Vote {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leading {
     proposal: LogId,
+    /// The digest of the versions that the checkpoint would stand for. If it changes, no vote counts.
+    versions: u64,
     /// The digests of the logs and of the totals, and the time at which they were computed.
     logs: u64,
     totals: u64,
@@ -103,15 +105,16 @@ impl States {
         if leading.next_slot.is_none() {
             let is_confirmed = self.count_votes(cx, members, &mut leading) && has_majority;
             let is_due = is_confirmed || cx.now.since(leading.digests_at) >= members.settle_time() / 2;
-            let logs = if is_due { self.logs_digest(leading.proposal.era()) } else { Some(leading.logs) };
-            if is_confirmed && logs == Some(leading.logs) {
+            let versions = if is_due { self.versions_digest(leading.proposal.era()) } else { Some(leading.versions) };
+            if is_confirmed && versions == Some(leading.versions) {
                 self.make_checkpoint(cx, members, leading.proposal);
                 return;
             }
-            if logs.is_some_and(|logs| logs != leading.logs) {
+            if versions.is_some_and(|versions| versions != leading.versions) {
                 let Some(proposed) = self.propose(cx, members, leading.proposal.era()) else { return };
                 leading = Leading { notice_from: leading.notice_from, ..proposed };
             } else if is_due && leading.missing_votes > 0 {
+                leading.logs = self.logs_digest(leading.proposal.era()).unwrap_or(leading.logs);
                 (leading.totals, leading.digests_at) = (self.totals_digest(leading.proposal), cx.now);
             }
             leading.is_slow_round = cx.now >= leading.slow_round_at + members.settle_time() * SLOW_ROUND;
@@ -135,7 +138,7 @@ impl States {
 
     /// Makes a new proposal, for which no earlier vote counts. If writes are missing here, tries again later.
     fn propose(&mut self, cx: &mut Context, members: &Members, era: u32) -> Option<Leading> {
-        let Some(logs) = self.logs_digest(era) else {
+        let Some((versions, logs)) = self.versions_digest(era).zip(self.logs_digest(era)) else {
             cx.arm(Timer::Fold, cx.now + members.settle_time() * SLOW_ROUND);
             return None;
         };
@@ -146,6 +149,7 @@ impl States {
         self.folds.votes[..members.table.end() as usize].fill(Vote::None);
         Some(Leading {
             proposal,
+            versions,
             logs,
             totals: self.totals_digest(proposal),
             digests_at: cx.now,

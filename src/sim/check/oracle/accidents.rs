@@ -78,6 +78,11 @@ impl Accidents {
         self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
     }
 
+    /// Returns whether an accident has happened, and a store was short of room.
+    pub const fn permit_drop(&self) -> bool {
+        self.has_happened && self.was_short_of_room
+    }
+
     /// Returns an error message unless a write may be dropped now.
     pub fn forbid_drop(&mut self, at: Instant) -> Option<&'static str> {
         self.compare_members(at);

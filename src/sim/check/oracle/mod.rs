@@ -113,7 +113,8 @@ impl Oracle {
             return None;
         }
         self.accidents.note_room(node);
-        self.keys.iter().find_map(|(name, key)| key.read(name, node, &mut process.replica).err())
+        let mut keys = self.keys.iter().filter(|(_, key)| !key.may_count_twice(&self.accidents));
+        keys.find_map(|(name, key)| key.read(name, node, &mut process.replica).err())
     }
 
     /// Notes that a program requests a write from a node.
@@ -157,7 +158,7 @@ impl Oracle {
         process.replica.entry(name.clone()).or_default().add(&effect);
         process.last_op = Some((name.clone(), effect));
         self.accidents.note_room(node);
-        key.read(&name, node, &mut process.replica).err()
+        key.read(&name, node, &mut process.replica).err().filter(|_| !key.may_count_twice(&self.accidents))
     }
 
     /// Notes that a node has reported a dropped write of a key. Returns an error message if nothing permits this.
@@ -194,6 +195,12 @@ impl Oracle {
 }
 
 impl Key {
+    /// Returns whether members may have folded an account in the format of older members, while its writer has gone on
+    /// adding to it on the other side of a long partition.
+    fn may_count_twice(&self, accidents: &Accidents) -> bool {
+        self.has_met_older && self.ledger.rule == Some(MergeRule::Counter) && accidents.permit_drop()
+    }
+
     /// Reads the key at a node, and adds the result to the knowledge of the node.
     fn read(&self, name: &[u8], node: &Node, replica: &mut Replica) -> Result<Reading, String> {
         if self.has_several_rules {
