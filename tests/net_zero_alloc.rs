@@ -3,21 +3,24 @@
 //! 32 nodes run on loopback: half of them on threads of their own, some with several event loops, and the others on one
 //! shared loop. Meanwhile the nodes join,
 //! idle, lose a member, receive invalid datagrams, answer their handles, and publish, forward and deliver rumors of
-//! every class. One node does not read its rumors.
+//! every class. One node does not read its rumors. Four nodes have data folders, and the disk of one of them fails.
 #![cfg(feature = "net")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
-use bruit::{Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Topic, Voters};
+use bruit::{Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Topic, Voters, Write};
 
 const NODES: usize = 32;
+/// The number of nodes with data folders.
+const WITH_FOLDERS: usize = 4;
 /// How long the nodes run after all have joined. Optimized builds run for longer, and so handle many more rumors.
 const RUN: Duration = Duration::from_secs(if cfg!(debug_assertions) { 1 } else { 10 });
 /// The time limit for each condition.
@@ -98,9 +101,17 @@ fn options() -> Options {
 /// Starts a node with its own threads. Every third node has one event loop, and the others have two or three.
 fn start_alone(i: usize, seeds: &[SocketAddr]) -> Handle {
     let loops = Loops::new(3 - i % 3).expect("few").pinned();
-    let (all, handle) = Loop::divided(loops, params(), &identity(i), seeds, &options()).expect("a free port");
+    let (mut all, handle) = Loop::divided(loops, params(), &identity(i), seeds, &options()).expect("a free port");
+    if i < WITH_FOLDERS {
+        all[0].set_data_dir(&folders().join(i.to_string())).expect("a new folder");
+    }
     all.into_iter().for_each(run);
     handle
+}
+
+/// Returns the folder that has the data folders.
+fn folders() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("zero-alloc-{}", std::process::id()))
 }
 
 fn run(looped: Loop) {
@@ -132,6 +143,7 @@ fn alive(handle: &Handle) -> usize {
 
 #[test]
 fn running_loops_never_allocate() {
+    std::fs::create_dir_all(folders().join("3/state.new")).expect("it is writable");
     let mut nodes = start();
     let began = Instant::now();
     while nodes.iter().any(|n| alive(n) < NODES) {
@@ -179,6 +191,18 @@ fn running_loops_never_allocate() {
         std::thread::sleep(Duration::from_millis(200));
     }
 
+    let write = Write { key: b"kept", value: Some(b"v"), class: Class::Normal, durable: true, ttl: None };
+    nodes[1].write(&write).expect("room");
+    nodes[1].survey_stored(None).expect("it is a member");
+    while nodes[1].surveyed().ok().flatten().is_none_or(|surveyed| surveyed.coverage.held < 3) {
+        assert!(joined.elapsed() < PATIENCE, "three nodes must store the write");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    while nodes[1].unable_to_store().map_or(true, |unable| unable.iter().all(|(id, _)| *id != nodes[3].id())) {
+        assert!(joined.elapsed() < PATIENCE, "the disk of one node must fail");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+
     // If the loop above ran only once, the node still runs.
     victim.stop();
 
@@ -207,6 +231,7 @@ fn running_loops_never_allocate() {
     }
     assert!(sleeper.join().expect("no panic") > 0, "the sleeping reader was never woken");
     drop(polls);
+    std::fs::remove_dir_all(folders()).expect("it is writable");
     assert_eq!(ALLOCATIONS.load(Relaxed), 0, "allocations while stopping");
     assert_eq!(counted_after_one_allocation(), 1, "the counter must see an allocation");
 }

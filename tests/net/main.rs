@@ -2,6 +2,7 @@
 #![cfg(feature = "net")]
 
 mod builder;
+mod data_dir;
 mod fences;
 mod handle;
 mod hosts;

@@ -16,5 +16,7 @@ mod rumors;
 mod settings;
 #[path = "../simulator/mod.rs"]
 mod simulator;
+#[path = "../snapshots/mod.rs"]
+mod snapshots;
 #[path = "../state/mod.rs"]
 mod state;

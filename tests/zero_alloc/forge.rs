@@ -9,6 +9,7 @@ use bruit::extensions::rumor_ends::RawRumorEnd;
 use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::extensions::seating::{Seating, SeatingSection, Seats};
 use bruit::extensions::seating_vote::RawSeatingVote;
+use bruit::extensions::survey_of_logs::{RawLogsSurveyed, Status, SurveyOfLogs};
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::{
     Binding, Claim, Cookie, Digest, Draft, Header, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature,
@@ -140,6 +141,14 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { answer.write(&mut writer) };
         let last = bruit::RumorId { origin: origin.id, boot: dice.below(4), sequence: 1 + u64::from(dice.below(99)) };
         let _ = RawRumorEnd::write(&mut writer, [RawRumorEnd::new(last, ago)].into_iter());
+    }
+    if dice.below(8) == 0 {
+        let owner = parties[dice.below(parties.len() as u32) as usize].id;
+        let log = bruit::Stamp { owner, life: dice.below(3), version: dice.below(3).into() };
+        let answer =
+            RawLogsSurveyed::new(dice.next_u32(), &Progress::default(), Status::Lacks, (dice.below(20) as u8, 1));
+        let _ = SurveyOfLogs::write(&mut writer, dice.next_u32(), dice.below(2) == 0, &[log; 2])
+            && answer.write(&mut writer);
     }
     let sections_at = if intro { bruit::wire::OVERHEAD_INTRO } else { bruit::wire::OVERHEAD } - 8;
     let len = writer.finish(&binding);

@@ -122,7 +122,8 @@ impl States {
             return;
         }
         let held = self.store.find_log(head.owner, head.life);
-        if !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
+        // A snapshot has only what this node has accepted before, perhaps in other pages.
+        if !self.is_restoring() && !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
             return;
         }
         self.on_page_from(cx, members, sender.slot);

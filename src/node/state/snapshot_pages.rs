@@ -202,8 +202,7 @@ impl States {
         let before = (cx.counters.state_corrupt, cx.counters.state_refused);
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
         self.on_state_page(cx, members, sender, page);
-        let is_implausible = core::mem::take(&mut cx.implausible).is_found();
-        if cx.counters.state_corrupt > before.0 || is_implausible {
+        if cx.counters.state_corrupt > before.0 {
             Err(PageFault::Damaged)
         } else if cx.counters.state_refused == before.1 {
             Ok(())

@@ -1,0 +1,186 @@
+//! Tests nodes with data folders on a real disk.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use bruit::folder::{FILES, FolderError};
+use bruit::net::{Builder, Handle, Loops, StartError};
+use bruit::{Class, Config, Inability, Limits, Notice, Params, Profile, RestoreError, Write};
+
+use super::waiting::{PATIENCE, until};
+
+/// A folder for one test, which is removed afterwards.
+struct Scratch(PathBuf);
+
+impl Scratch {
+    fn new(test: &str) -> Self {
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test}-{}", std::process::id()));
+        fs::create_dir_all(&dir).expect("it is writable");
+        Self(dir)
+    }
+
+    fn builder(&self, name: &str) -> Builder {
+        plain(name).data_dir(self.0.join(name))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _is_removed = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Restored nodes greet ports that other nodes have had, so these tests have an address of their own.
+fn address() -> SocketAddr {
+    super::address_of(70)
+}
+
+fn plain(name: &str) -> Builder {
+    Builder::new(name).expect("a name").bind(address()).cluster("data").profile(Profile::Local)
+}
+
+fn start(builder: &Builder) -> Handle {
+    let node = builder.start().expect("a free port and a good folder");
+    assert!(node.wait_ready(PATIENCE));
+    node
+}
+
+fn write(node: &Handle, key: &str, value: &str) {
+    let write =
+        Write { key: key.as_bytes(), value: Some(value.as_bytes()), class: Class::Normal, durable: true, ttl: None };
+    node.write(&write).expect("there is room");
+}
+
+fn read(node: &Handle, owner: &str, key: &str) -> Option<Vec<u8>> {
+    node.value(bruit::NodeId::from_name(owner), key.as_bytes()).expect("it runs").map(|held| held.value)
+}
+
+fn has_notice(node: &Handle, is_wanted: impl Fn(&Notice) -> bool) -> bool {
+    std::iter::from_fn(|| node.next_notice(Duration::ZERO)).any(|notice| is_wanted(&notice))
+}
+
+#[test]
+fn the_last_snapshot_is_written_however_a_node_is_ended() {
+    let scratch = Scratch::new("ends");
+    let loops = Loops::new(if cfg!(target_os = "linux") { 2 } else { 1 }).expect("few");
+    let builder = scratch.builder("ends").loops(loops);
+    let ends: [fn(Handle); 3] = [drop, |node| node.stop(), |node| drop(node.shutdown(PATIENCE))];
+    let mut node = start(&builder);
+    for (round, end) in ends.into_iter().enumerate() {
+        write(&node, "k", &round.to_string());
+        node.set_tags([("round", &*round.to_string())]).expect("it is short");
+        end(node);
+        node = start(&builder);
+        assert_eq!(read(&node, "ends", "k"), Some(round.to_string().into_bytes()));
+        assert_eq!(node.members()[0].tags, [("round".to_owned(), round.to_string())]);
+        assert!(node.storage().is_some_and(|storage| storage.restored_keys == 1 && storage.stored_at.is_some()));
+    }
+}
+
+#[test]
+fn a_confirmed_write_is_in_the_files() {
+    let scratch = Scratch::new("confirmed");
+    let a = start(&scratch.builder("first"));
+    let (b, c) = (start(&scratch.builder("second").seed(a.addr())), start(&plain("third").seed(a.addr())));
+    until("all are members", || a.members().len() == 3);
+    write(&a, "k", "v");
+    assert_eq!(a.wait_stored(0.6, PATIENCE).expect("it runs").coverage.held, 2);
+    let has_write = |file: Vec<u8>| file.windows(2).any(|bytes| bytes == b"kv");
+    for name in ["first", "second"] {
+        assert!(FILES.iter().any(|file| fs::read(scratch.0.join(name).join(file)).is_ok_and(has_write)));
+    }
+    a.survey_stored(None).expect("it runs");
+    until("the third has answered", || a.unable_to_store() == Ok(vec![(c.id(), Inability::NoFolder)]));
+    assert!(c.storage().is_none() && b.storage().is_some_and(|storage| storage.stored > 0 && storage.bytes > 0));
+}
+
+#[test]
+fn a_folder_is_refused_with_the_cause() {
+    let scratch = Scratch::new("refused");
+    let dir = scratch.0.join("owner");
+    let refusal = |builder: Builder| -> StartError { builder.start().expect_err("the folder is refused") };
+    let node = start(&scratch.builder("owner"));
+    let error = refusal(scratch.builder("owner").loops(Loops::one_for_each_core()));
+    assert!(matches!(error.folder_error(), Some(FolderError::InUse)));
+    assert!(error.to_string().contains(&format!("{dir:?}: it is in use")), "{error}");
+    drop(node);
+    let error = refusal(plain("other").data_dir(&dir));
+    assert!(matches!(error.folder_error(), Some(FolderError::Restore(RestoreError::OtherName { .. }))));
+    let error = refusal(scratch.builder("owner").cluster("other"));
+    assert!(matches!(error.folder_error(), Some(FolderError::Restore(RestoreError::OtherCluster))));
+    for no_folder in [dir.join(FILES[0]), PathBuf::new()] {
+        assert!(matches!(refusal(plain("owner").data_dir(no_folder)).folder_error(), Some(FolderError::Io(_))));
+    }
+    FILES.iter().for_each(|file| fs::write(dir.join(file), "junk").expect("it is writable"));
+    assert!(matches!(refusal(scratch.builder("owner")).folder_error(), Some(FolderError::Damaged)));
+}
+
+#[test]
+fn either_file_has_the_state_of_an_orderly_stop() {
+    let scratch = Scratch::new("damaged");
+    for file in FILES {
+        write(&start(&scratch.builder("damaged")), "k", file);
+        fs::write(scratch.0.join("damaged").join(file), "junk").expect("it is writable");
+        let node = start(&scratch.builder("damaged"));
+        assert_eq!(read(&node, "damaged", "k"), Some(file.into()));
+        assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file }));
+        assert_eq!(fs::read(scratch.0.join(format!("damaged/{file}.damaged"))).expect("it is kept"), b"junk");
+    }
+}
+
+#[test]
+fn a_disk_that_fails_from_the_start_stops_nothing() {
+    let scratch = Scratch::new("failing");
+    // Unlike missing permissions, a folder in place of the new file also stops the superuser.
+    let obstacle = scratch.0.join("failing/state.new");
+    fs::create_dir_all(&obstacle).expect("it is writable");
+    let node = start(&scratch.builder("failing"));
+    write(&node, "k", "v");
+    assert_eq!(read(&start(&plain("peer").seed(node.addr())), "failing", "k"), Some(b"v".into()));
+    until("a notice", || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(_), .. })));
+    let storage = node.storage().expect("it has a folder");
+    assert!(storage.is_failing && storage.failures > 0 && storage.last_error.is_some() && storage.stored_at.is_none());
+    assert_eq!(node.wait_stored(1.0, Duration::ZERO).expect("it runs").coverage.held, 0);
+    fs::remove_dir(obstacle).expect("it is empty");
+    until("a notice", || has_notice(&node, |notice| matches!(notice, Notice::StoreRecovered { .. })));
+    assert!(node.storage().is_some_and(|storage| !storage.is_failing && storage.stored > 0));
+}
+
+#[cfg(unix)]
+#[test]
+fn a_folder_that_was_removed_is_made_again() {
+    let scratch = Scratch::new("removed");
+    let node = start(&scratch.builder("removed"));
+    fs::rename(scratch.0.join("removed"), scratch.0.join("moved")).expect("it is writable");
+    write(&node, "k", "v");
+    assert_eq!(node.wait_stored(1.0, PATIENCE).expect("it runs").coverage.held, 1);
+    assert!(FILES.iter().any(|file| scratch.0.join("removed").join(file).exists()));
+    let second = scratch.builder("removed").start().expect_err("the new folder is locked too");
+    assert!(matches!(second.folder_error(), Some(FolderError::InUse)));
+}
+
+#[test]
+fn a_large_store_is_kept_while_it_changes() {
+    const KEYS: u32 = 10_000;
+    let scratch = Scratch::new("large");
+    let limits = Limits { state_keys: KEYS, state_bytes: 8 << 20, ..Limits::for_members(8) };
+    let builder = scratch.builder("large").params(Params::new(&Config::default(), &limits).expect("consistent"));
+    let node = start(&builder);
+    let value = "v".repeat(300);
+    (0..KEYS).for_each(|nth| write(&node, &format!("k{nth}"), &value));
+    std::thread::scope(|scope| {
+        let waiter = scope.spawn(|| node.wait_stored(1.0, PATIENCE).expect("it runs").coverage.held);
+        (0..KEYS)
+            .cycle()
+            .take_while(|_| !waiter.is_finished())
+            .for_each(|nth| write(&node, &format!("k{nth}"), &value));
+        assert_eq!(waiter.join().expect("no panic"), 1);
+    });
+    drop(node);
+    let began = Instant::now();
+    let node = start(&builder);
+    println!("ready after {:?}", began.elapsed());
+    assert_eq!(node.storage().map(|storage| storage.restored_keys), Some(KEYS));
+}

@@ -1,0 +1,9 @@
+//! Tests snapshots and the files that keep them, with bare nodes in virtual time.
+
+mod content;
+mod files;
+mod restarts;
+mod sample;
+mod support;
+mod surveys;
+mod writing;

@@ -1,0 +1,86 @@
+//! Tests surveys that count only the members that have a write on disk.
+
+use bruit::sim::{Build, Spec, World};
+use bruit::{Inability, NodeId, Params, Span};
+
+use super::support::{Net, Setup, attribute, durable};
+
+fn survey(net: &mut Net, value: &str) {
+    let (write, now) = (net.write(0, durable("k", value)), net.now);
+    net.node(0).survey_stored(now, write).expect("it is a member");
+}
+
+/// Returns the parameters with which the simulator plays a member of an older version.
+fn older_params() -> Params {
+    let (mut world, spec) = (World::new(1), Spec::new("older", Setup::of(0).params));
+    let host = world.start_build(&spec, Build::default().with_protocol(3), &[]).expect("a good spec");
+    world.node(host).expect("it runs").params().clone()
+}
+
+fn held_of(net: &mut Net) -> (u32, u32) {
+    let node = net.node(0);
+    let coverage = node.coverage().expect("there is a survey");
+    let listed = node.surveyed().filter(|(_, answer)| answer.is_some_and(|answer| answer.complete >= coverage.version));
+    assert_eq!(listed.count(), coverage.held as usize);
+    (coverage.held, coverage.of)
+}
+
+#[test]
+fn a_confirmed_write_survives_a_power_cut() {
+    let mut net = Net::cluster(3);
+    for round in 0..10 {
+        let value = round.to_string();
+        survey(&mut net, &value);
+        assert_eq!(held_of(&mut net), (0, 3), "nothing is stored yet");
+        net.run_until("stored", Span::millis(250), |net| held_of(net) == (3, 3));
+        for host in 0..3 {
+            net.crash(host);
+            net.start(host);
+            let now = net.now;
+            assert_eq!(attribute(net.node(host), now, "n0", "k"), Some(value.clone()));
+        }
+        net.run_until("united", Span::secs(8), |net| net.are_united(&[0, 1, 2]));
+    }
+}
+
+#[test]
+fn a_busy_member_confirms() {
+    let mut net = Net::cluster(2);
+    survey(&mut net, "v");
+    net.run_until("stored", Span::millis(250), |net| {
+        net.write(1, durable("busy", "v"));
+        held_of(net) == (2, 2)
+    });
+}
+
+#[test]
+fn members_that_cannot_store_never_count() {
+    let mut net = Net::new((0..4).map(Setup::of));
+    net.hosts[1].files = None;
+    net.hosts[2].setup.params = older_params();
+    let mut net = net.started();
+    net.disk(3).calls_left = Some(0);
+    survey(&mut net, "v");
+    net.run_for(Span::secs(2));
+    let mut unable: Vec<_> = net.node(0).unable_to_store().collect();
+    unable.sort_by_key(|(_, inability)| *inability as u8);
+    let expected = [("n1", Inability::NoFolder), ("n2", Inability::OlderVersion), ("n3", Inability::DiskFails)];
+    assert_eq!(unable, expected.map(|(name, inability)| (NodeId::from_name(name), inability)));
+    assert_eq!(held_of(&mut net), (1, 4));
+    net.disk(3).calls_left = None;
+    net.run_until("the disk works again", Span::secs(2), |net| held_of(net) == (2, 4));
+    assert_eq!(net.node(0).unable_to_store().count(), 2);
+}
+
+#[test]
+fn a_restored_node_that_is_alone_misses_its_members_for_a_while() {
+    let mut net = Net::cluster(3);
+    (0..3).for_each(|host| net.crash(host));
+    net.start(0);
+    net.run_until("ready", Span::secs(5), |net| net.node(0).is_ready());
+    survey(&mut net, "v");
+    net.run_for(Span::secs(100));
+    assert_eq!(held_of(&mut net), (1, 3));
+    net.run_for(Span::secs(20));
+    assert_eq!(held_of(&mut net), (1, 1));
+}
