@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bruit::folder::{FILES, FolderError};
-use bruit::net::{Builder, Handle, Loops, StartError};
+use bruit::net::{Builder, Handle, Loops, Shutdown, StartError};
 use bruit::{Class, Config, Inability, Limits, Notice, Params, Profile, RestoreError, Write};
 
 use super::waiting::{PATIENCE, until};
@@ -66,7 +66,8 @@ fn the_last_snapshot_is_written_however_a_node_is_ended() {
     let scratch = Scratch::new("ends");
     let loops = Loops::new(if cfg!(target_os = "linux") { 2 } else { 1 }).expect("few");
     let builder = scratch.builder("ends").loops(loops);
-    let ends: [fn(Handle); 3] = [drop, |node| node.stop(), |node| drop(node.shutdown(PATIENCE))];
+    let ends: [fn(Handle); 3] =
+        [drop, |node| node.stop(), |node| assert_eq!(node.shutdown(PATIENCE), Shutdown::Left { told: 0 })];
     let mut node = start(&builder);
     for (round, end) in ends.into_iter().enumerate() {
         write(&node, "k", &round.to_string());

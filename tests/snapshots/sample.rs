@@ -14,12 +14,15 @@ use super::support::{Files, Net, START, Setup, addr, attribute, durable, shared,
 /// The time after the beginning of the test at which the folder is opened. It was written within the first minute.
 const OPENED_AFTER: Span = Span::secs(120);
 
+/// The number of counters whose sums are in a checkpoint.
+const FOLDED: usize = 24;
+
 fn long_value() -> String {
     (0..1_000).map(|nth| format!("line {nth}\n")).collect()
 }
 
 fn setup(host: usize) -> Setup {
-    let limits = bruit::Limits { state_value: 16_000, ..bruit::Limits::for_members(8) };
+    let limits = bruit::Limits { state_keys: 128, state_value: 16_000, ..bruit::Limits::for_members(8) };
     Setup { tags: vec![("role", "db")], ..Setup::of(host).with_limits(&limits) }
 }
 
@@ -75,8 +78,29 @@ pub fn small_snapshot(first: &Setup) -> Vec<u8> {
     snapshot(net.node(0), now)
 }
 
+/// Lets instances of the last host add to counters until these are folded. Then changes two of the sums.
+fn write_checkpoint(net: &mut Net) {
+    for _ in 0..4 {
+        for nth in 0..FOLDED {
+            net.write_shared(2, shared(&format!("f{nth}"), MergeRule::Counter, SharedOp::Add(1)));
+        }
+        net.run_for(Span::secs(2));
+        let now = net.now;
+        net.node(2).leave(now).expect("it is a member");
+        net.run_for(Span::secs(1));
+        net.crash(2);
+        net.start(2);
+        net.run_for(Span::secs(2));
+    }
+    net.run_until("a checkpoint", Span::secs(10), |net| net.node(0).folding().checkpoints > 0);
+    net.run_for(Span::secs(2));
+    net.write_shared(1, shared("f0", MergeRule::Counter, SharedOp::Add(10)));
+    net.write_shared(1, shared("f1", MergeRule::Counter, SharedOp::Unset));
+}
+
 fn write_folder(dir: &Path) {
     let mut net = Net::new((0..3).map(setup)).started();
+    write_checkpoint(&mut net);
     write_keys(&mut net);
     net.write_shared(2, shared("long", MergeRule::Latest, SharedOp::Set(long_value().as_bytes())));
     net.run_for(Span::secs(3));
@@ -107,6 +131,9 @@ fn check(dir: &Path, names: &[&'static str]) {
     for (key, rule, text) in expected {
         assert_eq!((node.shared(key.as_bytes()).map(|held| held.0), value(node, key)), (Some(rule), Some(text.into())));
     }
+    let sums: Vec<_> = (0..FOLDED).map(|nth| value(node, &format!("f{nth}"))).collect();
+    assert_eq!(sums[..2], [Some("14".into()), None]);
+    assert!(sums[2..].iter().all(|sum| sum.as_deref() == Some("4")) && node.folding().checkpoints == 1, "{sums:?}");
     assert_eq!([value(node, "unset"), value(node, "expired")], [None, None]);
     assert_eq!(["rack", "load", "removed"].map(|key| attribute(node, now, "n1", key)), [Some("7".into()), None, None]);
     assert_eq!(node.me().tags().collect::<Vec<_>>(), [("role", "db"), ("state", "draining")]);

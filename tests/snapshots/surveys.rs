@@ -1,9 +1,9 @@
 //! Tests surveys that count only the members that have a write on disk.
 
 use bruit::sim::{Build, Spec, World};
-use bruit::{Inability, NodeId, Params, Span};
+use bruit::{Class, Inability, MergeRule, Node, NodeId, Params, SharedOp, Span, Write};
 
-use super::support::{Net, Setup, attribute, durable};
+use super::support::{Net, Setup, attribute, durable, shared, value};
 
 fn survey(net: &mut Net, value: &str) {
     let (write, now) = (net.write(0, durable("k", value)), net.now);
@@ -40,6 +40,28 @@ fn a_confirmed_write_survives_a_power_cut() {
             assert_eq!(attribute(net.node(host), now, "n0", "k"), Some(value.clone()));
         }
         net.run_until("united", Span::secs(8), |net| net.are_united(&[0, 1, 2]));
+    }
+}
+
+#[test]
+fn a_survey_covers_the_earlier_writes_in_other_logs() {
+    for asks_for_disk in [false, true] {
+        let mut net = Net::cluster(2);
+        for nth in 0..2_000 {
+            net.write_shared(0, shared(&format!("c{nth}"), MergeRule::Counter, SharedOp::Add(1)));
+        }
+        let (last, now) = (net.write(0, Write { class: Class::Urgent, ..durable("k", "v") }), net.now);
+        let survey = if asks_for_disk { Node::survey_stored } else { Node::survey };
+        survey(net.node(0), now, last).expect("it is a member");
+        net.run_until("the last write", Span::millis(5), |net| attribute(net.node(1), now, "n0", "k").is_some());
+        let counters = |net: &mut Net| (0..2_000).filter_map(|nth| value(net.node(1), &format!("c{nth}"))).count();
+        assert!(counters(&mut net) < 2_000);
+        net.run_until("confirmed", Span::secs(10), |net| held_of(net) == (2, 2));
+        if asks_for_disk {
+            net.crash(1);
+            net.start(1);
+        }
+        assert_eq!(counters(&mut net), 2_000);
     }
 }
 

@@ -34,7 +34,7 @@ fn a_snapshot_equals_the_store_at_its_end() {
         let (mut node, mut now) = (setup.founder(), START);
         (0..3_000).for_each(|_| change(&mut node, now, &mut rng));
         let (mut buf, changes) = (vec![0; 1 + rng.below(3_000) as usize], rng.below(60));
-        let mut bytes = Vec::new();
+        let (mut bytes, mut late) = (Vec::new(), 0);
         let last = (0..1_000_000).find(|_| {
             let part = node.poll_snapshot(now, WALL_MS + now.since(START).as_millis(), &mut buf).expect("it is due");
             if part.is_first {
@@ -42,7 +42,7 @@ fn a_snapshot_equals_the_store_at_its_end() {
                 bytes.clear();
             }
             bytes.extend_from_slice(&buf[..part.len]);
-            behind += u32::from(part.is_behind);
+            late += if part.is_behind { part.len } else { 0 };
             if !part.is_last && !part.is_behind {
                 now = now + Span::millis(1);
                 (0..changes).for_each(|_| change(&mut node, now, &mut rng));
@@ -54,14 +54,13 @@ fn a_snapshot_equals_the_store_at_its_end() {
             part.is_last
         });
         assert!(last.is_some(), "seed {seed}: the snapshot never ends");
+        behind += u32::from(late > 6_000);
         let restored = setup.restored(&bytes, now.since(START));
         for (nth, (kept, held)) in content(&restored, START).into_iter().zip(content(&node, now)).enumerate() {
-            let key = format!("k{nth}");
-            let both = [&restored, &node].map(|node| node.shared_contributions(key.as_bytes()).collect::<Vec<_>>());
-            assert_eq!(kept, held, "seed {seed}, {key}: {both:?}");
+            assert_eq!(kept, held, "seed {seed}, key {nth}");
         }
     }
-    assert!(behind > 0 && restarts > 0, "{behind} parts were behind, and {restarts} snapshots began again");
+    assert!(behind > 0 && restarts > 0, "{behind} snapshots were outrun, and {restarts} began again");
 }
 
 #[test]

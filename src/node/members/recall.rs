@@ -92,9 +92,9 @@ impl Recall {
         self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
     }
 
-    /// Returns the number of members that were up according to the snapshot, and that this node has not met yet.
+    /// Returns the number of members that are expected back, and that this node has not met yet.
     fn missed(&self) -> u32 {
-        self.missing.iter().filter(|known| known.presence == Presence::Up).count() as u32
+        self.missing.iter().filter(|known| known.presence.is_awaited()).count() as u32
     }
 }
 
@@ -217,7 +217,7 @@ impl Members {
         self.recall.may_found.then_some(wait)
     }
 
-    /// Whether this node was restored, and has met all members that were up according to its snapshot.
+    /// Whether this node was restored, and has met all members that it expects back.
     pub(in crate::node) fn has_met_all_recalled(&self) -> bool {
         self.recall.is_restored && self.recall.missed() == 0
     }

@@ -31,8 +31,8 @@ pub struct SnapshotPart {
     pub is_first: bool,
     /// Whether the snapshot ends with this part. Store it, then call [`Node::snapshot_stored`].
     pub is_last: bool,
-    /// Whether the keys change faster than the parts are taken. Take all remaining parts before the next input, or
-    /// the snapshot may never end.
+    /// Whether all remaining parts should be taken before the next input. Either the keys change faster than the parts
+    /// are taken, so that the snapshot might never end, or it has ended and only its last bytes are left.
     pub is_behind: bool,
 }
 
@@ -81,8 +81,8 @@ impl Node {
     /// Writes the next part of a snapshot into `buf`, which may have any length but 0. Returns `None` if no snapshot is
     /// [due](Node::snapshot_due). `wall_ms` is the wall clock in milliseconds since 1970.
     ///
-    /// The node may get inputs between two parts. The finished snapshot has the keys as they were at its last part.
-    /// After that part, call [`Node::snapshot_stored`] or [`Node::snapshot_failed`].
+    /// The node may get inputs between two parts, unless one [is behind](SnapshotPart::is_behind). The finished snapshot
+    /// has the keys as they were at its last part. After that part, call [`Node::snapshot_stored`] or [`Node::snapshot_failed`].
     #[must_use]
     pub fn poll_snapshot(&mut self, now: Instant, wall_ms: u64, buf: &mut [u8]) -> Option<SnapshotPart> {
         self.cx.now = now;
@@ -115,7 +115,8 @@ impl Node {
         let store = &self.states.store;
         let members = self.members.known_count();
         let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members);
-        let is_behind = !is_last && writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
+        let is_outrun = writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
+        let is_behind = !is_last && (is_outrun || writing.step == Step::Ended);
         snapshots.stage = if is_last { Stage::Storing(writing) } else { Stage::Writing(writing) };
         self.snapshots = Some(snapshots);
         Some(SnapshotPart { len, is_first: writing.len == len as u64, is_last, is_behind })
