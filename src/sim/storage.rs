@@ -33,6 +33,8 @@ pub enum FolderEvent {
     SnapshotBegun,
     /// The node has been told that its snapshot is stored.
     SnapshotStored,
+    /// The node has been told that its snapshot could not be written.
+    SnapshotFailed,
     /// A power cut has torn a file that was not synced.
     FileTorn,
     /// A power cut has undone the creation, renaming or removal of a file.
@@ -55,6 +57,7 @@ impl FolderEvent {
             Self::Opened => "opened",
             Self::SnapshotBegun => "snapshot_begun",
             Self::SnapshotStored => "snapshot_stored",
+            Self::SnapshotFailed => "snapshot_failed",
             Self::FileTorn => "file_torn",
             Self::ChangeDropped => "change_dropped",
             Self::Damaged => "damaged",
@@ -204,7 +207,10 @@ impl World<dyn AnyObserver + '_> {
         };
         let parts = core::mem::take(&mut open.parts);
         match parts.iter().try_for_each(|(part, bytes)| open.folder.write(*part, bytes)) {
-            Err(error) => self.observe_call(id, || node.snapshot_failed(local, error.raw_os_error())),
+            Err(error) => {
+                self.observe_call(id, || node.snapshot_failed(local, error.raw_os_error()));
+                self.observer.folder(self.now, id, FolderEvent::SnapshotFailed);
+            }
             Ok(()) if parts.last().is_some_and(|(part, _)| part.is_last) => {
                 self.observe_call(id, || node.snapshot_stored(local));
                 self.observer.folder(self.now, id, FolderEvent::SnapshotStored);

@@ -89,14 +89,27 @@ impl States {
             return None;
         }
         let eras = store.logs().map(|log| store.log(log).id());
-        let (mut low, mut high) = (0, eras.clone().map(|id| id.era()).max().unwrap_or(0));
+        let last = eras.clone().map(|id| id.era()).max().unwrap_or(0);
+        let (mut low, mut high) = (0, last);
         while low < high && !has_refused {
             let middle = low + (high - low) / 2;
             (low, high) = if gain_up_to(middle) >= total.div_ceil(2) { (low, middle) } else { (middle + 1, high) };
         }
         // The new checkpoint must win against all that this node knows, also against one that never became complete.
         let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
-        Some(high.max(checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?))
+        let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
+        // Unsets that name writes of later eras keep their logs. Without these, the fold might free nothing.
+        let era = high.max(lowest);
+        Some(if self.gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
+    }
+
+    /// Returns the number of entries that a fold up to an era frees, by the gains that were counted last.
+    fn gain_of_fold(&mut self, era: u32) -> u32 {
+        let kept = self.totals_to_keep(era);
+        let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
+        let gain = folded.map(|log| self.folds.gains[log as usize]).sum();
+        self.log_marks = kept;
+        gain
     }
 
     /// Counts for each log the entries that a fold would free. The accounts of a writer that is up are left out, since

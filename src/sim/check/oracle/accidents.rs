@@ -22,6 +22,8 @@ pub(super) struct Accidents {
     retention: Option<Span>,
     /// The hosts whose folders hold a snapshot. Their processes continue a cluster, even if they start alone.
     restored: BTreeSet<HostId>,
+    /// The hosts whose last snapshot has failed. Their folders are like old backups.
+    outdated: BTreeSet<HostId>,
     has_cluster: bool,
     has_happened: bool,
     was_short_of_room: bool,
@@ -59,12 +61,15 @@ impl Accidents {
         match event {
             // The process continues its predecessor, which has been away since its end.
             FolderEvent::Opened => {
+                self.has_happened |= self.outdated.contains(&host);
                 self.apart_since = self.apart_since.into_iter().chain(self.away_since.get(&host).copied()).min();
                 self.compare_members(at);
             }
             FolderEvent::Damaged | FolderEvent::Restored | FolderEvent::Cloned(_) => self.has_happened = true,
+            FolderEvent::SnapshotFailed => _ = self.outdated.insert(host),
             FolderEvent::SnapshotStored => {
-                self.restored.extend(self.up_at.get(&host).filter(|up| **up > 0).map(|_| host))
+                self.outdated.remove(&host);
+                self.restored.extend(self.up_at.get(&host).filter(|up| **up > 0).map(|_| host));
             }
             FolderEvent::SnapshotBegun | FolderEvent::BackedUp | FolderEvent::FileTorn | FolderEvent::ChangeDropped => {
             }
