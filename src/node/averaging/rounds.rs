@@ -211,6 +211,9 @@ impl Averaging {
     /// Writes which numbers are averaged, with this node's share of each, for a member that may not take part yet.
     pub(in crate::node) fn write_averages_notice(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         let averages = &self.averages;
+        if averages.numbers(false).next().is_none() {
+            return;
+        }
         let mut wrote = writer.push(Kind::Averages, &RawAverages::notice());
         for (at, id) in averages.numbers(false) {
             let report = FlowReport { flow: Flow::default(), share: averages.share(at) };
@@ -333,6 +336,10 @@ impl Averaging {
         let averages = &self.averages;
         let (slot, boot) = members.resolve(outgoing.receiver);
         let Some(link) = slot.zip(boot).and_then(|(slot, boot)| averages.link_to(slot, boot)) else { return };
+        // The last number may have ended while the message waited. A section without one would be malformed.
+        if averages.numbers(answer).next().is_none() {
+            return;
+        }
         let picked = averages.link(link).is_some_and(|link| link.picked);
         let mut wrote = writer.push(Kind::Averages, &RawAverages::new(answer, picked));
         for (at, id) in averages.numbers(answer) {
