@@ -17,7 +17,7 @@ use crate::node::state::States;
 use crate::node::timers::Timer;
 use crate::state::{Born, CopiedLog, Log, Stamp, Store};
 use crate::time::{Instant, Span};
-use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage};
+use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage, TTL_LEN};
 use zerocopy::FromBytes;
 
 /// A page takes no further entry once it has this many bytes.
@@ -195,8 +195,9 @@ impl States {
         members: &Members,
         page: &StatePage<'_>,
     ) -> Result<(), PageFault> {
-        let len_max = Store::entry_len_max(&cx.params.limits);
-        if page.drafts().any(|draft| draft.key.len() + draft.value.len() > len_max) {
+        // An entry without a time to live may use that room too.
+        let len_max = TTL_LEN + Store::entry_len_max(&cx.params.limits);
+        if page.drafts().any(|draft| draft.text_len() > len_max) {
             return Err(PageFault::TooLong);
         }
         let before = (cx.counters.state_corrupt, cx.counters.state_refused);
