@@ -452,6 +452,8 @@ impl States {
             return EntryResult::NoRoom;
         }
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
+        // If this process has the log open, it is not the only writer, and its next version may be taken.
+        self.writers.finish(id);
         cx.counters.state_new += 1;
         // Measure how long the change took to arrive. Leave out entries that were written before this node joined, and
         // its own ones that it gets back.

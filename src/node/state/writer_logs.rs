@@ -153,8 +153,19 @@ impl States {
     /// Returns the id that the next new log of this process will have.
     pub(super) fn new_log(&self, cx: &Context, kind: LogKind) -> LogId {
         let WriterLogs { opened, clock_era, ended_era, .. } = self.writers;
-        let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), opened].map(u64::to_le_bytes);
-        LogId::of_writer(kind, clock_era.max(ended_era.saturating_add(1)), shared_hash(process.as_flattened()).as_u64())
+        let with_number = |number: u64| {
+            let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), number].map(u64::to_le_bytes);
+            let era = clock_era.max(ended_era.saturating_add(1));
+            LogId::of_writer(kind, era, shared_hash(process.as_flattened()).as_u64())
+        };
+        // A former process with the same boot id may have used an id. There are more candidates than logs.
+        let mut ids = (opened..=opened + u64::from(self.store.log_count())).map(with_number);
+        ids.find(|id| self.is_unused(*id)).unwrap_or(with_number(opened))
+    }
+
+    /// Whether no held log has the owner id of this one. Such logs would replace each other's headers and seals.
+    pub(super) fn is_unused(&self, id: LogId) -> bool {
+        self.store.logs_in(id.owner, id.owner).next().is_none()
     }
 
     /// Makes a log that was just written the one for the next writes of its kind.

@@ -28,6 +28,10 @@ const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: fals
 impl States {
     /// Writes the checkpoint, and installs it. If there is no room for it, leaves everything as it was.
     pub(super) fn make_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
+        if !self.is_unused(id) {
+            // Another process has written under this id, so the next proposal takes another one.
+            return self.note_other_change(cx, members);
+        }
         let kept = self.totals_to_keep(id.era());
         let log = self.log_of(cx, members, id.owner, id.life);
         let written = log.ok_or(Self::no_log_refusal(cx)).and_then(|log| {
@@ -71,7 +75,7 @@ impl States {
         }
         // Each round keeps another log, or is the last.
         loop {
-            let has_target = |held: Held<'_>| {
+            let has_target = |held: Held<'_>, kept: &Marks| {
                 held.named_stamps().any(|target| match target.log().kind() {
                     LogKind::Checkpoint => false,
                     LogKind::Totals => {
@@ -81,16 +85,19 @@ impl States {
                     LogKind::Named | LogKind::Values => self.is_unseen(&target) || self.holds_write(held.key, &target),
                 })
             };
-            let must_stay = |log: &u32| {
-                let id = store.log(*log).id();
-                let mut held = store.entries_after(*log, 0).filter_map(|slot| self.held_at(slot));
-                id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(*log) && held.any(has_target)
-            };
-            let found: ArrayVec<u32, 256> = store.logs().filter(must_stay).take(256).collect();
-            if found.is_empty() {
+            let mut is_last = true;
+            for log in store.logs() {
+                let id = store.log(log).id();
+                let mut held = store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
+                let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
+                if may_go && held.any(|held| has_target(held, &kept)) {
+                    kept.insert(log);
+                    is_last = false;
+                }
+            }
+            if is_last {
                 return kept;
             }
-            found.into_iter().for_each(|log| kept.insert(log));
         }
     }
 
