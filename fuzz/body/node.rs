@@ -4,6 +4,7 @@
 //! The bytes of the fuzzer are a script. They decide which datagrams reach the node, how time passes, what the operator
 //! does, and whether peers answer the datagrams of the node. [`Stage::check`] checks the invariants after each step.
 
+pub mod folds;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,7 @@ pub fn run(input: &[u8], sealed: bool) -> (Counters, SealDrops) {
     let _ended = script(&mut stage, &mut u);
     if !sealed {
         let _ended = voters::script(&mut Unstructured::new(input));
+        folds::run(input);
     }
     (stage.node.counters().clone(), stage.node.seal_drops())
 }

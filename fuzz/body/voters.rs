@@ -54,7 +54,8 @@ pub fn script(u: &mut Unstructured<'_>) -> Result<()> {
     Ok(())
 }
 
-fn profile(u: &mut Unstructured<'_>, actor: Actor) -> Result<wire::Profile<'static>> {
+/// Returns the profile of an actor in some generation. Some have left, and some speak an older protocol version.
+pub fn profile(u: &mut Unstructured<'_>, actor: Actor) -> Result<wire::Profile<'static>> {
     let state = if u.ratio(1, 8)? { State::Left } else { State::Alive };
     let incarnation = Incarnation::new(u.int_in_range(1..=3)?, 0);
     let claim = Claim { subject: actor.id(), incarnation, state, accuser: 0, boot: actor.boot.short() };

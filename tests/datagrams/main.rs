@@ -11,6 +11,7 @@ mod decode;
 mod drops;
 #[path = "../common/envelope.rs"]
 mod envelope;
+mod fold_scripts;
 mod fuzz_corpus;
 #[path = "../common/generate.rs"]
 mod generate;
