@@ -51,13 +51,24 @@ const EVENTS: [&str; 19] = [
     "resync",
 ];
 
+/// What the folding of shared keys and their surveys must show.
+const FOLDS: [&str; 7] = [
+    "sent fold_request",
+    "sent fold_vote",
+    "sent fold_notes",
+    "sent survey_of_logs",
+    "sent logs_surveyed",
+    "notice fold_waits",
+    "notice write_dropped",
+];
+
 /// The only counter that may stay at zero: it counts repaired memory errors, which no input can cause.
 const BEYOND_INPUTS: &str = "counter state_sums_mended";
 
 #[test]
 fn inputs_allocate_nothing() {
     let clusters = SEEDS.map(|seed| std::thread::spawn(move || play(seed, INPUTS / SEEDS.len() as u64)));
-    let mut seen = BTreeMap::<String, u64>::new();
+    let mut seen = play_folds(SEEDS[0]);
     for cluster in clusters {
         for (what, times) in cluster.join().expect("no node allocates") {
             *seen.entry(what).or_default() += times;
@@ -73,6 +84,7 @@ fn inputs_allocate_nothing() {
     }
     println!("{report}");
     never.extend(EVENTS.map(|e| format!("event {e}")).into_iter().filter(|e| !seen.contains_key(e)));
+    never.extend(FOLDS.map(String::from).into_iter().filter(|what| !seen.contains_key(what)));
     assert!(never.is_empty(), "the seeds {SEEDS:?} never exercised {never:?}\n{report}");
 }
 
@@ -88,6 +100,33 @@ fn play(seed: u64, inputs: u64) -> BTreeMap<String, u64> {
         }
     }
     (0..HOSTS).for_each(|host| all.kill(host));
+    all.seen
+}
+
+/// Lets writers of shared keys restart until their logs are folded, while one of them is away for too long. There are no
+/// forged datagrams, because nothing is folded while the older members that they announce are up.
+fn play_folds(seed: u64) -> BTreeMap<String, u64> {
+    let (mut all, away) = (Hosts::new(seed), HOSTS - 2);
+    for round in 0..8 {
+        all.run_for(Span::secs(5));
+        if round % 2 == 1 {
+            all.idle(away, Span::secs(25));
+            write_shared(&mut all, away);
+            all.pause(away, Span::secs(25));
+        }
+        for _ in 0..4 {
+            let host = all.dice.below(away as u32) as usize;
+            write_shared(&mut all, host);
+            all.survey_last_write(host);
+            all.run_for(Span::secs(1));
+            all.kill(host);
+            all.start(host, &[all.parties[(host + 1) % away].addr]);
+            all.run_for(Span::secs(1));
+        }
+        all.run_for(Span::secs(20));
+    }
+    (0..HOSTS).for_each(|host| all.kill(host));
+    assert!(all.seen["checkpoints"] > 0, "{:#?}", all.seen);
     all.seen
 }
 

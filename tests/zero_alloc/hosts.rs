@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use bruit::wire::Kind;
+use bruit::extensions::ExtensionKind;
+use bruit::wire::{Datagram, Kind, OVERHEAD, OVERHEAD_INTRO, Sections};
 use bruit::{
     BootId, Config, DropReason, Event, Identity, Incarnation, Input, Instant, Limits, Mode, Name, Node, NodeId, Order,
     Params, Phase, Profile, Refusal, Rng, Span, Voters,
@@ -240,6 +241,7 @@ impl Hosts {
             let Some(transmit) = transmit else { break };
             let counter = buf[24..].first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes));
             self.parties[host].counter = counter;
+            self.note_extensions(&buf[..transmit.len]);
             if transmit.len > NARROW && self.is_narrow(transmit.to) {
                 self.drop_too_long(host, transmit.to);
                 continue;
@@ -253,6 +255,23 @@ impl Hosts {
         if self.dice.below(200) < 199 {
             self.read(host);
         }
+    }
+
+    /// Counts the sections of kinds above 30 in a datagram.
+    fn note_extensions(&mut self, bytes: &[u8]) {
+        const CHECK: usize = 8;
+        let has_intro = Datagram::parse(bytes).expect("a header of a node").header.intro.is_some();
+        let sections = &bytes[if has_intro { OVERHEAD_INTRO } else { OVERHEAD } - CHECK..bytes.len() - CHECK];
+        for section in Sections::check(sections).unwrap_or_else(|why| panic!("{why:?}: {sections:02x?}")).extensions() {
+            self.saw(format!("sent {}", ExtensionKind::from_code(section.code).expect("a known kind").name()));
+        }
+    }
+
+    /// Lets a node ask all members whether they hold its writes.
+    pub fn survey_last_write(&mut self, host: usize) {
+        let Some((owner, life, version)) = self.hosts[host].node.as_ref().map(Node::last_write) else { return };
+        let _may_be_refused = self.give(host, Input::Survey { owner, life, version });
+        self.drain(host);
     }
 
     /// Drops a datagram that is too long for the path to its receiver. In half of the cases, the sender learns the
@@ -289,16 +308,31 @@ impl Hosts {
                 let (tally, _read) = counted(|| (node.rumor(rumor).is_some(), node.retained(now, rumor.id).is_some()));
                 assert_eq!(tally.allocations, 0, "reading a rumor allocated after input {}", self.inputs);
             }
-            events.push(event.name());
+            events.push(format!("event {}", event.name()));
+        }
+        loop {
+            let (tally, notice) = counted(|| node.poll_notice());
+            assert_eq!(tally.allocations, 0, "a notice allocated after input {}", self.inputs);
+            let Some(notice) = notice else { break };
+            events.push(format!("notice {}", notice.name()));
         }
         let now = self.now;
         let (tally, _changed) = counted(|| {
             let changed = (0..64).take_while(|_| node.poll_changed().is_some()).count();
             let keys = (0..64).filter(|place| node.next_state_from(now, *place).is_some()).count();
-            changed + keys + node.members().count() + node.usage().len() + node.counters().named().count()
+            let shared = node.shared(b"hits").iter().count() + node.shared_elements(b"tags").count();
+            changed + keys + shared + node.members().count() + node.usage().len() + node.counters().named().count()
         });
         assert_eq!(tally.allocations, 0, "reading allocated after input {}", self.inputs);
-        events.into_iter().for_each(|event| self.saw(format!("event {event}")));
+        events.into_iter().for_each(|event| self.saw(event));
+    }
+
+    /// Lets the nodes run for a while.
+    pub fn run_for(&mut self, span: Span) {
+        let end = self.now + span;
+        while self.now < end {
+            self.advance();
+        }
     }
 
     /// Advances the time to the next event: the arrival of a datagram, or a timer of a node.
@@ -361,6 +395,7 @@ impl Hosts {
     fn keep_counts(&mut self, node: &Node) {
         let counters = node.counters();
         let mut add = |what: String, n: u64| *self.seen.entry(what).or_default() += n;
+        add("checkpoints".into(), node.folding().checkpoints);
         counters.named().for_each(|(name, n)| add(format!("counter {name}"), n));
         DropReason::ALL.iter().for_each(|r| add(format!("drop {}", r.name()), counters.dropped(*r)));
         Kind::ALL.iter().for_each(|k| {
