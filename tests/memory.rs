@@ -144,15 +144,16 @@ fn members_alone(members: u32) -> Limits {
 }
 
 #[test]
-fn members_cost_131_bytes_plus_texts() {
-    for members in [1_000, 10_000, 100_000] {
+fn members_cost_132_bytes_plus_texts() {
+    // Up to 1,024 members, each also adds 56 bytes to the list of absent processes.
+    for (members, most) in [(1_000, 132.0 + 56.0), (10_000, 132.0), (100_000, 132.0)] {
         // Compare two tables with the same total room for text: one has half as many slots, but twice the text for each
         // slot. The difference is the cost of the slots.
         // The number of suspicions follows the size in steps, so it is fixed here.
         let limits = |members, text_bytes| Limits { text_bytes, suspects: 512, ..members_alone(members) };
         let place = (bytes(&limits(members, 64)) - bytes(&limits(members / 2, 128))) as f64 / f64::from(members / 2);
         println!("{members} members: {place:.1} bytes for each");
-        assert!(place <= 131.0, "{place:.1} bytes for each of {members} members");
+        assert!(place <= most, "{place:.1} bytes for each of {members} members");
         // One byte in 32 is kept free, so that texts can be moved when they change.
         let text = (bytes(&limits(members, 128)) - bytes(&limits(members, 64))) as f64 / f64::from(members * 64);
         assert!(text < 32.0 / 31.0 + 0.001, "{text:.3} bytes for each byte of text");
@@ -194,18 +195,20 @@ fn keys_and_owners_cost_little_memory() {
     let limits = |state_keys| Limits { state_keys, state_bytes: state_keys * TEXT, ..Limits::default() };
     let key = (bytes(&limits(100_000)) - bytes(&limits(50_000))) as f64 / 50_000.0 - f64::from(TEXT);
     println!("{key:.1} bytes for a key, beside itself and its value of {TEXT} bytes together");
-    // The store has two slots of 64 bytes for each permitted key, and room for the key and its value. Other data, such
-    // as the record of an owner, may take 118 bytes more.
-    let most = f64::from(2 * 64 + TEXT + 118);
+    // The store has three slots of 64 bytes for each permitted key, and room for two more keys with their values. Other
+    // data, such as the records of two logs, may take 260 bytes more.
+    let most = f64::from(3 * 64 + 2 * TEXT + 260);
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };
     let text = (bytes(&limits(1 << 21)) - bytes(&limits(1 << 20))) as f64 / f64::from(1 << 20);
-    // The store allocates twice the permitted bytes. One byte in 32 is kept free, so that entries can be moved.
-    assert!(text < 2.0 * 32.0 / 31.0 + 0.001, "{text:.3} bytes for each byte of key and value");
+    println!("{text:.3} bytes for a byte of key and value");
+    // The store allocates three times the permitted bytes. One byte in 32 is kept free, so that entries can be moved.
+    assert!(text < 3.0 * 32.0 / 31.0 + 0.001, "{text:.3} bytes for each byte of key and value");
     let limits = |state_owners| Limits { state_owners, ..Limits::default() };
     let owner = (bytes(&limits(20_000)) - bytes(&limits(10_000))) as f64 / 10_000.0;
     println!("{owner:.1} bytes for a life of an owner");
-    assert!(owner <= 111.0, "{owner:.1} bytes for each life of an owner");
+    // The store has two logs for each permitted owner.
+    assert!(owner <= 2.0 * 115.0, "{owner:.1} bytes for each life of an owner");
 }
 
 #[test]
