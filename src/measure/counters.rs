@@ -246,7 +246,7 @@ counters! {
     state_conflicts,
     /// Contributions to shared keys that were dropped without a tombstone, because other writes had superseded them.
     state_obsolete,
-    /// Pages that were ignored, because a checkpoint has replaced their log.
+    /// Pages that were ignored, because a checkpoint has replaced their log, or is about to.
     state_void,
     /// Writes to shared keys that were dropped and reported, because a checkpoint was made without them.
     state_writes_dropped,

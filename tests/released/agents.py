@@ -34,6 +34,7 @@ probe_interval = "500ms"
 
 [limits]
 members = 4096
+state_keys = 128
 
 [net]
 spin = "20us"
@@ -106,7 +107,7 @@ class Agent:
         self.http = f"127.0.0.1:{free_port(socket.SOCK_STREAM)}" if "agent --http" in USAGE[program] else None
         command = [program, "agent", "--name", name, "--bind", self.address, "--control", self.control, *args]
         command += ["--config", f"{folder}/bruit.toml"] + (["--http", self.http] if self.http else [])
-        stack.enter_context(process(*command))
+        self.child = stack.enter_context(process(*command))
         until(f"the socket of {name}", lambda: os.path.exists(self.control))
 
     def ask(self, *args, client=None):
@@ -151,6 +152,57 @@ def exchange(agents):
                 assert f"for {reader.name}".encode() in listener.stdout.read(), (writer.name, reader.name)
 
 
+def write_all_rules(agent, nth):
+    """Writes a key of each rule. `expected` returns what the writes 1 to `nth` give."""
+    rules = [["sum", "--add", str(nth)], ["names", "--insert", f"e{nth}"], ["text", f"t{nth}"]]
+    rules += [[rule, str(nth), "--rule", rule] for rule in ("latest", "max", "min")]
+    for args in rules + [["names", "--remove", f"e{nth - 1}"]] * (nth % 2 == 0):
+        agent.ask("set", *args, "--wait", "100%", "--timeout", f"{PATIENCE}s")
+
+
+def expected(nth):
+    names = sorted(f"e{n}" for n in range(1, nth + 1) if n % 2 == 0 or n == nth)
+    return {"sum": nth * (nth + 1) // 2, "names": names, "text": f"t{nth}", "latest": str(nth), "max": str(nth), "min": "1"}
+
+
+def values(agent):
+    found = {key: json.loads(agent.ask("get", key, "--json")) for key in expected(1)}
+    return {key: answer.get("number", answer.get("elements", answer.get("value"))) for key, answer in found.items()}
+
+
+def upgrade(stack, folder, released, label):
+    """Replaces three released agents one by one, lets the present ones fold, and goes back. No value changes."""
+    agents = start_cluster(stack, folder, [released] * 3, label)
+    writes = 0
+
+    def write_and_check(writer):
+        nonlocal writes
+        writes += 1
+        write_all_rules(writer, writes)
+        for agent in agents:
+            until(f"{expected(writes)} at {agent.name}", lambda: values(agent) == expected(writes))
+
+    def replace(nth, program):
+        agents[nth].ask("leave")
+        agents[nth].child.wait(PATIENCE)
+        agents[nth] = Agent(stack, folder, program, f"{label}{nth}", "--join", agents[nth - 1].address)
+        for agent in agents:
+            agent.ask("wait", "--members", "3", "--timeout", f"{PATIENCE}s")
+        write_and_check(agents[nth])
+
+    for agent in agents:
+        write_and_check(agent)
+    for nth in range(3):
+        replace(nth, PRESENT)
+    # Each restart leaves entries. A checkpoint has been installed when the sum has fewer contributions than writes.
+    while len(json.loads(agents[0].ask("get", "sum", "--json"))["contributions"]) > writes // 2:
+        assert writes < 60, "the agents never fold"
+        replace(2, PRESENT)
+        time.sleep(0.5)
+    for nth in range(3):
+        replace(nth, released)
+
+
 def compare(released, present):
     """The present agent answers the released client, and its answers have all that the released agent's have."""
     for question in QUESTIONS:
@@ -185,6 +237,9 @@ with tempfile.TemporaryDirectory() as folder:
             present = agents.pop(programs.index(PRESENT))
             for agent in agents:
                 compare(agent, present)
+    for nth, program in enumerate(RELEASED):
+        with contextlib.ExitStack() as stack:
+            upgrade(stack, folder, program, f"upgrade{nth}-")
     for nth, program in enumerate(program for program in RELEASED if "keygen" in USAGE[program]):
         with contextlib.ExitStack() as stack:
             run(program, "keygen", f"{folder}/{nth}.key")

@@ -121,6 +121,12 @@ impl States {
             self.handle_omitted_entries(cx, members, page);
             return;
         }
+        // A late datagram of a process that has ended must not add to logs whose fold this node may have confirmed.
+        let id = LogId { owner: head.owner, life: head.life };
+        if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
+            cx.counters.state_void += 1;
+            return;
+        }
         let held = self.store.find_log(head.owner, head.life);
         // A snapshot has only what this node has accepted before, perhaps in other pages.
         if !self.is_restoring() && !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
