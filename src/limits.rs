@@ -94,7 +94,7 @@ pub struct Limits {
     /// subscription is refused.
     pub topics: u32,
     /// The number of logs that this node holds: one for each generation of a member that has written keys of its own, and
-    /// one or two for each process that has written shared keys. Default: 1,280, which is a quarter more than the number
+    /// up to three for each process that has written shared keys. Default: 1,280, which is a quarter more than the number
     /// of members, but at most 8,192. Beyond this limit, a new log replaces one without keys, and the members
     /// [fold](crate::Node::folding) the logs of former writers once there are this many of them.
     ///
@@ -104,8 +104,8 @@ pub struct Limits {
     /// The maximum number of keys of all owners together, including tombstones (the marks of removed keys). Default:
     /// 4,096. Beyond this limit, this node refuses to write a new key. Before that, older tombstones are forgotten.
     ///
-    /// A shared key counts once, but has an entry for each process that has written it, and each such process has one or
-    /// two more. A node writes further contributions until it holds 11/8 of this limit in entries. It stores the entries of
+    /// A shared key counts once, but has an entry for each process that has written it, and each such process has up to
+    /// three more. A node writes further contributions until it holds 11/8 of this limit in entries. It stores the entries of
     /// others until it holds three times the limit, because no member knows what others write at the same moment. Further
     /// ones are refused and counted, and are missing at this node.
     pub state_keys: u32,

@@ -41,7 +41,7 @@ pub(crate) use log::Log;
 pub use shared::Stamp;
 pub(crate) use shared::{
     AccountCopy, Checkpoint, Contribution, ContributionHead, ContributionWriter, Dot, ElementsWriter, Fate, Line,
-    LogId, LogKind, Removals, SEAL_KEY, Seal, elements_of, greater, manifest_key,
+    LogId, LogKind, Removals, SEAL_KEY, Seal, Target, elements_of, greater, manifest_key,
 };
 pub use state_ref::StateRef;
 #[cfg(feature = "sim")]

@@ -162,12 +162,12 @@ def write_all_rules(agent, nth):
 
 def expected(nth):
     names = sorted(f"e{n}" for n in range(1, nth + 1) if n % 2 == 0 or n == nth)
-    return {"sum": nth * (nth + 1) // 2, "names": names, "text": f"t{nth}", "latest": str(nth), "max": str(nth), "min": "1"}
+    return {"sum": str(nth * (nth + 1) // 2), "names": names, "text": f"t{nth}", "latest": str(nth), "max": str(nth), "min": "1"}
 
 
 def values(agent):
     found = {key: json.loads(agent.ask("get", key, "--json")) for key in expected(1)}
-    return {key: answer.get("number", answer.get("elements", answer.get("value"))) for key, answer in found.items()}
+    return {key: answer.get("value") or [one["value"] for one in answer["elements"]] for key, answer in found.items()}
 
 
 def upgrade(stack, folder, released, label):
@@ -194,8 +194,8 @@ def upgrade(stack, folder, released, label):
         write_and_check(agent)
     for nth in range(3):
         replace(nth, PRESENT)
-    # Each restart leaves entries. A checkpoint has been installed when the sum has fewer contributions than writes.
-    while len(json.loads(agents[0].ask("get", "sum", "--json"))["contributions"]) > writes // 2:
+    # Each restart leaves entries, until the agents fold them and the sum has fewer writers.
+    while len(json.loads(agents[0].ask("get", "sum", "--json"))["writers"]) > writes // 2 or writes < 10:
         assert writes < 60, "the agents never fold"
         replace(2, PRESENT)
         time.sleep(0.5)

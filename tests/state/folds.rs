@@ -310,9 +310,9 @@ fn large_sets_and_large_unsets_continue_in_further_logs() {
     all_see(&world, &hosts, "set", "{element-0}");
 }
 
-/// Each member receives the writer's last addition, which replaces the earlier ones, but not the write before it.
+/// The others receive the writer's last addition, which would replace the earlier ones, but not the write before it.
 #[test]
-fn an_account_behind_a_gap_outlives_its_writer() {
+fn an_account_stays_if_its_successor_is_stranded() {
     let (mut world, hosts) = cluster(14, 3);
     let (writer, others) = (hosts[2], &hosts[..2]);
     add(&mut world, writer, "n", 5);
@@ -323,12 +323,44 @@ fn an_account_behind_a_gap_outlives_its_writer() {
     world.network.heal();
     others.iter().for_each(|other| world.network.cut(*other, writer));
     add(&mut world, writer, "n", 2);
-    world
-        .run_until(Span::secs(5), |world| others.iter().all(|host| seen(world, *host, "n") == "7"))
-        .expect("it arrives");
+    let has_gap =
+        |world: &Cluster| others.iter().all(|host| world.node(*host).expect("it runs").counters().state_gaps > 0);
+    world.run_until(Span::secs(5), has_gap).expect("it arrives");
+    all_see(&world, others, "n", "5");
     world.crash(writer, Death::Refusing);
     world.run_for(Span::secs(60));
     all_see(&world, others, "lost", "unknown");
-    all_see(&world, others, "n", "7");
+    all_see(&world, others, "n", "5");
     assert!(converged(&world, others));
+}
+
+#[test]
+fn an_unset_removes_what_it_has_seen_and_nothing_else() {
+    let (mut world, hosts) = cluster(15, 4);
+    let write = |world: &mut Cluster, amount: i64, element: &str| {
+        add(world, hosts[3], "n", amount);
+        world.write_shared(hosts[3], op("set", SharedOp::Insert(element.as_bytes()))).expect("taken");
+        world.run_for(Span::secs(3));
+    };
+    let unset = |world: &mut Cluster, host| {
+        ["n", "set"].iter().for_each(|key| world.write_shared(host, op(key, SharedOp::Unset)).expect("taken"));
+    };
+    write(&mut world, 1, "seen by both");
+    world.network.partition(&[&hosts[..1], &hosts[1..]]);
+    write(&mut world, 10, "seen by one");
+    world.network.partition(&[&hosts[..1], &hosts[1..3], &hosts[3..]]);
+    for host in [0, 1, 1] {
+        unset(&mut world, hosts[host]);
+    }
+    add(&mut world, hosts[1], "n", 1_000);
+    world.run_for(Span::secs(30));
+    write(&mut world, 100, "unseen");
+    heal(&mut world, &hosts);
+    write(&mut world, 10_000, "later");
+    for folds in [0, 25] {
+        add_and_restart(&mut world, hosts[2], hosts[0], folds);
+        all_see(&world, &hosts, "n", &(11_100 + folds).to_string());
+        all_see(&world, &hosts, "set", "{later,unseen}");
+    }
+    assert!(checkpoints(&world, hosts[0]) > 0 && dropped(&world, &hosts).is_empty());
 }

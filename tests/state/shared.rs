@@ -96,9 +96,11 @@ fn unset_keys_are_eventually_forgotten() {
     world.write_shared(hosts[1], op("k", SharedOp::Unset)).expect("taken");
     world.run_for(Span::secs(3));
     all_see(&world, &hosts, "k", "absent");
-    world.write_shared(hosts[2], op("k", SharedOp::Insert(b"e"))).expect("a key without a value may get another rule");
+    world
+        .write_shared(hosts[2], with(MergeRule::Latest, set("k", "w")))
+        .expect("a key without a value may get another rule");
     world.run_for(Span::secs(3));
-    all_see(&world, &hosts, "k", "{e}");
+    all_see(&world, &hosts, "k", "w");
     world.write_shared(hosts[2], op("k", SharedOp::Unset)).expect("taken");
     world.run_for(Span::secs(120));
     all_see(&world, &hosts, "k", "unknown");

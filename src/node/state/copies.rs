@@ -54,11 +54,13 @@ impl States {
             && (copy.stamp.has_same_generation(&holder.stamp) || !self.others(holder).any(is_first))
     }
 
-    /// Returns the amount that a contribution adds to a counter: its total, less the copies that do not count.
+    /// Returns the amount that a contribution adds to a counter: its total, less the part that was unset, or the copies
+    /// that do not count.
     pub(super) fn counted_amount(&self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {
-            return held.total().into();
+            let unset = held.unset_upto.filter(|unset| held.since().is_some_and(|since| since <= unset.stamp.version));
+            return i128::from(held.total()) - i128::from(unset.and_then(|unset| unset.total).unwrap_or(0));
         }
         let left_out = held.copies(&held.stamp).filter(|copy| !self.copy_counts(held, copy));
         i128::from(held.total()) - left_out.map(|copy| i128::from(copy.amount)).sum::<i128>()

@@ -75,16 +75,6 @@ impl States {
                     }
                     self.end_entry(cx, slot, &entry);
                 }
-                EntryStage::Settling | EntryStage::Settled
-                    if self.is_stranded(cx, members, slot) && self.stamp_of(slot).log().kind().is_of_writer() =>
-                {
-                    // The entry may have replaced an account that nobody holds any more. So close the gap in its place.
-                    // If a member has the missing writes after all, a comparison brings them.
-                    self.store.log_mut(entry.log()).complete = entry.version();
-                    self.resume_gossip(entry.log());
-                    self.settle_or_schedule(cx, members, slot);
-                    self.schedule_obsolete_checks(cx, slot);
-                }
                 EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
                     self.emit_changed(cx, slot, entry.is_tombstone());
                     self.drop_entry(now, slot);
@@ -126,7 +116,8 @@ impl States {
     /// age of the entry. For a tombstone, and in the log of a writer, also raises the floor to its version. An entry up
     /// to the floor that is not held here counts as removed, so this node does not accept it again.
     fn end_entry(&mut self, cx: &mut Context, slot: u32, entry: &Entry) {
-        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named {
+        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named && !self.is_held_back(slot)
+        {
             let log = self.store.log_mut(entry.log());
             log.floor = log.floor.max(entry.version());
         }
@@ -196,6 +187,9 @@ impl States {
         let is_own = record.owner == cx.me.id && record.life == life;
         if is_own {
             record.lost = true;
+        } else if record.id().kind() != LogKind::Named {
+            // A lower watermark would hide the other entries. Without a floor, this node takes the missing one again.
+            record.floor = 0;
         } else {
             (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);
         }

@@ -21,7 +21,7 @@ use crate::node::state::serve::WINDOW_MAX;
 use crate::node::state::sync_session::GRAIN_PART;
 use crate::node::state::writer_logs::member_behind;
 use crate::node::timers::Timer;
-use crate::state::{EntryStage, SENDS_DONE};
+use crate::state::{EntryStage, LogKind, SENDS_DONE};
 use crate::time::{Instant, Span};
 use crate::wire::{Kind, RawStateWant, StateWant, Writer};
 
@@ -402,7 +402,7 @@ impl States {
 
     /// Advances the watermark of a log (the version up to which nothing is missing) as far as the remaining gaps
     /// permit, after a page of the log was applied.
-    pub(super) fn advance_over_gaps(&mut self, cx: &mut Context, log: u32) {
+    pub(super) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: u32) {
         let record = *self.store.log(log);
         let gaps = &mut self.fetching.gaps;
         let Some(index) = gaps.find(record.owner, record.life) else { return };
@@ -418,9 +418,12 @@ impl States {
         if is_filled {
             gaps.forget(index);
         }
-        let record = self.store.log_mut(log);
-        record.complete = record.complete.max(reached);
-        record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
+        self.advance_watermark(cx, members, log, reached);
+        // The successor of an entry that a page has lacked may be in the rest. Until then, that entry is not removed.
+        if is_filled || record.id().kind() == LogKind::Named {
+            let record = self.store.log_mut(log);
+            record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
+        }
         if is_filled && log_gaps.has_maybe_removed {
             self.drop_maybe_removed(cx, log);
         }
@@ -471,7 +474,7 @@ impl States {
 
     /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
     /// nothing of it.
-    pub(super) fn resume_gossip(&mut self, log: u32) {
+    fn resume_gossip(&mut self, log: u32) {
         let first = self.store.entries_to_gossip(log).next();
         if let Some(slot) = first.filter(|_| self.gossip_queue.status(log).is_none()) {
             let class = self.store.get(slot).nature().class;

@@ -24,6 +24,11 @@ const TOMBSTONE_SETTLE_TIMES: u32 = 4;
 /// The maximum number of contributions that are removed together with an expired one that had replaced them.
 const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
+/// Whether a contribution is the unset of an account.
+fn stays_until_folded(held: &Held<'_>) -> bool {
+    held.stamp.log().kind() == LogKind::Totals && held.head.absent
+}
+
 impl States {
     /// Schedules an immediate check of the contributions that may have become obsolete, because the one in the slot
     /// `settled` has just settled.
@@ -54,8 +59,7 @@ impl States {
     /// Removes a settled contribution if it is obsolete, or sets the time for that. Returns whether it has done either.
     pub(super) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
         let (now, entry) = (cx.now, *self.store.get(slot));
-        let held =
-            self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !self.stays_until_folded(held));
+        let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
         // A target that has not arrived must still be named when it does.
         let replaces = |other: &Held<'_>| {
@@ -90,11 +94,6 @@ impl States {
         self.drop_targets(cx, &[slot], None);
         self.drop_obsolete(cx, slot);
         true
-    }
-
-    /// Whether a contribution unsets a total, or has done so. It is the evidence if that came too late for a checkpoint.
-    fn stays_until_folded(&self, held: &Held<'_>) -> bool {
-        held.stamp.log().kind() == LogKind::Totals && (held.head.absent || self.unfolded_targets(held).next().is_some())
     }
 
     /// Whether this node still writes to the log of an entry.
@@ -137,7 +136,7 @@ impl States {
         let may_go = |held: &Held<'_>| {
             !self.store.log(self.store.get(held.slot).log()).owner_is_up
                 && !going.contains(&held.slot)
-                && !self.stays_until_folded(held)
+                && !stays_until_folded(held)
         };
         self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
     }
@@ -182,7 +181,7 @@ impl States {
         let is_replaced = |held: &Held<'_>| {
             let is_earlier =
                 held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
-            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !self.stays_until_folded(held)
+            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !stays_until_folded(held)
         };
         self.others(&by).find(is_replaced).map(|held| held.slot)
     }
@@ -216,7 +215,7 @@ impl States {
     /// Whether an entry only says that a key has no value, and nothing depends on it any more. This is so for each
     /// tombstone, and for an unset whose targets are gone.
     pub(super) fn is_removal(&self, now: Instant, members: &Members, slot: u32) -> bool {
-        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !self.stays_until_folded(held)) else {
+        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
             return self.store.get(slot).is_tombstone();
         };
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);

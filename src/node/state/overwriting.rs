@@ -1,16 +1,18 @@
 //! Chooses the writes that a new contribution names as overwritten: its *targets*.
 //!
-//! Only the logs of totals name totals, and such contributions stay until they are folded. So a member that has missed
-//! a checkpoint can still tell that its unset came too late for it.
+//! The unset of an account is written to a log of totals, and stays until it is folded. The writer of the account may have
+//! gone on adding to it concurrently, and the unset then says which part is removed. It is also the evidence if it came
+//! too late for a checkpoint.
 
 use crate::class::Class;
 use crate::error::Refusal;
 use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
+use crate::node::state::set_elements::has_element_upto;
 use crate::node::state::shared_values::Held;
 use crate::node::state::{SharedWrite, States};
-use crate::state::{ContributionHead, ContributionWriter, LogId, LogKind, Stamp};
+use crate::state::{ContributionHead, ContributionWriter, LogId, LogKind, Stamp, Target};
 use crate::wire::{Nature, RawSequence};
 
 /// If there is room, a write also names this many of the writes that its targets had overwritten. A member that has
@@ -37,7 +39,8 @@ fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
 
 /// Names a contribution, and the writes of which it has copies.
 fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
-    core::iter::once(held.stamp).chain(held.copied_stamps()).all(|stamp| writer.add_stamp(stamp).is_some())
+    writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
+        && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
 
 impl States {
@@ -51,7 +54,7 @@ impl States {
     ) -> Overwritten {
         // The former contribution of the same log is replaced without being named.
         let is_other = |stamp: &Stamp| stamp.log() != log;
-        let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || !is_total(held);
+        let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
         if log.kind() == LogKind::Totals {
             self.name_proposals(writer);
@@ -59,19 +62,24 @@ impl States {
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
         }
-        for held in self.counting(key).filter(|held| is_other(&held.stamp)) {
+        // An unset of an account need not overwrite other unsets.
+        let needs_name =
+            |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
+        for held in self.counting(key).filter(needs_name) {
             let is_named = may_name(&held) && name(&held, writer);
             result.has_all &= is_named || !may_name(&held);
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
         }
         // Those that were overwritten before must not count again when the former contribution of this log is gone.
-        self.name_former_targets(log, key, writer);
-        for held in
-            self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && !held.head.absent)
-        {
-            name(&held, writer);
-        }
-        if log.kind() != LogKind::Totals {
+        let has_former = self.name_former_targets(log, key, writer);
+        if log.kind() == LogKind::Totals {
+            result.has_all &= has_former;
+        } else {
+            for held in
+                self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && !held.head.absent)
+            {
+                name(&held, writer);
+            }
             let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
             let of_values = self.contributions_to(key).filter(|held| held.stamp.log().kind() != LogKind::Totals);
             let earlier = of_values.flat_map(|held| held.named_stamps()).filter(is_other);
@@ -87,18 +95,21 @@ impl States {
     /// Names those targets of a log's contribution that its next one has to keep. Returns whether there was room.
     pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
-        // If any target is folded elsewhere, so is the one of the lowest era.
-        let oldest = self
-            .unfolded_targets(&former)
-            .min_by_key(|stamp| stamp.log().era())
-            .filter(|_| log.kind() == LogKind::Totals);
-        let needed = former.named_stamps().filter(|stamp| self.is_unseen(stamp) || self.holds_write(key, stamp));
-        oldest.into_iter().chain(needed).all(|stamp| writer.add_stamp(stamp).is_some())
+        let is_needed = |Target { stamp, .. }: &Target| {
+            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.is_closed(stamp.log())
+                || self.may_count(key, stamp)
+        };
+        former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
     }
 
-    /// Returns the targets of a contribution that no checkpoint has folded.
-    pub(super) fn unfolded_targets<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Stamp> + use<'a> {
-        held.named_stamps().filter(|stamp| !self.is_folded(stamp))
+    /// Whether a write or a part of its account would count here, now or later, if nothing named it. This does not cover
+    /// what its writer may still add to the account.
+    pub(super) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
+        let has_part =
+            |held: Held<'_>| has_element_upto(&held, write) || held.since().is_some_and(|since| since <= write.version);
+        self.is_unseen(write)
+            || self.holds_write(key, write)
+            || self.contribution_in(write.log(), key).is_some_and(has_part)
     }
 
     /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.
@@ -125,7 +136,11 @@ impl States {
         let mut is_whole = true;
         self.retract(cx, members, (write.key, write.class), |states, writer| {
             let (before, mut has_named) = (writer.stamp_count(), false);
-            let is_left = |held: &Held<'_>| Some(held.stamp.log()) != written && !is_decided_by_clock(rule, held);
+            let is_left = |held: &Held<'_>| {
+                Some(held.stamp.log()) != written
+                    && !is_decided_by_clock(rule, held)
+                    && (rule.replaces() || !held.head.absent)
+            };
             for held in states.counting(write.key).filter(is_left) {
                 is_whole &= name(&held, writer);
                 has_named = writer.stamp_count() > before;

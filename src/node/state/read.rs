@@ -47,9 +47,12 @@ impl States {
         held.unwrap_or_else(|| self.folded_version(LogId { owner, life }))
     }
 
-    /// Whether programs see an entry. They see neither reserved keys nor a checkpoint that is not complete.
+    /// Whether programs see an entry. They see neither reserved keys nor a checkpoint that is not complete, nor an entry that
+    /// is held back.
     fn is_shown(&self, slot: u32) -> bool {
-        !self.store.key(slot).starts_with(&[0]) && !self.is_pending(self.stamp_of(slot).log())
+        !self.store.key(slot).starts_with(&[0])
+            && !self.is_pending(self.stamp_of(slot).log())
+            && !self.is_held_back(slot)
     }
 
     /// Returns the key and the value in a slot as the embedder sees them. Returns `None` if the entry has no value or a

@@ -9,6 +9,7 @@
 //! The logs of writers and checkpoints are more careful. Every removal raises their floor. So an entry above the floor
 //! that a page lacks was only superseded, by a write that may never arrive. It stays until that write does, and a node
 //! that lacks both takes it. Otherwise the death of a writer could take all its earlier additions to a counter along.
+//! For the same reason, an entry after a gap in a writer's log is *held back*: see `store_entries`.
 
 use arrayvec::ArrayVec;
 
@@ -274,7 +275,7 @@ impl States {
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.fetching.gaps.note_urgent(index);
             }
-            self.advance_over_gaps(cx, log);
+            self.advance_over_gaps(cx, members, log);
         }
         self.note_root_change(now, root);
     }
@@ -366,6 +367,9 @@ impl States {
             if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
+            if advances {
+                self.advance_watermark(cx, members, log, entry.draft.version - 1);
+            }
             match self.apply_entry(cx, members, log, &entry, &source) {
                 EntryResult::New => any_new = true,
                 EntryResult::Old => {}
@@ -382,12 +386,11 @@ impl States {
                 }
             }
             if advances {
-                self.store.log_mut(log).complete = complete.max(entry.draft.version);
+                self.advance_watermark(cx, members, log, entry.draft.version);
             }
         }
-        let record = self.store.log_mut(log);
         if advances {
-            record.complete = record.complete.max(head.upto);
+            self.advance_watermark(cx, members, log, head.upto);
         }
         if any_new {
             self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot + 1);
@@ -461,6 +464,9 @@ impl States {
         // If this process has the log open, it is not the only writer, and its next version may be taken.
         self.writers.finish(id);
         cx.counters.state_new += 1;
+        if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
+            self.store.log_mut(log).complete = draft.version;
+        }
         // Measure how long the change took to arrive. Leave out entries that were written before this node joined, and
         // its own ones that it gets back.
         if cx.is_member() && age <= now.since(self.joined_at) && self.store.log(log).owner != cx.me.id {
@@ -489,9 +495,14 @@ impl States {
         }
         let new = Contribution::read(draft.value);
         let stamp = Stamp { owner, life, version: draft.version };
+        let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
         for slot in store.contributions(draft.key) {
             let other = self.stamp_of(slot);
             if other.owner != owner {
+                continue;
+            }
+            // An entry that is held back neither replaces one that counts, nor keeps it out.
+            if is_held_back != self.is_held_back(slot) && other.has_same_generation(&stamp) {
                 continue;
             }
             let held = Contribution::read(store.value(slot));

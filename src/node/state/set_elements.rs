@@ -53,6 +53,12 @@ pub(super) fn is_set(held: &Held<'_>) -> bool {
     held.head.rule == MergeRule::Set && !held.head.absent
 }
 
+/// Whether a contribution has an element that its log had added at or before a write.
+pub(super) fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
+    is_set(held)
+        && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))
+}
+
 fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
     is_set(held) && elements_of(held.stamp.owner, held.content).any(|(found, _)| found == dot)
 }
@@ -75,7 +81,9 @@ impl States {
             let is_remover = |held: Held<'_>| {
                 is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
             };
-            let is_removed = index.hashes.binary_search(&dot_hash(*dot)).is_ok()
+            let is_unset = holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())));
+            let is_removed = is_unset
+                || index.hashes.binary_search(&dot_hash(*dot)).is_ok()
                 || !index.is_exact && self.contributions_to(key).any(is_remover);
             // An older member may hold the element in a copy, or may have merged that into its own account.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());

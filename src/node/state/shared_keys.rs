@@ -12,6 +12,7 @@ use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::shared_values::{Held, clamped, extreme};
 use crate::node::state::write::{check_key, check_phase};
+use crate::node::state::writer_logs::Role;
 use crate::state::{ContributionHead, ContributionWriter, LogId, LogKind, Stamp};
 use crate::time::{Instant, Span};
 use crate::wire::Nature;
@@ -84,8 +85,8 @@ impl States {
             return Err(Refusal::OtherRule { rule });
         }
         self.writers.note_clock(write.wall_ms);
-        let kind = LogKind::for_rule(rule);
-        let log = self.log_to_write(cx, members, kind);
+        let role = Role::of(write.op, rule);
+        let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
             // The account in this log is full, so the writer begins another one.
             Err(Refusal::ValueTooLong { .. }) if !rule.replaces() && self.contribution_in(log, write.key).is_some() => {
@@ -121,7 +122,7 @@ impl States {
             return self.on_write_shared(cx, members, write, ttl);
         };
         self.writers.note_clock(write.wall_ms);
-        let open = self.log_to_write(cx, members, LogKind::Values);
+        let open = self.log_to_write(cx, members, Role::Values);
         let log =
             if self.contribution_in(open, write.key).is_some() { self.new_log(cx, LogKind::Values) } else { open };
         let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
@@ -165,7 +166,7 @@ impl States {
         let result = encoded.and_then(|Encoded { len, is_whole }| {
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
-            self.keep_log_open(members, log);
+            self.keep_log_open(members, log, write.op == SharedOp::Unset);
             Ok(is_whole)
         });
         self.scratch = scratch;
@@ -220,7 +221,13 @@ impl States {
             }
             SharedOp::Add(delta) => {
                 let amount = self.amount_of(log, key).checked_add(delta).ok_or(Refusal::CounterOverflow)?;
-                ContributionWriter::with(&head, buf, &amount.to_le_bytes())
+                let since = self.account(log, key, rule).find_map(|held| held.since());
+                let content = [amount.to_le_bytes(), since.unwrap_or(self.next_stamp(log).version).to_le_bytes()];
+                ContributionWriter::with(
+                    &head,
+                    buf,
+                    content[..1 + usize::from(log.kind().is_of_writer())].as_flattened(),
+                )
             }
             SharedOp::Insert(_) | SharedOp::Remove(_) => ContributionWriter::new(&head, buf, |rest| {
                 let len;
@@ -238,6 +245,9 @@ impl States {
         }
         let overwritten = self.name_overwritten(members, log, (key, &head), &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
+            return Err(too_long(1));
+        }
+        if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
             return Err(too_long(1));
         }
         if !overwritten.has_all && rule == MergeRule::Latest {

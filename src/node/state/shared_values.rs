@@ -6,6 +6,8 @@
 
 use core::ops::Deref;
 
+use arrayvec::ArrayVec;
+
 use crate::bounded::BloomFilter;
 use crate::event::Event;
 use crate::merge_rule::MergeRule;
@@ -13,7 +15,10 @@ use crate::node::Node;
 use crate::node::context::Context;
 use crate::node::state::States;
 use crate::node::state::shared_keys::LOGICAL_BITS;
-use crate::state::{Contribution, LogKind, Stamp, greater};
+use crate::state::{Contribution, LogKind, Stamp, Target, greater};
+
+/// The number of contributions with stamps that a read remembers. If there are more, it searches all contributions.
+const NAMERS_MAX: usize = 64;
 
 /// The merged value of a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,7 +53,8 @@ pub struct SharedContribution<'a> {
     /// [`MergeRule::Latest`].
     pub wall_ms: u64,
     /// The content. This is the value, or for a counter the sum of the amounts in this contribution (an `i64` in 8
-    /// bytes, little-endian). It can include amounts of members that have gone. Use [`Node::shared_elements`] for a
+    /// bytes, little-endian). It can include amounts of members that have gone, and amounts that a concurrent
+    /// unset has removed. Use [`Node::shared_elements`] for a
     /// set.
     pub said: &'a [u8],
 }
@@ -59,6 +65,8 @@ pub(super) struct Held<'a> {
     pub slot: u32,
     pub stamp: Stamp,
     pub key: &'a [u8],
+    /// The latest earlier write of the same log that an unset names. Only [`States::counting`] sets this.
+    pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,
 }
 
@@ -86,15 +94,15 @@ pub(super) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8]
 }
 
 impl States {
-    /// Returns the contribution in a slot, unless the entry is something else or belongs to a checkpoint that is not
-    /// installed.
+    /// Returns the contribution in a slot, unless the entry is something else, is held back, or belongs to a checkpoint
+    /// that is not installed.
     pub(super) fn held_at(&self, slot: u32) -> Option<Held<'_>> {
         let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
-        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) {
+        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
             return None;
         }
         let (key, value) = self.store.key_value(slot);
-        Some(Held { slot, stamp, key, contribution: Contribution::read(value)? })
+        Some(Held { slot, stamp, key, unset_upto: None, contribution: Contribution::read(value)? })
     }
 
     /// Returns all contributions to a shared key.
@@ -125,13 +133,29 @@ impl States {
 
     /// Returns all contributions to a key, and for each whether it [is superseded](States::is_superseded).
     fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let mut named = BloomFilter::EMPTY;
+        let (mut named, mut namers, mut has_all) = (BloomFilter::EMPTY, ArrayVec::<u32, NAMERS_MAX>::new(), true);
         for held in self.contributions_to(key).filter(|held| held.has_stamps()) {
             held.named_stamps().for_each(|write| named.insert(log_hash(&write)));
+            has_all &= namers.try_push(held.slot).is_ok();
         }
-        self.contributions_to(key).map(move |held| {
-            let needs_check = named.may_contain(log_hash(&held.stamp)) || held.has_only_copies();
-            (held, needs_check && self.is_superseded(&held))
+        self.contributions_to(key).map(move |mut held| {
+            let mut is_superseded = self.has_only_outdated_copies(&held, |_| true);
+            if named.may_contain(log_hash(&held.stamp)) {
+                let (slot, stamp) = (held.slot, held.stamp);
+                let listed = namers.iter().filter(|_| has_all).filter_map(|slot| self.held_at(*slot));
+                let all = (!has_all).then(|| self.contributions_to(key)).into_iter().flatten();
+                for namer in listed.chain(all).filter(|namer| namer.slot != slot) {
+                    for target in namer.targets().filter(|target| target.stamp.has_same_generation(&stamp)) {
+                        is_superseded |= target.stamp.covers(&stamp);
+                        let is_later = held.unset_upto.is_none_or(|known| known.stamp < target.stamp);
+                        if is_later && namer.stamp.log().kind() == LogKind::Totals && stamp.log().kind().is_of_writer()
+                        {
+                            held.unset_upto = Some(target);
+                        }
+                    }
+                }
+            }
+            (held, is_superseded)
         })
     }
 

@@ -1,5 +1,8 @@
 //! Stores the entries that this node has received or written, queues them for gossip, and drops the entries that they
 //! replace.
+//!
+//! An entry after a gap in a writer's log is *held back*: it neither counts nor replaces anything until the gap is filled.
+//! If that never happens, the entry cannot be passed on and is dropped, and the account that it would have replaced stays.
 
 use crate::class::Class;
 use crate::node::context::Context;
@@ -44,16 +47,61 @@ impl States {
         if from.is_none() || self.store.log(entry.log()).owner_is_up || !entry.is_ephemeral() {
             self.emit_changed(cx, slot, entry.is_tombstone());
         }
-        if entry.is_shared() {
-            self.emit_conflict(cx, slot);
-            self.note_contribution(cx, members);
-            if from.is_some() && cx.is_member() {
-                self.report_if_late(cx, slot);
-            }
+        if entry.is_shared() && !self.is_held_back(slot) {
+            self.on_contribution_counts(cx, members, slot, from.is_some());
         }
         if from.is_some() {
             self.apply_reset(cx, members, slot);
         }
+    }
+
+    /// Handles a contribution that counts from now on.
+    fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: u32, is_received: bool) {
+        self.emit_conflict(cx, slot);
+        self.note_contribution(cx, members);
+        if is_received && cx.is_member() {
+            self.report_if_late(cx, slot);
+        }
+    }
+
+    /// Whether an entry lies after a gap in the log of a writer.
+    pub(super) fn is_held_back(&self, slot: u32) -> bool {
+        let (entry, log) = (self.store.get(slot), self.store.log(self.store.get(slot).log()));
+        entry.version() > log.complete && log.id().kind().is_of_writer()
+    }
+
+    /// Raises the watermark of a log. The entries that were held back up to there replace their predecessors.
+    pub(super) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: u32, to: u64) {
+        let record = self.store.log(log);
+        if to <= record.complete {
+            return;
+        }
+        let mut next =
+            record.id().kind().is_of_writer().then(|| self.store.first_after(log, record.complete)).flatten();
+        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {
+            next = self.store.next_in_log(slot);
+            let entry = *self.store.get(slot);
+            self.store.log_mut(log).complete = entry.version();
+            if !entry.is_shared() {
+                continue;
+            }
+            let is_former =
+                |other: &u32| self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version();
+            let former = self.store.contributions(self.store.key(slot)).find(is_former);
+            if let Some(former) = former {
+                self.drop_targets(cx, &[former], None);
+                let old = self.store.get(former).write_id();
+                self.store.supersede(former);
+                self.on_superseded(cx, members, former, old, (log, entry.born));
+            }
+            self.emit_changed(cx, slot, entry.is_tombstone());
+            self.on_contribution_counts(cx, members, slot, true);
+            if entry.stage() == EntryStage::Settled {
+                self.schedule_obsolete_checks(cx, slot);
+                self.arm_deadlines(cx);
+            }
+        }
+        self.store.log_mut(log).complete = to;
     }
 
     /// Queues a log for gossip rounds, as if it had not been sent before. If the log already waits in a more urgent

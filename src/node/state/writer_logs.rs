@@ -16,10 +16,11 @@ use arrayvec::ArrayVec;
 use crate::error::Refusal;
 use crate::id::{BootId, NodeId};
 use crate::membership::LOCAL_SLOT;
+use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
-use crate::node::state::States;
 use crate::node::state::write::Room;
+use crate::node::state::{SharedOp, States};
 use crate::state::{LogId, LogKind, Stamp, Store};
 use crate::time::Span;
 use crate::wire::{Nature, shared_hash};
@@ -32,11 +33,38 @@ const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
 pub(in crate::node) const RECENT_LOGS: usize = 15;
 
+/// What an open log is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Values,
+    Totals,
+    /// The unsets of counters, sets, maxima and minima. They are a log of totals of their own, since they must stay when
+    /// the writer adds to the key again.
+    Unsets,
+}
+
+impl Role {
+    pub(super) fn of(op: SharedOp<'_>, rule: MergeRule) -> Self {
+        match LogKind::for_rule(rule) {
+            _ if op == SharedOp::Unset && !rule.replaces() => Self::Unsets,
+            LogKind::Totals => Self::Totals,
+            LogKind::Named | LogKind::Values | LogKind::Checkpoint => Self::Values,
+        }
+    }
+
+    pub(super) const fn kind(self) -> LogKind {
+        match self {
+            Self::Values => LogKind::Values,
+            Self::Totals | Self::Unsets => LogKind::Totals,
+        }
+    }
+}
+
 /// The logs in which this process writes shared keys.
 #[derive(Debug, Default)]
 pub(super) struct WriterLogs {
-    /// The logs that take the next writes: at most one for values, and one for totals.
-    open: ArrayVec<LogId, 2>,
+    /// The log that takes the next writes of each [`Role`].
+    open: [Option<LogId>; 3],
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The log of the last write, unless that is the log of this node's name.
@@ -65,20 +93,20 @@ impl WriterLogs {
     /// Finishes the logs of all eras up to this one.
     pub(super) fn end_era(&mut self, era: u32) {
         self.ended_era = self.ended_era.max(era);
-        self.open.retain(|log| log.era() > era);
+        self.open = self.open.map(|open| open.filter(|log| log.era() > era));
     }
 
     /// Finishes a log, if it is open.
     pub(super) fn finish(&mut self, log: LogId) {
-        self.open.retain(|open| *open != log);
+        self.open = self.open.map(|open| open.filter(|open| *open != log));
     }
 
     pub(super) fn is_open(&self, log: LogId) -> bool {
-        self.open.contains(&log)
+        self.open.contains(&Some(log))
     }
 
-    pub(super) fn open_log(&self, kind: LogKind) -> Option<LogId> {
-        self.open.iter().copied().find(|log| log.kind() == kind)
+    pub(super) const fn open_log(&self, role: Role) -> Option<LogId> {
+        self.open[role as usize]
     }
 
     pub(super) const fn note_member_change(&mut self) {
@@ -94,7 +122,7 @@ impl WriterLogs {
         if self.last.is_some() && self.recent.last() != Some(&log) {
             self.recent.retain(|other| *other != log);
             if self.recent.is_full() {
-                let oldest = self.recent.iter().position(|other| !self.open.contains(other));
+                let oldest = self.recent.iter().position(|other| !self.is_open(*other));
                 self.recent.remove(oldest.unwrap_or(0));
             }
             self.recent.push(log);
@@ -142,12 +170,12 @@ impl States {
     }
 
     /// Returns the log for this node's next contribution. It need not exist yet.
-    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, kind: LogKind) -> LogId {
+    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, role: Role) -> LogId {
         if self.older_member(members).is_some() {
-            self.writers.open.clear();
+            self.writers.open.fill(None);
             return Self::named_log(cx, members);
         }
-        self.writers.open_log(kind).unwrap_or_else(|| self.new_log(cx, kind))
+        self.writers.open_log(role).unwrap_or_else(|| self.new_log(cx, role.kind()))
     }
 
     /// Returns the id that the next new log of this process will have.
@@ -169,11 +197,16 @@ impl States {
     }
 
     /// Makes a log that was just written the one for the next writes of its kind.
-    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId) {
+    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
         self.writers.last_contribution = Some(log);
-        if !self.writers.is_open(log) && log.kind().is_of_writer() && self.older_member(members).is_none() {
-            self.writers.open.retain(|open| open.kind() != log.kind());
-            self.writers.open.push(log);
+        let role = match log.kind() {
+            LogKind::Values => Role::Values,
+            LogKind::Totals if has_unset => Role::Unsets,
+            LogKind::Totals => Role::Totals,
+            LogKind::Named | LogKind::Checkpoint => return,
+        };
+        if self.older_member(members).is_none() {
+            self.writers.open[role as usize] = Some(log);
         }
     }
 

@@ -25,6 +25,9 @@
 //!   the writer first included the copy. Missing ages are 0.
 //! - The writes that this contribution has overwritten.
 //!
+//! In the log of a writer, the content of a counter is the total, and then the version at which the account began, in 8
+//! bytes. An unset puts a mark before the stamp of such an account, with the byte 2 first, and the total in bytes 4 to 11.
+//!
 //! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
 //! of date.
 
@@ -37,6 +40,8 @@ const HEAD: usize = 12;
 const STAMP_COUNT_AT: usize = 2;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
+/// The first byte of a mark that has the total of the write after it. It is even, so it does not claim copies.
+const TOTAL_MARK: u8 = 2;
 /// The length in bytes of each number in a contribution to a counter: the total, and the amounts that are copied from
 /// departed members.
 const AMOUNT: usize = size_of::<i64>();
@@ -75,6 +80,15 @@ pub struct AccountCopy {
     pub amount: i64,
     /// The version of the first write in which the member that keeps the copy included it.
     pub since: u64,
+}
+
+/// A write that a contribution overwrites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub stamp: Stamp,
+    /// The total of its account, if it is a write to a counter. If the writer has gone on adding concurrently, this part
+    /// is removed.
+    pub total: Option<i64>,
 }
 
 /// A contribution, decoded from the value of an entry.
@@ -168,6 +182,24 @@ impl<'a> Contribution<'a> {
         self.named_stamps().any(|seen| seen.covers(stamp))
     }
 
+    /// Returns the writes that this contribution names, each with the total that its account had, if it is given.
+    pub fn targets(&self) -> impl Iterator<Item = Target> + use<'a> {
+        let mut total = None;
+        self.stamps.chunks_exact(Stamp::LEN).filter_map(move |raw| {
+            let stamp = Stamp::from_bytes(raw.first_chunk()?);
+            let marked = raw[4..].first_chunk().filter(|_| stamp.version == 0 && raw[0] == TOTAL_MARK);
+            let total = core::mem::replace(&mut total, marked.map(|bytes| i64::from_le_bytes(*bytes)));
+            (stamp.version > 0).then_some(Target { stamp, total })
+        })
+    }
+
+    /// If this is an account of a counter in the log of a writer: returns the version of its first addition.
+    #[must_use]
+    pub fn since(&self) -> Option<u64> {
+        let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
+        since.filter(|_| self.head.rule == MergeRule::Counter && !self.has_stamps())
+    }
+
     /// If the key is a counter: returns the sum of what the writer has added and of the amounts in all copies.
     #[must_use]
     pub fn total(&self) -> i64 {
@@ -229,6 +261,29 @@ impl<'b> ContributionWriter<'b> {
             return Some(());
         }
         self.append(stamp)
+    }
+
+    /// Names a write like [`Self::add_stamp`], with its total. Returns `None` and changes nothing if there is no room.
+    pub fn add_target(&mut self, Target { stamp, total }: Target) -> Option<()> {
+        let Some(total) = total else { return self.add_stamp(stamp) };
+        let is_known = |raw: &[u8]| {
+            raw.first_chunk()
+                .map(Stamp::from_bytes)
+                .is_some_and(|known| known.version > 0 && known.has_same_generation(&stamp))
+        };
+        if self.buf[HEAD..self.content.0].chunks_exact(Stamp::LEN).any(is_known) {
+            // The caller names the latest write of each log first.
+            return Some(());
+        }
+        (self.len() + 2 * Stamp::LEN <= self.buf.len() && self.stamp_count() + 2 <= u8::MAX.into()).then_some(())?;
+        let mut mark = [0; Stamp::LEN];
+        mark[0] = TOTAL_MARK;
+        mark[4..4 + AMOUNT].copy_from_slice(&total.to_le_bytes());
+        self.append(Stamp::from_bytes(&mark))?;
+        self.append(stamp)?;
+        // Older members take the stamps before the first mark for copies.
+        self.buf[HEAD..self.content.0].rotate_right(2 * Stamp::LEN);
+        Some(())
     }
 
     /// Inserts a stamp before the content. The stamp identifies a write, or has version 0 and contains other data.
@@ -303,6 +358,19 @@ mod tests {
         assert_eq!(read.copies(&stamp(1, 9)).collect::<Vec<_>>(), copies);
         assert_eq!(read.named_stamps().collect::<Vec<_>>(), [stamp(4, 2), stamp(5, 1), stamp(6, 9)]);
         assert!(read.has_only_copies() && read.total() == 15);
+    }
+
+    #[test]
+    fn targets_keep_their_totals_and_are_no_copies() {
+        let mut buf = [0; 12 + 5 * Stamp::LEN];
+        let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, &[]).expect("room");
+        let target = |owner, version, total| Target { stamp: stamp(owner, version), total };
+        let targets = [target(1, 5, None), target(2, 7, Some(-3)), target(3, 1, Some(9))];
+        targets.into_iter().chain([target(2, 4, Some(1))]).for_each(|target| writer.add_target(target).expect("room"));
+        assert_eq!(writer.add_target(target(4, 1, Some(1))), None);
+        let read = Contribution::read(&buf).expect("a contribution");
+        assert_eq!(read.targets().collect::<Vec<_>>(), [targets[2], targets[1], targets[0]]);
+        assert!(read.copied_stamps().next().is_none() && !read.has_only_copies());
     }
 
     #[test]

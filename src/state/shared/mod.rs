@@ -26,7 +26,7 @@ mod log_id;
 mod stamp;
 
 pub(crate) use checkpoint::{Checkpoint, Fate, Line, SEAL_KEY, Seal, manifest_key};
-pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter};
+pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter, Target};
 pub(crate) use elements::{Dot, ElementsWriter, Removals, elements_of};
 pub(crate) use greater::greater;
 pub(crate) use log_id::{LogId, LogKind};

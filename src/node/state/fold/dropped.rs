@@ -73,7 +73,7 @@ impl States {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_shared() && !self.store.get(slot).is_tombstone() {
+            if self.store.get(slot).is_shared() && !self.store.get(slot).is_tombstone() && !self.is_held_back(slot) {
                 self.report(cx, slot);
             }
         }

@@ -82,7 +82,7 @@ impl States {
                         target.log().era() > era
                             || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
                     }
-                    LogKind::Named | LogKind::Values => self.is_unseen(&target) || self.holds_write(held.key, &target),
+                    LogKind::Named | LogKind::Values => target.log().era() > era || self.may_count(held.key, &target),
                 })
             };
             let mut is_last = true;
@@ -201,11 +201,7 @@ impl States {
         let (version, is_kept) = match id.kind() {
             LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
             LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
-            LogKind::Totals => {
-                // This node has applied the unsets after a gap too.
-                let last = held.last().map_or(0, |held| held.stamp.version);
-                (record.complete.max(last), id.era() > era || kept.contains(log))
-            }
+            LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
             LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
         };
         Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })

@@ -10,8 +10,9 @@ use crate::node::members::Members;
 use crate::node::receive::Sender;
 use crate::node::state::States;
 use crate::node::state::shared_values::Held;
+use crate::node::state::writer_logs::Role;
 use crate::node::timers::Timer;
-use crate::state::{LogId, LogKind};
+use crate::state::LogId;
 
 /// A node computes the digests for a leader at most this many times in a settle time.
 const CHECKS_IN_SETTLE_TIME: u32 = 4;
@@ -78,11 +79,11 @@ impl States {
         }
     }
 
-    /// Finishes the logs that a checkpoint covers. Also finishes the log of totals if it has an unset, unless that names
-    /// the checkpoint and it is still proposed. A later write would replace the unset, and would seem to be late.
+    /// Finishes the logs that a checkpoint covers. Also finishes the log of unsets, unless all of them name
+    /// the checkpoint and it is still proposed. A later unset would repeat their targets, and would seem to be late.
     pub(super) fn end_era(&mut self, checkpoint: LogId) {
         self.writers.end_era(checkpoint.era());
-        let Some(id) = self.writers.open_log(LogKind::Totals) else { return };
+        let Some(id) = self.writers.open_log(Role::Unsets) else { return };
         let entries =
             self.store.find_log(id.owner, id.life).into_iter().flat_map(|log| self.store.entries_after(log, 0));
         let is_covered =
