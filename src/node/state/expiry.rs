@@ -73,7 +73,9 @@ impl States {
                     if entry.is_shared() && !entry.is_tombstone() {
                         self.remove_replaced_by_expired(cx, members, slot);
                     }
-                    self.end_entry(cx, slot, &entry);
+                    if self.still_holds(slot, &entry) {
+                        self.end_entry(cx, slot, &entry);
+                    }
                 }
                 EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
                     self.emit_changed(cx, slot, entry.is_tombstone());
@@ -89,6 +91,11 @@ impl States {
         }
         self.note_root_change(now, root);
         self.arm_deadlines(cx);
+    }
+
+    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their slots.
+    pub(super) fn still_holds(&self, slot: u32, entry: &Entry) -> bool {
+        self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
     }
 
     /// Whether versions before an entry are missing here and will probably not arrive any more: the owner has gone, and

@@ -159,8 +159,12 @@ impl States {
 
     /// Removes the contributions that an expired one had replaced, so that they do not count again.
     pub(super) fn remove_replaced_by_expired(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+        let entry = *self.store.get(expired);
         self.retract_unseen_targets(cx, members, expired);
         for _ in 0..REMOVED_WITH_EXPIRED_MAX {
+            if !self.still_holds(expired, &entry) {
+                return;
+            }
             let Some(slot) = self.replaced_by_expired(expired) else { return };
             if !self.is_in_open_log(cx, members, slot) {
                 self.drop_targets(cx, &[slot, expired], None);
