@@ -13,6 +13,8 @@ use crate::time::Instant;
 /// (In a settle time, a change reaches all members.) At first, other members may still send the owner's last entries,
 /// and only the log shows that they were dropped here.
 const EMPTY_LOG_SETTLE_TIMES: u32 = 2;
+/// The number of logs that the search for empty ones visits for each new log, at most and on average.
+const SEARCHED_LOGS: u32 = 2_048;
 
 impl States {
     /// Returns the log of one generation of an owner, and adds it if there is none. Once there are
@@ -24,7 +26,11 @@ impl States {
         if let Some(log) = self.store.find_log(owner, life) {
             return Some(log);
         }
-        self.release_old_logs(cx, members);
+        // Each search passes all logs. So if there are many, only some of the new ones cause a search.
+        let count = self.store.log_count();
+        if count % (count / SEARCHED_LOGS + 1).next_power_of_two() == 0 {
+            self.release_old_logs(cx, members);
+        }
         let added = self.store.add_log(owner, life, now);
         let log = match added {
             None if self.release_an_empty_log(now) || self.release_log_of_member(cx) => {
