@@ -103,7 +103,7 @@ impl States {
         let leading = if cx.is_member() { leading.or_else(|| self.begin_to_lead(cx, members)) } else { None };
         let Some(mut leading) = leading else { return };
         if leading.next_slot.is_none() {
-            let is_confirmed = self.count_votes(cx, members, &mut leading) && has_majority;
+            let is_confirmed = self.count_votes(cx, members, &mut leading) && has_majority && self.is_pledge_stored();
             let is_due = is_confirmed || cx.now.since(leading.digests_at) >= members.settle_time() / 2;
             let versions = if is_due { self.versions_digest(leading.proposal.era()) } else { Some(leading.versions) };
             if is_confirmed && versions == Some(leading.versions) {
@@ -146,6 +146,7 @@ impl States {
         self.folds.proposals += 1;
         let (leader, number) = (cx.me.boot.tag(), self.folds.proposals);
         self.pledge(Pledge { proposal, leader, number, cutoff: Some(cx.now), is_checked: true });
+        self.folds.pledge_ticket = self.request_snapshot();
         self.folds.votes[..members.table.end() as usize].fill(Vote::None);
         Some(Leading {
             proposal,

@@ -50,16 +50,20 @@ impl States {
         let Some(pledge) = self.folds.pledges.find(proposal) else { return };
         pledge.is_checked = true;
         let cutoff = *pledge.cutoff.get_or_insert(cx.now);
-        // A process that starts from the disk must hold what this one has confirmed, and must keep its pledge.
-        if self.folds.pledge_ticket.is_some_and(|ticket| !self.is_stored(ticket))
-            && self.kept.as_ref().is_some_and(|kept| !kept.is_failing)
-        {
+        if !self.is_pledge_stored() {
             return;
         }
         let vote = RawFoldVote::new(proposal, members.absent_before(cx, cutoff));
         if let Err(reason) = cx.answer(sender, vote.into()) {
             cx.counters.count_drop(reason);
         }
+    }
+
+    /// Whether the last pledge is on the disk, or cannot be. A process that starts from the disk must hold what this one has
+    /// confirmed, and must keep its pledge.
+    pub(super) fn is_pledge_stored(&self) -> bool {
+        self.folds.pledge_ticket.is_none_or(|ticket| self.is_stored(ticket))
+            || self.kept.as_ref().is_none_or(|kept| kept.is_failing)
     }
 
     /// Whether this node would make the same checkpoint as the leader.
