@@ -138,11 +138,16 @@ impl Pages {
         let clock = if rule == MergeRule::Latest { *u.choose(&[0, 1, 3_000 << 16, u64::MAX])? } else { 0 };
         let mut bytes = [&[rule as u8, flags, stamps, 0][..], &clock.to_le_bytes()].concat();
         for _ in 0..stamps {
-            bytes.extend(self.stamp(u)?.to_bytes());
+            // A mark with the total of the account that the next stamp names.
+            let mark = Stamp { owner: NodeId::from_u64(2 | 1 << 32), life: *u.choose(&[0, 1 << 31])?, version: 0 };
+            bytes.extend(if u.ratio(1, 6)? { mark } else { self.stamp(u)? }.to_bytes());
         }
         match rule {
             _ if flags > 0 => {}
-            MergeRule::Counter => bytes.extend(u.choose(&[1, -7, i64::MAX, i64::MIN])?.to_le_bytes().repeat(2)),
+            MergeRule::Counter => {
+                bytes.extend(u.choose(&[1, -7, i64::MAX, i64::MIN])?.to_le_bytes());
+                bytes.extend(u.choose(&[1, 2, 4, i64::MIN])?.to_le_bytes());
+            }
             MergeRule::Set => bytes.extend(self.elements(u)?),
             MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => {
                 bytes.extend(vec![u.int_in_range(0..=3)?; *u.choose(&[0, 1, 1, 60, 180])?]);

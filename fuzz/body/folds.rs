@@ -60,6 +60,8 @@ struct Stage {
     /// The snapshot that is being written, and the last one that was stored.
     written: Vec<u8>,
     stored: Vec<u8>,
+    /// Whether snapshots are stored when they are due, and not only when the script says so.
+    is_disk_quick: bool,
     reached: Reached,
 }
 
@@ -113,6 +115,7 @@ impl Stage {
             nonce: [0; 4],
             written: Vec::new(),
             stored: Vec::new(),
+            is_disk_quick: u.arbitrary()?,
             reached: Reached::default(),
         })
     }
@@ -245,6 +248,9 @@ impl Stage {
             };
             self.now = self.now.max(due);
             self.node.handle_input(self.now, Input::Tick).expect("no command");
+            if self.is_disk_quick && self.node.snapshot_due().is_some_and(|due| due <= self.now) {
+                self.store(DRAIN_MAX, true);
+            }
             self.drain();
         }
     }

@@ -1,8 +1,15 @@
-//! Runs the fuzz script for folds on random bytes, without a fuzzer.
+//! Runs the fuzz script for folds on random bytes, without a fuzzer, and tests single pages that no writer would send.
 
-use bruit::Rng;
+use bruit::wire::{MIN_MAX_DATAGRAM, Nature, StateHead};
+use bruit::{
+    Class, Config, Identity, Input, Limits, Name, Node, NodeId, Params, Profile, Rng, SharedOp, SharedValue,
+    SharedWrite, Span, Stamp,
+};
 
+use crate::anna::{NOW, feed, from, with_one_member};
+use crate::cast::{CAST, LABEL};
 use crate::node::folds::{Reached, run};
+use crate::record::{Record, Written};
 
 fn play(seed: u64) -> Reached {
     let mut rng = Rng::from_seed(seed);
@@ -29,4 +36,108 @@ fn arbitrary_logs_and_folds_cause_no_panic() {
         let dropped: u64 = reached.iter().map(|reached| reached.counters.dropped(reason)).sum();
         assert_eq!(dropped, 0, "the scripts are well-formed: {}", reason.name());
     }
+}
+
+/// Sends the node a contribution to the key `k` that overwrites the writes `names`.
+fn contribute(node: &mut Node, stamp: Stamp, names: &[Stamp], ttl_ms: u32) {
+    let mut value = vec![0, 0, names.len() as u8, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+    value.extend(names.iter().flat_map(|named| named.to_bytes()));
+    let Stamp { owner, life, version } = stamp;
+    let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
+    let entry = Written { version, check: 0, nature, ttl_ms, age_ms: Some(0), key: b"k".to_vec(), value };
+    let entries = vec![Written { check: entry.entry().draft.hash(owner, life), ..entry }];
+    let head = StateHead { owner, life, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
+    feed(node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
+}
+
+fn set(node: &mut Node, key: &[u8]) -> Stamp {
+    let write = SharedWrite { key, op: SharedOp::Set(b"v"), rule: None, class: Class::Normal, wall_ms: 0 };
+    node.write_shared(NOW, write).expect("there is room")
+}
+
+#[test]
+fn a_log_that_another_process_has_written_is_finished() {
+    let mut node = with_one_member();
+    let first = set(&mut node, b"a");
+    contribute(&mut node, Stamp { version: first.version + 2, ..first }, &[], 0);
+    for key in [b"b", b"c"] {
+        assert!(!set(&mut node, key).has_same_generation(&first));
+        assert!(matches!(node.shared(key), Some((_, SharedValue::Bytes(b"v")))));
+    }
+}
+
+#[test]
+fn contributions_that_name_each_other_expire_once() {
+    let mut node = with_one_member();
+    let expiring = Stamp { owner: NodeId::from_u64(1), life: 0xf8000, version: 1 };
+    let own = set(&mut node, b"a");
+    contribute(&mut node, expiring, &[Stamp { version: own.version + 1, ..own }], 1);
+    set(&mut node, b"k");
+    let later = NOW + Span::millis(5);
+    node.handle_input(later, Input::Tick).expect("no command");
+    assert_eq!(node.shared_contributions(b"k").count(), 0);
+    assert_eq!(node.state_root(), node.state_root_anew());
+}
+
+/// Returns the node `anna` with a small store, before its start.
+fn small() -> Node {
+    let limits = Limits { state_keys: 16, state_bytes: 2_400, state_value: 100, ..Limits::for_members(8) };
+    let params = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
+    let (name, me) = (Name::new(CAST[0].name).expect("a good name"), CAST[0]);
+    let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "", tags: &[] };
+    let mut node = Node::new(params, &identity, 1, NOW).expect("a good identity");
+    node.keep_snapshots();
+    node
+}
+
+fn store(node: &mut Node, now: bruit::Instant) -> Vec<u8> {
+    let mut buf = vec![0; 1 << 16];
+    node.request_last_snapshot();
+    let mut snapshot = Vec::new();
+    while let Some(part) = node.poll_snapshot(now, 0, &mut buf) {
+        snapshot.extend_from_slice(&buf[..part.len]);
+    }
+    node.snapshot_stored(now);
+    snapshot
+}
+
+#[test]
+fn a_leader_stores_its_pledge_before_it_folds() {
+    let mut node = small();
+    node.join(NOW, &[]).expect("a fresh node may join");
+    for (key, op) in (1..=8).flat_map(|key| [([key], SharedOp::Add(1)), ([key], SharedOp::Unset)]) {
+        let write = SharedWrite { key: &key, op, rule: None, class: Class::Normal, wall_ms: 0 };
+        node.write_shared(NOW, write).expect("there is room");
+    }
+    let checkpoints_at = |node: &mut Node, end| {
+        while let Some(due) = node.poll_timeout().filter(|due| *due <= end) {
+            node.handle_input(due, Input::Tick).expect("no command");
+            while node.poll_transmit(due, &mut [0; MIN_MAX_DATAGRAM]).is_some() {}
+        }
+        node.folding().checkpoints
+    };
+    assert_eq!(checkpoints_at(&mut node, NOW + Span::secs(10)), 0);
+    store(&mut node, NOW + Span::secs(10));
+    assert_eq!(checkpoints_at(&mut node, NOW + Span::secs(20)), 1);
+}
+
+#[test]
+fn every_entry_that_is_accepted_is_restored() {
+    let accepted = (150..180).filter(|len| {
+        let mut node = small();
+        node.join(NOW, &[]).expect("a fresh node may join");
+        crate::anna::introduce(&mut node, CAST[1]);
+        let (owner, life) = (CAST[2].id(), 1);
+        let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
+        let entry =
+            Written { version: 1, check: 0, nature, ttl_ms: 0, age_ms: None, key: vec![1], value: vec![1; *len] };
+        let entries = vec![Written { check: entry.entry().draft.hash(owner, life), ..entry }];
+        let head = StateHead { owner, life, base: 0, upto: 1, floor: 0, partial: false, lost: false };
+        feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
+        let mut restored = small();
+        restored.restore(NOW, 0, &store(&mut node, NOW)).expect("its own snapshot");
+        assert_eq!(restored.watermark(owner, life), node.watermark(owner, life));
+        node.watermark(owner, life) == 1
+    });
+    assert!((1..30).contains(&accepted.count()), "the lengths lie on both sides of the limit");
 }
