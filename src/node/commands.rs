@@ -52,7 +52,8 @@ impl Node {
         self.handle_input(now, Input::Leave)
     }
 
-    /// Removes a member that is dead or in an unreachable zone. All members are told that it has left.
+    /// Removes a member that is dead or in an unreachable zone. All members are told that it has left, and no
+    /// [fold](Node::folding) waits for it any more.
     ///
     /// # Errors
     /// If there is no such member, if it is up, or if this node is no member.

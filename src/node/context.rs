@@ -6,6 +6,8 @@
 use core::net::SocketAddr;
 use std::sync::Arc;
 
+use arrayvec::ArrayVec;
+
 use crate::bounded::{Deadlines, Ring, TokenBucket};
 use crate::config::Params;
 use crate::error::DropReason;
@@ -98,11 +100,13 @@ pub(super) struct MemberRequests {
     pub raise_above: Option<u32>,
     /// Whether this node has copied the replicated state of the other members, so that it can become a member.
     pub finish_joining: bool,
+    /// Absent members that an operator has removed at another member.
+    pub removed: ArrayVec<NodeId, 64>,
 }
 
 impl MemberRequests {
     pub(super) const fn is_empty(&self) -> bool {
-        self.raise_above.is_none() && !self.finish_joining
+        self.raise_above.is_none() && !self.finish_joining && self.removed.is_empty()
     }
 }
 

@@ -510,7 +510,8 @@ impl Node {
 
     #[cold]
     fn carry_out_requests(&mut self) {
-        let MemberRequests { raise_above, finish_joining } = core::mem::take(&mut self.cx.requests);
+        let MemberRequests { raise_above, finish_joining, removed } = core::mem::take(&mut self.cx.requests);
+        removed.into_iter().for_each(|id| self.members.give_up_absent(&self.cx, id));
         if let Some(generation) = raise_above {
             self.members.raise_above_generation(&mut self.cx, generation);
         }

@@ -364,3 +364,35 @@ fn an_unset_removes_what_it_has_seen_and_nothing_else() {
     }
     assert!(checkpoints(&world, hosts[0]) > 0 && dropped(&world, &hosts).is_empty());
 }
+
+#[test]
+fn a_member_that_only_former_processes_have_known_can_be_removed() {
+    let (mut world, hosts) = cluster(16, 3);
+    add(&mut world, hosts[0], "n", 1);
+    world.crash(hosts[2], Death::Refusing);
+    world.run_for(Span::secs(5));
+    add_and_restart(&mut world, hosts[1], hosts[0], 1);
+    add_and_restart(&mut world, hosts[0], hosts[1], 15);
+    world.run_for(Span::secs(10));
+    let absent = world.id(hosts[2]);
+    assert_eq!((world.sees(hosts[1], absent), checkpoints(&world, hosts[1])), (None, 0));
+    world.remove(hosts[1], absent).expect("it is waited for");
+    world.run_until(Span::secs(20), |world| checkpoints(world, hosts[0]) > 0).expect("they fold");
+    assert_eq!(world.remove(hosts[1], absent), Err(Refusal::UnknownMember));
+}
+
+#[test]
+fn values_can_be_changed_in_a_store_that_nothing_can_be_folded_out_of() {
+    let (mut world, hosts) = cluster(17, 3);
+    world.write_shared(hosts[0], set("value", "first")).expect("taken");
+    world.run_for(Span::secs(1));
+    let mut refused = false;
+    for (n, host) in (0..KEYS - 1).flat_map(|n| hosts.iter().map(move |host| (n, *host))) {
+        refused |= world.write_shared(host, op(&format!("n{n}"), SharedOp::Add(1))).is_err();
+        world.run_for(Span::millis(300));
+    }
+    assert!(refused);
+    world.write_shared(hosts[1], set("value", "second")).expect("it frees an entry");
+    world.run_for(Span::secs(2));
+    all_see(&world, &hosts, "value", "second");
+}

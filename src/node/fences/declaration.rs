@@ -84,10 +84,17 @@ impl Node {
         }
     }
 
-    /// Removes a dead member on the operator's command. It may also be a voter that only has its seat left.
+    /// Removes a dead member on the operator's command. It may also be a voter that only has its seat left, or a member
+    /// that is known only as one for which a fold waits.
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
-        let result = self.members.on_remove_command(&mut self.cx, id);
+        let is_awaited =
+            self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
+        let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
+        if is_awaited && (result.is_ok() || is_forgotten) {
+            self.members.give_up_absent(&self.cx, id);
+            result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
+        }
         if is_forgotten && self.fences.as_mut().is_some_and(|fences| fences.electorate.remove(id)) {
             self.count_voters();
             return Ok(());

@@ -6,6 +6,8 @@
 
 use core::net::SocketAddr;
 
+use arrayvec::ArrayVec;
+
 use crate::id::{BootId, NodeId};
 use crate::limits::Limits;
 use crate::node::changes::MembershipChange;
@@ -32,11 +34,13 @@ pub(in crate::node) struct Absences {
     list: Vec<Absence>,
     /// The latest process for which the list had no room. It stands for all of them, and is waited for to the end.
     unlisted: Option<(NodeId, Instant)>,
+    /// The latest members that an operator has removed, and when.
+    removed: ArrayVec<(NodeId, Instant), 8>,
 }
 
 impl Absences {
     pub(super) fn new(limits: &Limits) -> Self {
-        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None }
+        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None, removed: ArrayVec::new() }
     }
 
     const fn capacity(limits: &Limits) -> usize {
@@ -57,7 +61,7 @@ impl Members {
         since: Instant,
         process: Option<(BootId, SocketAddr)>,
     ) {
-        let Absences { list, unlisted } = &mut self.absences;
+        let Absences { list, unlisted, .. } = &mut self.absences;
         list.retain(|absence| cx.now < absence.since + cx.params.down_retention);
         let is_up = self.table.find(id).is_some_and(|slot| process.is_none() && self.table.get(slot).state.is_up());
         if is_up || list.iter().any(|absence| absence.id == id && (process.is_none() || absence.process == process)) {
@@ -101,13 +105,29 @@ impl Members {
         self.absences.list.retain(|absence| absence.id != id || !has_left(absence));
     }
 
+    /// Stops waiting for a member that an operator has removed, also if the table still holds it as dead.
+    pub(in crate::node) fn give_up_absent(&mut self, cx: &Context, id: NodeId) {
+        self.end_absence_of_name(id, None);
+        self.absences.unlisted.take_if(|(unlisted, _)| *unlisted == id);
+        if self.absences.removed.is_full() {
+            self.absences.removed.remove(0);
+        }
+        self.absences.removed.push((id, cx.now));
+    }
+
     /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
     pub(in crate::node) fn absent<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
         let down = self.roster.down().iter().map(|slot| self.table.get(*slot));
         let dead =
             down.filter(|member| member.state == State::Dead).map(|member| (member.id, member.settles_or_down_at));
         let listed = self.absences.list.iter().map(|absence| (absence.id, absence.since));
-        dead.chain(listed).chain(self.absences.unlisted).filter(|(_, since)| cx.now < *since + cx.params.down_retention)
+        let is_removed = |(id, since): &(NodeId, Instant)| {
+            self.absences.removed.iter().any(|(other, at)| other == id && since <= at)
+        };
+        dead.filter(move |dead| !is_removed(dead))
+            .chain(listed)
+            .chain(self.absences.unlisted)
+            .filter(|(_, since)| cx.now < *since + cx.params.down_retention)
     }
 
     /// Returns a process that went at the time `cutoff` or before, and has been absent for less than `down_retention`.

@@ -16,6 +16,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::receive_pages::Replaced;
+use crate::node::state::shared_values::Held;
 use crate::node::state::write::{Room, ttl_ms};
 use crate::state::{Contribution, Full, Store};
 use crate::time::Span;
@@ -23,6 +24,8 @@ use crate::wire::{Draft, Nature};
 
 /// The share of the limits, in eighths, up to which members write further contributions to shared keys.
 const WITH_WRITERS_EIGHTHS: usize = 11;
+/// A value of up to this many bytes may overwrite a shorter one in a full store.
+const LEEWAY: usize = 16;
 
 impl States {
     /// Makes room for one of this node's own writes, which will replace the entries in the slots `replaced`.
@@ -58,18 +61,23 @@ impl States {
         let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
         self.make_room(cx, members, &draft, &Replaced::new(), Room::ToWrite)?;
         self.release_old_logs(cx, members);
-        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits) && !self.unsets_held_key(&draft) {
+        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits) && !self.overwrites_value(&draft) {
             self.note_refusal(cx, members);
             return Err(Self::no_log_refusal(cx));
         }
         Ok(())
     }
 
-    /// Whether an entry unsets a shared key that has a value. That frees room, so the limits do not apply.
-    fn unsets_held_key(&self, draft: &Draft<'_>) -> bool {
-        draft.nature.shared
-            && Contribution::read(draft.value).is_some_and(|new| new.head.absent)
-            && self.counting(draft.key).any(|held| !held.head.absent)
+    /// Whether an entry overwrites or unsets a value of a shared key. That frees as much room as it takes, so the limits
+    /// do not apply.
+    fn overwrites_value(&self, draft: &Draft<'_>) -> bool {
+        let new = Contribution::read(draft.value).filter(|_| draft.nature.shared);
+        new.is_some_and(|new| {
+            let is_freed = |held: &Held<'_>| {
+                new.head.absent || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
+            };
+            self.counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
+        })
     }
 
     /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
@@ -111,7 +119,7 @@ impl States {
         } else {
             return Ok(());
         };
-        if self.unsets_held_key(draft) { Ok(()) } else { Err(full) }
+        if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
     }
 
     /// Returns the number of bytes that the entries in the slots `replaced` take.

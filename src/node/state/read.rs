@@ -70,11 +70,11 @@ impl States {
             return None;
         }
         let draft = store.draft(slot);
-        let Stamp { owner, life, .. } = self.shown_stamp(slot);
+        let Stamp { owner, life, version } = self.shown_stamp(slot);
         Some(StateView {
             owner,
             life,
-            version: draft.version,
+            version,
             key: draft.key,
             value: draft.value,
             class: draft.nature.class,

@@ -51,6 +51,7 @@ impl States {
             self.on_contribution_counts(cx, members, slot, from.is_some());
         }
         if from.is_some() {
+            self.apply_removal(cx, slot);
             self.apply_reset(cx, members, slot);
         }
     }

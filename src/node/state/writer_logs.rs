@@ -257,7 +257,7 @@ impl States {
             self.writer_of(id).is_some_and(|writer| (writer.id, writer.life) == (shown.owner, shown.life))
         };
         let logs = self.store.logs().filter(move |log| is_of_writer(self.store.log(*log).id()));
-        let slots = logs.filter_map(move |log| self.store.find_version(log, shown.version));
+        let slots = logs.filter_map(move |log| self.store.find_version(log, shown.version.saturating_add(1)));
         slots.filter(|slot| self.store.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
     }
 
@@ -266,9 +266,11 @@ impl States {
         log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
     }
 
-    /// Returns the stamp of an entry as programs see it: with the id and the generation of its writer.
+    /// Returns the stamp of an entry as programs see it: with the id and the generation of its writer, and with a
+    /// version that does not count the header.
     pub(super) fn shown_stamp(&self, slot: u32) -> Stamp {
         let stamp = self.stamp_of(slot);
-        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.life, ..stamp })
+        let version = stamp.version - 1;
+        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.life, version })
     }
 }

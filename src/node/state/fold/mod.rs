@@ -10,6 +10,7 @@
 //! - `lead`: proposes a checkpoint, and collects the votes
 //! - `pledges`: remembers the proposals that this node has agreed to
 //! - `vote`: answers the leader
+//! - `removed`: ends the wait for a member that an operator has removed
 //! - `make`: writes the checkpoint
 //! - `install`: takes a complete checkpoint in place of the logs that it replaces
 //! - `dropped`: reports the writes that came too late for it
@@ -21,6 +22,7 @@ mod lead;
 mod make;
 mod need;
 mod pledges;
+mod removed;
 mod vote;
 
 pub(in crate::node) use pledges::{PLEDGES_MAX, Pledge};
