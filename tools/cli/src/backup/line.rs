@@ -79,7 +79,7 @@ fn head(fields: &Fields<'_>, format: &RawValue) -> Result<Line, String> {
         return Err(format!("the format is `{}`, and not `{FORMAT}`", shortened(&format)));
     }
     let number = |name| -> Result<Option<u64>, String> {
-        let parsed = |text: String| text.trim().parse().map_err(|_| format!("\"{name}\" must be a whole number"));
+        let parsed = |text: String| whole(&text).parse().map_err(|_| format!("\"{name}\" must be a whole number"));
         fields.text(name)?.map(parsed).transpose()
     };
     let version = number("version")?.filter(|version| *version > 0).ok_or("\"version\" must be 1 or more")?;
@@ -105,9 +105,7 @@ fn content(fields: &Fields<'_>) -> Result<Content, String> {
         ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
         ("value", Some(Rule::Counter)) => {
             let text = fields.text("value")?.unwrap_or_default();
-            // Spreadsheets and data frames write 3 as 3.0.
-            let whole = text.trim().strip_suffix(".0").unwrap_or(text.trim());
-            whole.parse().map(Content::Counter).map_err(|_| {
+            whole(&text).parse().map(Content::Counter).map_err(|_| {
                 format!("a counter is a whole number from {} to {}, and not `{}`", i64::MIN, i64::MAX, shortened(&text))
             })
         }
@@ -176,6 +174,11 @@ fn text(name: &str, raw: &RawValue) -> Result<String, String> {
     }
 }
 
+/// Returns the digits of a whole number. Spreadsheets and data frames write 3 as 3.0.
+fn whole(text: &str) -> &str {
+    text.trim().strip_suffix(".0").unwrap_or(text.trim())
+}
+
 /// Parses a time as in RFC 3339, and returns the milliseconds since 1970.
 fn time(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_uppercase();
@@ -183,7 +186,8 @@ fn time(text: &str) -> Option<u64> {
         Some(at) => (&text[..at], &text[at..]),
         None => (text.strip_suffix('Z')?, "+00:00"),
     };
-    let (hours, minutes) = offset[1..].split_once(':')?;
+    let (hours, minutes) = offset[1..].split_at_checked(2)?;
+    let minutes = if minutes.is_empty() { "0" } else { minutes.trim_start_matches(':') };
     let minutes = u64::from(hours.parse::<u8>().ok()?) * 60 + u64::from(minutes.parse::<u8>().ok()?);
     let local = humantime::parse_rfc3339_weak(local).ok()?.duration_since(UNIX_EPOCH).ok()?;
     let shift = Duration::from_secs(minutes * 60);

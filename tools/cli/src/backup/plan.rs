@@ -206,6 +206,10 @@ impl Planner<'_> {
             if needed > self.value_max() {
                 return Err(format!("has a value of {} bytes, but {}", value.bytes.len(), self.raise(needed)));
             }
+            // The first release describes no clients.
+            if value.expiry != Expiry::Never && self.info.clients.is_none() {
+                return Err("expires, but the shared keys of this agent's version cannot; upgrade it".to_owned());
+            }
             if matches!(value.expiry, Expiry::At(at) if at - self.now > TTL_MAX_MS + EXPIRY_TOLERANCE_MS) {
                 return Err("expires in more than 49 days; give an earlier time, or none".to_owned());
             }

@@ -92,7 +92,8 @@ fn write(client: &mut Client, file: &str, steps: &[Step<'_>], progress: &Line) -
     let (mut sender, mut done) = (client.sender()?, 0);
     let stopped = |no: Failure, done| {
         let advice = no.advice.map(|advice| format!("{advice}\n  ")).unwrap_or_default();
-        let state = format!("{done} of {} are made; the same import makes only the rest", count(steps.len(), "write"));
+        let state =
+            format!("it stopped after {done} of {}; the same import makes only the rest", count(steps.len(), "write"));
         Failure::new(no.code, no.cause).advise(advice + &state)
     };
     for batch in steps.chunks(BATCH) {
