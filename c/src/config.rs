@@ -61,10 +61,13 @@ pub struct bruit_config {
     pub voters: u32,
     /// How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
     pub fence_ttl_ms: u32,
+    /// The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
+    /// Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
+    pub data_dir: *const c_char,
 }
 
 const _: () = assert!(
-    size_of::<bruit_config>() == offset_of!(bruit_config, fence_ttl_ms) + size_of::<u32>(),
+    size_of::<bruit_config>() == offset_of!(bruit_config, data_dir) + size_of::<*const c_char>(),
     "padding at the end would have random bytes, and a later setting may be there"
 );
 
@@ -78,6 +81,7 @@ pub(crate) struct Settings<'a> {
     pub zone: &'a str,
     pub tags: Vec<(&'a str, &'a str)>,
     pub params: Params,
+    pub data_dir: Option<&'a str>,
 }
 
 /// Copies the settings. If the program was compiled with an older header, the settings that the older header lacks are
@@ -140,6 +144,7 @@ pub(crate) unsafe fn settings<'a>(config: *const bruit_config) -> Result<Setting
         zone: text("config.zone", config.zone)?.unwrap_or_default(),
         tags: pairs(text("config.tags", config.tags)?.unwrap_or_default())?,
         params,
+        data_dir: text("config.data_dir", config.data_dir)?.filter(|dir| !dir.is_empty()),
     })
 }
 

@@ -20,6 +20,7 @@ mod node;
 mod opened;
 mod sans_io;
 mod shared_keys;
+mod storage;
 mod tags;
 #[path = "../../tools/terminal/src/text.rs"]
 mod text;

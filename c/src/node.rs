@@ -37,6 +37,8 @@ pub struct bruit_node {
     readiness: Readiness,
     /// The memory for the payload of the next rumor. It is reused, so that reading events allocates nothing.
     spare: Mutex<Vec<u8>>,
+    /// Held while the members are asked about writes. A node asks only one question at a time.
+    pub(crate) asking: Mutex<()>,
 }
 
 impl bruit_node {
@@ -86,7 +88,7 @@ impl bruit_node {
 }
 
 /// Returns the duration for a number of milliseconds. A negative number means that there is no limit.
-fn duration(timeout_ms: c_int) -> Duration {
+pub(crate) fn duration(timeout_ms: c_int) -> Duration {
     u64::try_from(timeout_ms).map_or(Duration::MAX, Duration::from_millis)
 }
 
@@ -110,9 +112,17 @@ pub unsafe extern "C" fn bruit_start(config: *const bruit_config) -> *mut bruit_
         if let Some(addr) = settings.advertise {
             builder = builder.advertise(addr);
         }
+        if let Some(dir) = settings.data_dir {
+            builder = builder.data_dir(dir);
+        }
         let handle = builder.start().map_err(|error| fail(BRUIT_SYSTEM, error))?;
         let readiness = handle.readiness().map_err(|error| fail(BRUIT_SYSTEM, error))?;
-        Ok(Box::new(bruit_node { handle, readiness, spare: Mutex::new(Vec::with_capacity(payload)) }))
+        Ok(Box::new(bruit_node {
+            handle,
+            readiness,
+            spare: Mutex::new(Vec::with_capacity(payload)),
+            asking: Mutex::new(()),
+        }))
     });
     started.map_or(std::ptr::null_mut(), Box::into_raw)
 }
@@ -140,7 +150,7 @@ pub unsafe extern "C" fn bruit_wait_ready(node: *const bruit_node, timeout_ms: c
 }
 
 /// Reports why a node has not joined, or is not ready.
-fn waited_in_vain(node: &bruit_node) -> bruit_status {
+pub(crate) fn waited_in_vain(node: &bruit_node) -> bruit_status {
     match node.handle.phase() {
         Phase::Leaving | Phase::Left => fail(BRUIT_ENDED, "the node has left the cluster"),
         _ if node.handle.wait_stopped(Duration::ZERO) => fail(BRUIT_ENDED, "the node has ended"),

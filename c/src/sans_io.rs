@@ -89,9 +89,26 @@ pub unsafe extern "C" fn bruit_core_new(
     seed: u64,
     now: u64,
 ) -> *mut bruit_core {
+    // SAFETY: the caller passes null or a config.
+    unsafe { create(config, (boot, seed), now, |_, _| Ok(())) }
+}
+
+/// Creates a node, and calls `prepare` before it joins. Returns null after a failure.
+pub(crate) unsafe fn create(
+    config: *const bruit_config,
+    (boot, seed): (u64, u64),
+    now: u64,
+    prepare: impl FnOnce(&mut Node, Instant) -> Result<(), bruit_status>,
+) -> *mut bruit_core {
     let created = caught(|| {
         // SAFETY: the caller passes null or a config.
         let settings = unsafe { settings(config) }?;
+        if settings.data_dir.is_some() {
+            return Err(fail(
+                BRUIT_INVALID,
+                "a core opens no files: leave out config.data_dir, and see bruit_core_restore",
+            ));
+        }
         let addr = settings.advertise.or(settings.bind);
         let identity = Identity {
             name: settings.name.parse().map_err(|error| fail(BRUIT_INVALID, error))?,
@@ -103,6 +120,7 @@ pub unsafe extern "C" fn bruit_core_new(
         };
         let now = instant(now)?;
         let mut node = Node::new(settings.params, &identity, seed, now).map_err(|error| fail(BRUIT_INVALID, error))?;
+        prepare(&mut node, now)?;
         node.join(now, &settings.seeds).map_err(refused)?;
         Ok(Box::new(bruit_core { node, now, datagram: [0; BRUIT_DATAGRAM_SIZE], broken: false }))
     });

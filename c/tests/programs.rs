@@ -59,6 +59,15 @@ fn cores_without_sockets_form_a_cluster() {
 }
 
 #[test]
+fn nodes_and_cores_keep_their_state() {
+    let program = compile("storage", &["tests/storage.c"], &["-lbruit"]);
+    let dir = program.with_extension("data");
+    // An earlier run has left its folder.
+    let _ = fs::remove_dir_all(&dir);
+    run(&program, &[dir.to_str().expect("a plain path")]);
+}
+
+#[test]
 fn key_files_have_limits_of_size_and_time() {
     const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
     let program = compile("key_file", &["tests/key_file.c"], &["-lbruit"]);

@@ -1,8 +1,13 @@
-# A cluster of three agents. Each has the name of its pod, and keeps it when it is restarted.
+# A cluster of three agents. Each has the name of its pod, and keeps it and its data folder when it is restarted.
 #
 #   kubectl apply -f statefulset.yaml
 #   kubectl exec bruit-0 -- /bruit members
 #   kubectl port-forward bruit-0 9464        # then open http://127.0.0.1:9464/
+#
+# Kubernetes cannot add volumeClaimTemplates to a StatefulSet that exists. Replace the object and keep its pods, which
+# then restart one after the other:
+#
+#   kubectl delete statefulset bruit --cascade=orphan && kubectl apply -f statefulset.yaml
 #
 # To encrypt, make a Secret before the first start, and remove the `#` from the lines about the key at three places below:
 #
@@ -49,7 +54,7 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # More than the leave delay and the leave timeout (3 s) together.
+      # More than the leave delay, the leave timeout (3 s) and the wait for the disk (10 s) together.
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
       # Variables such as BRUIT_PORT, which Kubernetes would set, are no settings of the agent.
@@ -70,7 +75,7 @@ spec:
       containers:
         - name: agent
           image: bruit:latest
-          args: [agent, --join, bruit, --http, "0.0.0.0:9464", --leave-delay, 5s]
+          args: [agent, --join, bruit, --http, "0.0.0.0:9464", --leave-delay, 5s, --data-dir, /var/lib/bruit/data]
           env:
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
@@ -106,6 +111,8 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/bruit
+            - name: data
+              mountPath: /var/lib/bruit
             #- name: key
             #  mountPath: /etc/bruit
             #  readOnly: true
@@ -116,3 +123,11 @@ spec:
         #  secret:
         #    secretName: bruit-key
         #    defaultMode: 0400
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 1Gi

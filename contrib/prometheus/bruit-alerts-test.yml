@@ -84,3 +84,35 @@ tests:
             exp_annotations:
               summary: The host of a loses 2 datagrams a second
               runbook: docs/operations.md#bruitdatagramslost
+
+  # The disk of `full` fails, and that of `hangs` does not answer. A quiet agent and a busy one are in order.
+  - interval: 1m
+    input_series:
+      - series: bruit_storage_failing{job="bruit", instance="full"}
+        values: 0x4 1x15
+      - series: bruit_storage_current{job="bruit", instance="hangs"}
+        values: 1x4 0x15
+      - series: bruit_storage_snapshots_total{job="bruit", instance="hangs"}
+        values: 7x20
+      - series: bruit_storage_current{job="bruit", instance="quiet"}
+        values: 1x20
+      - series: bruit_storage_snapshots_total{job="bruit", instance="quiet"}
+        values: 7x20
+      - series: bruit_storage_current{job="bruit", instance="busy"}
+        values: 0x20
+      - series: bruit_storage_snapshots_total{job="bruit", instance="busy"}
+        values: 0+60x20
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: BruitStateNotStored
+      - eval_time: 15m
+        alertname: BruitStateNotStored
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit, instance: full }
+            exp_annotations:
+              summary: The agent at full cannot write to its data folder
+              runbook: docs/operations.md#bruitstatenotstored
+          - exp_labels: { severity: critical, job: bruit, instance: hangs }
+            exp_annotations:
+              summary: The agent at hangs cannot write to its data folder
+              runbook: docs/operations.md#bruitstatenotstored

@@ -137,3 +137,15 @@ groups:
         annotations:
           summary: "{{ $value }} shared keys of {{ $labels.job }} are in conflict"
           runbook: docs/operations.md#bruitkeysinconflict
+
+      - alert: BruitStateNotStored
+        # The second part finds a disk that hangs: changes wait, and no attempt ends.
+        expr: >-
+          bruit_storage_failing == 1
+          or (max_over_time(bruit_storage_current[5m]) == 0 and increase(bruit_storage_snapshots_total[5m]) == 0)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The agent at {{ $labels.instance }} cannot write to its data folder
+          runbook: docs/operations.md#bruitstatenotstored

@@ -58,6 +58,10 @@ pub struct Args {
     /// The path of the control socket [default: bruit-NAME.sock in $XDG_RUNTIME_DIR or the temporary folder]
     #[arg(long, value_name = "PATH")]
     control: Option<PathBuf>,
+    /// Keep shared keys, durable attributes, tags and the addresses of members in this folder, which is created if
+    /// necessary. Without it, a restart of all agents loses every key [default: off]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
     /// Serve a page for people, metrics for Prometheus and health checks over HTTP at this address [default: off]
     #[arg(long, value_name = "IP:PORT", value_parser = <HttpAddr as Setting>::from_text)]
     http: Option<HttpAddr>,
@@ -171,6 +175,7 @@ impl Args {
         );
         flag!(profile, self.profile);
         flag!(control, self.control.clone().map(Some));
+        flag!(data_dir, self.data_dir.clone().map(Some));
         flag!(http, self.http.map(Some));
         flag!(on_event, self.on_event.clone().map(Some));
         flag!(log_format, self.log_format);

@@ -63,6 +63,11 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         Notice::NotPinned { event_loop, os_error } => {
             vec![("event_loop", (*event_loop).into()), ("os_error", (*os_error).into())]
         }
+        Notice::StoreFailed { os_error, failures } => {
+            vec![("os_error", (*os_error).into()), ("failures", (*failures).into())]
+        }
+        Notice::StoreRecovered { failures } => vec![("failures", (*failures).into())],
+        Notice::FileDamaged { file } => vec![("file", (*file).into())],
         other => vec![("notice", format!("{other:?}").into())],
     }
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::thread;
 
 use bruit::net::{Handle, Loop, Loops, Options, StartError};
@@ -18,10 +19,13 @@ pub fn start(
     params: Params,
     identity: &Identity<'_>,
     seeds: &[SocketAddr],
-    options: &Options,
+    (options, data_dir): (&Options, Option<&Path>),
     ended: impl FnOnce(io::Result<()>) + Send + 'static,
 ) -> Result<Handle, StartError> {
-    let (all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    if let (Some(dir), Some(first)) = (data_dir, all.first_mut()) {
+        first.set_data_dir(dir)?;
+    }
     let mut ended = Some(ended);
     for event_loop in all {
         // The first event loop takes it.

@@ -116,6 +116,9 @@ pub struct About {
     pub voters: Option<Voters>,
     /// The agent's fence, which is valid while a majority of the voters answers the agent. Null if it has none.
     pub fence: Option<Fence>,
+    /// The data folder. Null if the agent has none, or has not opened it yet.
+    #[serde(default)]
+    pub storage: Option<view::Storage>,
 }
 
 /// How many members are in each state.

@@ -243,6 +243,45 @@ pub struct Info {
     /// The setting `limits.state_value`. Missing in answers from earlier builds.
     #[serde(default)]
     pub state_value_max: Option<u32>,
+    /// The data folder. Null if the agent has none.
+    #[serde(default)]
+    pub storage: Option<Storage>,
+}
+
+/// The data folder of an agent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Storage {
+    /// The path of the folder.
+    pub dir: String,
+    /// When the state was last stored, in milliseconds since 1970. Null if it never was.
+    pub stored_at_ms: Option<u64>,
+    /// The milliseconds since then.
+    pub stored_ago_ms: Option<u64>,
+    /// Whether nothing has changed since then.
+    pub current: bool,
+    /// The size of the last snapshot.
+    pub bytes: u64,
+    /// How many snapshots the agent has stored since its start.
+    pub snapshots: u64,
+    /// How many attempts have failed since its start.
+    pub failures: u64,
+    /// Whether the last attempt has failed.
+    pub failing: bool,
+    /// The reason for that.
+    pub error: Option<String>,
+}
+
+impl Storage {
+    /// Says when the state was last stored, such as `stored 2m 5s ago, and unchanged since`.
+    pub fn when(&self) -> String {
+        let ago = |ms: u64| humantime::format_duration(std::time::Duration::from_secs(ms / 1_000));
+        let when = self.stored_ago_ms.map_or_else(|| "never stored".to_owned(), |ms| format!("stored {} ago", ago(ms)));
+        match (self.failing, self.current) {
+            (true, _) => format!("{when}; FAILING: {}", self.error.as_deref().unwrap_or("the disk refuses writes")),
+            (false, true) if self.stored_ago_ms.is_some() => format!("{when}, and unchanged since"),
+            (false, _) => when,
+        }
+    }
 }
 
 /// How an agent encrypts and authenticates its datagrams.

@@ -1,4 +1,4 @@
-//! The option `--wait` of the commands that write, and the words for its result.
+//! The options `--wait` and `--stored` of the commands that write, and the words for their result.
 
 use std::time::Duration;
 
@@ -6,9 +6,16 @@ use bruit_agent::control::ANSWER_WITHIN;
 use bruit_agent::state::asked::WaitHeld;
 use bruit_agent::state::documents::Held;
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{count, micros};
+use bruit_terminal::output::{count, micros, named};
 
 use crate::commands::set::{millis, zone};
+
+/// The reasons why a member cannot store a write: as the agent names them, in words, and with the remedy.
+const INABILITIES: [(&str, &str, &str); 3] = [
+    ("no_folder", "no data folder", "start more agents with --data-dir, or wait for a lower share"),
+    ("older_version", "an earlier version without data folders", "upgrade the older members"),
+    ("disk_fails", "a disk that fails", "`bruit doctor` at a member says why its disk fails"),
+];
 
 // No doc comment: clap would take it for the description of the command.
 #[derive(Debug, clap::Args)]
@@ -17,6 +24,9 @@ pub struct Holding {
     /// agent declares (see `bruit agent --voters`), or else the members that are up
     #[arg(long, value_name = "SHARE", value_parser = share)]
     wait: Option<f64>,
+    /// With --wait, count only members that have the write on disk (see `bruit agent --data-dir`)
+    #[arg(long, requires = "wait")]
+    stored: bool,
     /// How long to wait with --wait
     #[arg(long, value_name = "TIME", default_value = "5s")]
     pub timeout: humantime::Duration,
@@ -31,7 +41,7 @@ fn share(text: &str) -> Result<f64, String> {
 impl Holding {
     /// Returns what the agent shall wait for, if anything.
     pub fn waits(&self) -> Option<WaitHeld> {
-        self.wait.map(|wait| WaitHeld { wait, timeout_ms: Some(millis(*self.timeout)) })
+        self.wait.map(|wait| WaitHeld { wait, stored: self.stored, timeout_ms: Some(millis(*self.timeout)) })
     }
 
     /// Returns how long the agent may take for its answer.
@@ -48,8 +58,22 @@ impl Holding {
             let advice = format!("{what} is made and will spread, so do not repeat it; see `bruit doctor` and `{see}`");
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
         }
-        let cause =
-            format!("{} of {} members hold {what} after {timeout}, and not {} %", held.held, held.of, share * 100.0);
+        let (so_many, percent) = (format!("{} of {} members", held.held, held.of), share * 100.0);
+        if !held.unable.is_empty() {
+            let mut cause = format!("{so_many} have {what} on disk, and not {percent} %");
+            let mut advice = format!("{what} is made and continues to spread");
+            for (why, words, remedy) in INABILITIES {
+                let unable = held.unable.iter().filter(|unable| unable.why == why);
+                let names: Vec<String> = unable.map(|unable| unable.name.clone()).collect();
+                if !names.is_empty() {
+                    cause += &format!("; {words}: {}", named(&names));
+                    advice += &format!("; {remedy}");
+                }
+            }
+            return Err(Failure::new(Code::NotMet, cause).advise(advice));
+        }
+        let have = if held.stored { format!("have {what} on disk") } else { format!("hold {what}") };
+        let cause = format!("{so_many} {have} after {timeout}, and not {percent} %");
         let missing = if held.missing.is_empty() {
             "the other voters, or the members that the agent remembers, are not up".to_owned()
         } else {
@@ -66,7 +90,8 @@ pub fn text(held: Option<&Held>) -> String {
     // Show zones only if there are several.
     let zones = if zones.len() > 1 { format!(" ({})", zones.join(", ")) } else { String::new() };
     let (took, asked) = (micros((held.took_ms * 1e3) as u64), count(held.datagrams, "datagram"));
-    format!("held by {} of {}{zones} after {took}; asked with {asked}\n", held.held, held.of)
+    let verb = if held.stored { "stored" } else { "held" };
+    format!("{verb} by {} of {}{zones} after {took}; asked with {asked}\n", held.held, held.of)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bruit::net::{Loops, Options};
@@ -70,6 +70,8 @@ pub struct Settings {
     pub accept_unsealed: bool,
     /// Whether the agent sends its datagrams unsealed (unencrypted) although it has a key.
     pub send_unsealed: bool,
+    /// The folder in which the agent keeps its state across restarts. See [`Settings::data_dir`].
+    pub data_dir: Option<PathBuf>,
     /// How many event loops work for the node.
     pub loops: Loops,
     /// Whether each event loop gets a processor core of its own.
@@ -112,6 +114,7 @@ impl Settings {
             key_file: None,
             accept_unsealed: false,
             send_unsealed: false,
+            data_dir: None,
             loops: Loops::ONE,
             pin_loops: false,
             protocol: Config::new(profile),
@@ -119,6 +122,12 @@ impl Settings {
             net: Options::default(),
             zones: ZoneSettings::default(),
         }
+    }
+
+    /// Returns the data folder. An empty path means none, so that a variable can overrule the file.
+    #[must_use]
+    pub fn data_dir(&self) -> Option<&Path> {
+        self.data_dir.as_deref().filter(|dir| !dir.as_os_str().is_empty())
     }
 
     /// Returns the number and the tag of the voters, the members that count for a majority. Returns `None` if the

@@ -196,6 +196,7 @@ pub fn info(shared: &Shared) -> Info {
         missing_key: shared.handle.missing_key().map(|key| key.to_string()),
         older_members: Some(older_members(&shared.handle)),
         state_value_max: Some(shared.value_max),
+        storage: super::storage::described(&shared.handle),
     }
 }
 

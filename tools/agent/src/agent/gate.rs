@@ -86,6 +86,7 @@ impl Gate {
             standing: if settings.voters.is_some() { "minority" } else { "undeclared" }.to_owned(),
             voters: None,
             fence: None,
+            storage: None,
         };
         let seeds = seeds::of(settings);
         let stage = if seeds.iter().any(|seed| !matches!(seed.addr(), Some(Ok(_)))) {

@@ -44,6 +44,7 @@ mod signals;
 mod socket;
 mod standing;
 mod state;
+mod storage;
 mod subscribers;
 #[cfg(target_os = "linux")]
 mod systemd;
@@ -70,6 +71,7 @@ use bruit::seal::Sealing;
 use bruit::{Event, JoinRefusal, Notice, Params, Profile};
 use bruit_config::{Origin, Resolved, Settings};
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output::count;
 use serde_json::Value;
 
 use crate::command::{Args, identity, params};
@@ -392,6 +394,7 @@ impl Agent {
         self.shared.handle.stop();
         // Do not wait longer: the process ends in any case, and the kernel then closes everything that is still open.
         let _ = self.shared.handle.wait_stopped(Duration::from_millis(500));
+        self.wait_for_last_snapshot();
     }
 }
 
@@ -412,7 +415,7 @@ fn start_node(
         let _ = main.send(Message::Ended(result));
     };
     let loops = if settings.pin_loops { settings.loops.pinned() } else { settings.loops };
-    runner::start(loops, params, &identity, seeds, &options, at_end).map_err(not_started)
+    runner::start(loops, params, &identity, seeds, (&options, settings.data_dir()), at_end).map_err(not_started)
 }
 
 fn not_started(error: StartError) -> Failure {
@@ -466,6 +469,12 @@ fn log_start(log: &Log, shared: &Shared, settings: &Settings) {
     if let Some(http) = shared.http {
         fields.push(("http", http.to_string().into()));
         sentence += &format!(", page http://{http}/");
+    }
+    if let Some(storage) = handle.storage() {
+        fields.push(("data_dir", storage.dir.display().to_string().into()));
+        fields.push(("restored_entries", storage.restored_keys.into()));
+        sentence +=
+            &format!(", data folder {} with {} stored", storage.dir.display(), count(storage.restored_keys, "write"));
     }
     log.event(Level::Info, "started", fields, &sentence);
 }

@@ -43,7 +43,8 @@ pub fn of(settings: &Settings) -> Vec<Seed> {
 }
 
 /// Resolves the seeds again and again until at least one has an address. The node starts only after that, because
-/// without any seed address it would found a cluster of its own. Returns a signal that arrives meanwhile.
+/// without any seed address it would found a cluster of its own. A node with a stored snapshot does not wait, since it
+/// knows the addresses of members. Returns a signal that arrives meanwhile.
 ///
 /// # Errors
 /// [`Code::Unreachable`] if `join_once` is set and no seed gets an address in time. [`Code::Invalid`] if none of the
@@ -80,7 +81,7 @@ pub fn first(
             }
         };
         said.say(&found, log);
-        if !found.addrs.is_empty() {
+        if !found.addrs.is_empty() || super::storage::has_snapshot(settings) {
             return Ok(Ok(found));
         }
         let is_over = found.waiting.is_empty() || began.elapsed() >= join_patience(settings);

@@ -172,6 +172,11 @@ impl Standings {
 }
 
 impl Electorate {
+    /// Whether a member is a voter.
+    pub fn includes(&self, id: NodeId) -> bool {
+        self.ids.contains(&id)
+    }
+
     /// Returns how many voters hold all writes up to the version that the survey asked about, and how many voters there
     /// are. The number of voters is at least the one that the agent's configuration declares.
     pub fn held(&self, surveyed: &Surveyed) -> (u32, u32) {

@@ -55,8 +55,19 @@ pub fn follow(shared: &Shared, before: &Tags, now: &Tags) -> Result<(), Failure>
         tags.retain(|key, _| !before.contains_key(key) || now.contains_key(key));
         tags.extend(changed().map(|(key, value)| (key.clone(), value.clone())));
         Ok(())
-    })
-    .map(drop)
+    })?;
+    if before == now {
+        return Ok(());
+    }
+    // The data folder tells the tags of clients from those of the configuration.
+    shared.handle.set_configured_tags(now.iter().map(|(key, value)| (key.as_str(), value.as_str()))).map_err(refused)
+}
+
+fn refused(error: SetTagsError) -> Failure {
+    match error {
+        SetTagsError::Command(error) => answers::refused(error),
+        error => Failure::new(Code::Failed, error),
+    }
 }
 
 /// Applies `edit` to the present tags, gives the result to the node, and returns it.
@@ -67,10 +78,7 @@ fn replace(shared: &Shared, edit: impl FnOnce(&mut Tags) -> Result<(), Failure>)
     edit(&mut tags)?;
     if tags != former {
         let pairs = tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        shared.handle.set_tags(pairs).map_err(|error| match error {
-            SetTagsError::Command(error) => answers::refused(error),
-            error => Failure::new(Code::Failed, error),
-        })?;
+        shared.handle.set_tags(pairs).map_err(refused)?;
     }
     Ok(tags)
 }

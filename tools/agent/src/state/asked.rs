@@ -92,6 +92,9 @@ pub struct Set {
     /// configuration declares voters, only voters count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<f64>,
+    /// With `wait`: whether only members count that have the write on disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stored: bool,
     /// How long to wait until these members hold the write, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
@@ -116,6 +119,9 @@ pub struct Unset {
     /// As [`Set::wait`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<f64>,
+    /// As [`Set::stored`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stored: bool,
     /// As [`Set::timeout_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
@@ -127,6 +133,9 @@ pub struct Unset {
 pub struct WaitHeld {
     /// As [`Set::wait`].
     pub wait: f64,
+    /// As [`Set::stored`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stored: bool,
     /// As [`Set::timeout_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
@@ -241,6 +250,13 @@ fn bytes(field: &str, text: &str, hex: Option<&str>) -> Result<Vec<u8>, Failure>
     from_hex(hex).ok_or_else(|| Failure::new(Code::Usage, no_pairs()))
 }
 
+fn waits(wait: Option<f64>, stored: bool, timeout_ms: Option<u64>) -> Result<Option<WaitHeld>, Failure> {
+    if stored && wait.is_none() {
+        return Err(Failure::new(Code::Usage, "stored needs wait, the share of the members that must store the write"));
+    }
+    Ok(wait.map(|wait| WaitHeld { wait, stored, timeout_ms }))
+}
+
 impl Set {
     /// Returns the bytes of the key.
     ///
@@ -251,8 +267,11 @@ impl Set {
     }
 
     /// Returns what the request waits for, if it does.
-    pub fn waits(&self) -> Option<WaitHeld> {
-        self.wait.map(|wait| WaitHeld { wait, timeout_ms: self.timeout_ms })
+    ///
+    /// # Errors
+    /// [`Code::Usage`] if `stored` is given without `wait`.
+    pub fn waits(&self) -> Result<Option<WaitHeld>, Failure> {
+        waits(self.wait, self.stored, self.timeout_ms)
     }
 }
 
@@ -264,8 +283,11 @@ impl Unset {
     }
 
     /// Returns what the request waits for, if it does.
-    pub fn waits(&self) -> Option<WaitHeld> {
-        self.wait.map(|wait| WaitHeld { wait, timeout_ms: self.timeout_ms })
+    ///
+    /// # Errors
+    /// [`Code::Usage`] if `stored` is given without `wait`.
+    pub fn waits(&self) -> Result<Option<WaitHeld>, Failure> {
+        waits(self.wait, self.stored, self.timeout_ms)
     }
 }
 

@@ -251,10 +251,25 @@ pub struct Held {
     pub by_zone: Vec<HeldInZone>,
     /// The names of the members that do not hold the write, or have not answered.
     pub missing: Vec<String>,
+    /// Whether only members were counted that have the write on disk.
+    #[serde(default)]
+    pub stored: bool,
+    /// Those of the missing members that cannot store it.
+    #[serde(default)]
+    pub unable: Vec<Unable>,
     /// How long the request waited, in milliseconds.
     pub took_ms: f64,
     /// How many datagrams the agent sent to ask the members. Each answer is one more datagram.
     pub datagrams: u64,
+}
+
+/// A member that cannot store a write.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Unable {
+    /// The member's name.
+    pub name: String,
+    /// The reason: `no_folder`, `older_version` or `disk_fails`.
+    pub why: String,
 }
 
 /// How many members of a zone hold a write.

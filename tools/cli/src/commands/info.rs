@@ -58,6 +58,11 @@ fn seal(doc: &Info) -> String {
     }
 }
 
+fn storage(doc: &Info) -> String {
+    let Some(storage) = &doc.storage else { return "none (a restart of all agents loses every key)".to_owned() };
+    format!("{} ({}), {}", storage.dir, bytes(storage.bytes), storage.when())
+}
+
 fn table(doc: &Info, paint: Paint) -> String {
     let uptime = humantime::format_duration(Duration::from_secs(doc.uptime_s as u64)).to_string();
     let allocations = doc.allocations_after_start.map_or_else(|| "not counted".to_owned(), |n| n.to_string());
@@ -76,6 +81,7 @@ fn table(doc: &Info, paint: Paint) -> String {
         ("standing", standing(doc)),
         ("fence", fence(doc)),
         ("sealed", seal(doc)),
+        ("data folder", storage(doc)),
         ("uptime", uptime),
         ("health", health),
         ("memory allocated", bytes(doc.memory_bytes)),

@@ -41,7 +41,7 @@ pub struct Args {
     /// Write an attribute of this agent
     #[arg(long)]
     mine: bool,
-    /// Keep the attribute after the agent has gone, until it is unset
+    /// Keep the attribute after the agent has gone, until it is unset. Only data folders keep it if all agents restart
     #[arg(long, requires = "mine")]
     durable: bool,
     /// The time after which the value expires at all members [default: never]
@@ -81,6 +81,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
         class: args.class,
         rule: args.rule,
         wait: waits.map(|waits| waits.wait),
+        stored: waits.is_some_and(|waits| waits.stored),
         timeout_ms: waits.and_then(|waits| waits.timeout_ms),
         ..asked::Set::default()
     };

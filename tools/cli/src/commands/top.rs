@@ -117,6 +117,9 @@ fn figures(status: &Status, paint: Paint) -> String {
     let dropped = rate(traffic.dropped_datagrams_s);
     let mut table = Table::new(&["", ""]);
     table.row([Cell::new(DIM, "members"), members.into()]);
+    if let Some(storage) = &agent.storage {
+        table.row([Cell::new(DIM, "state"), storage.when().into()]);
+    }
     table.row([
         Cell::new(DIM, "traffic"),
         format!("sent {sent}/s, received {received}/s, dropped {dropped} datagrams/s").into(),

@@ -37,7 +37,8 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let waits = args.holding.waits();
     let (wait, timeout_ms) = (waits.map(|waits| waits.wait), waits.and_then(|waits| waits.timeout_ms));
     client.patience(Some(args.holding.patience()))?;
-    let request = asked::Unset { key, key_hex, mine: args.mine, of: None, wait, timeout_ms };
+    let stored = waits.is_some_and(|waits| waits.stored);
+    let request = asked::Unset { key, key_hex, mine: args.mine, of: None, wait, stored, timeout_ms };
     let unset: Unset = client.ask(&Request::Unset(request))?;
     if args.json {
         output::print_json(&unset)?;

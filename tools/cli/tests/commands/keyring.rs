@@ -11,7 +11,7 @@ use crate::support::{Agent, Outcome, TIMEOUT, bruit, scratch, until};
 
 /// Two keys for different ciphers, as lines of a key file.
 pub const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
-const NEW: &str = "aes-256-gcm f00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
+pub const NEW: &str = "aes-256-gcm f00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
 
 /// Writes a file that only its owner may read, and returns its path.
 pub fn key_file(dir: &Path, name: &str, text: &str) -> String {
@@ -58,7 +58,7 @@ pub fn present_key(agent: &Agent) -> String {
 }
 
 /// Returns the id of the key that is not `old`.
-fn other_key(agent: &Agent, old: &str) -> String {
+pub fn other_key(agent: &Agent, old: &str) -> String {
     let doc = listed(agent);
     let key = doc["keys"].as_array().expect("keys").iter().find(|key| key["key"] != old);
     key.expect("two keys")["key"].as_str().expect("an id").to_owned()

@@ -6,6 +6,7 @@ mod agent;
 mod not_run;
 // These two take longest. By these names, they begin among the first.
 mod cluster_load;
+mod data_folder;
 mod datagrams_of_strangers;
 mod decode;
 mod demo;
@@ -24,6 +25,7 @@ mod load_scripts;
 mod long_run;
 mod permission;
 mod plan;
+mod power_cuts;
 mod readme;
 mod restarts;
 mod rumors;

@@ -77,6 +77,7 @@ impl Collector for Scrape {
         let mut out = Out(encoder);
         self.agent(&mut out)?;
         self.standing(&mut out)?;
+        self.storage(&mut out)?;
         self.members(&mut out)?;
         self.zones(&mut out)?;
         self.limits(&mut out)?;
@@ -106,6 +107,8 @@ impl Scrape {
         let memory = info.memory_bytes as u64;
         let help = "The memory that the node allocated at its start.";
         out.gauge("bruit_allocated", help, Some(&Unit::Bytes), memory)?;
+        let help = "Members that are up and speak an older protocol, which weakens the guarantees of shared keys.";
+        out.gauge("bruit_older_members", help, None, self.snapshot.older.len() as u64)?;
         let conflicts = self.snapshot.conflicts.len() as u64;
         out.gauge("bruit_conflicts", "Shared keys that are in conflict now, up to 32.", None, conflicts)
     }
@@ -124,6 +127,20 @@ impl Scrape {
             out.seconds("bruit_fence_remaining", help, remaining)?;
         }
         Ok(())
+    }
+
+    /// Writes the state of the data folder, if the agent has one.
+    fn storage(&self, out: &mut Out<'_>) -> fmt::Result {
+        let Some(storage) = &self.snapshot.storage else { return Ok(()) };
+        let help = "When the state was last stored, since 1970; 0 if it never was. A quiet agent stores nothing.";
+        out.seconds("bruit_storage_stored_timestamp", help, storage.stored_at_ms.unwrap_or(0) as f64 / 1e3)?;
+        let help = "Whether the data folder has all changes.";
+        out.gauge("bruit_storage_current", help, None, u64::from(storage.current))?;
+        let help = "Whether the last attempt to store the state has failed, as on a full or read-only disk.";
+        out.gauge("bruit_storage_failing", help, None, u64::from(storage.failing))?;
+        out.gauge("bruit_storage_snapshot", "The size of the last snapshot.", Some(&Unit::Bytes), storage.bytes)?;
+        out.counter("bruit_storage_snapshots", "Snapshots that were stored.", None, storage.snapshots)?;
+        out.counter("bruit_storage_failures", "Attempts to store the state that failed.", None, storage.failures)
     }
 
     fn members(&self, out: &mut Out<'_>) -> fmt::Result {

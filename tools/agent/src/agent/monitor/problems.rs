@@ -33,7 +33,7 @@ const OBSTACLES: [(&str, &str); 5] = [
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 12] = [
+const NOTICES: [&str; 13] = [
     "no_seed_answers",
     "other_cluster",
     "unknown_key",
@@ -46,6 +46,7 @@ const NOTICES: [&str; 12] = [
     "table_full",
     "diverged",
     "state_incomplete",
+    "file_damaged",
 ];
 
 /// The members that have failed and have not come back, with the time of their failure. The node forgets dead members
@@ -346,6 +347,16 @@ fn of_data(status: &Status, found: &mut Found) {
 
 /// Finds the conditions under which shared keys are less safe than usual.
 fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
+    if let Some(storage) = snapshot.storage.as_ref().filter(|storage| storage.failing) {
+        let why = storage.error.as_deref().unwrap_or("the disk refuses writes");
+        found.add(
+            Severity::Critical,
+            "store_failed",
+            format!("This agent cannot store its state in {}: {why}", storage.dir),
+            "A restart of all agents may lose the latest writes. Make room, or make the folder writable; the agent \
+             tries again by itself",
+        );
+    }
     if !snapshot.older.is_empty() {
         let (have, older) = (have(&snapshot.older), named(&snapshot.older));
         found.add(

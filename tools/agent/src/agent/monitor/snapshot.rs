@@ -7,8 +7,9 @@ use std::time::Duration;
 use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
 use bruit::{NodeId, SeenVoters};
 
-use super::super::{Shared, answers};
+use super::super::{Shared, answers, storage};
 use super::lock;
+use crate::view::Storage;
 
 /// If the event loop has had no round for this long, it counts as standing still. An idle loop does not count as such,
 /// because each request for its counters wakes it.
@@ -40,6 +41,8 @@ pub struct Snapshot {
     pub conflicts: Vec<String>,
     /// The members that are up and speak an older version of the protocol.
     pub older: Vec<String>,
+    /// The data folder, if the agent has one.
+    pub storage: Option<Storage>,
 }
 
 impl Snapshot {
@@ -63,6 +66,7 @@ impl Snapshot {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { monitor.conflicts.still(handle) } else { monitor.conflicts.last() },
             older: answers::older_members(handle),
+            storage: storage::described(handle),
             stats: handle.stats(),
             missing_key: handle.missing_key(),
             ranges: handle.ranges(),

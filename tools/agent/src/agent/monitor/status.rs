@@ -135,6 +135,7 @@ fn about(shared: &Shared, snapshot: &Snapshot) -> About {
         standing,
         voters,
         fence: shared.has_fence.then(|| answers::fence(shared.handle.fence())),
+        storage: snapshot.storage.clone(),
     }
 }
 

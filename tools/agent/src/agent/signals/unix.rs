@@ -7,7 +7,7 @@
 use std::sync::mpsc;
 
 use bruit_terminal::failure::{Code, Failure};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::SignalsInfo;
 
 use super::Signal;
@@ -23,11 +23,15 @@ type Known = signal_hook::iterator::exfiltrator::SignalOnly;
 pub fn listen(main: mpsc::Sender<Message>) -> Result<(), Failure> {
     // `nohup` starts a program with SIGHUP ignored. Check this before our own handler replaces that setting.
     let outlives_terminal = std::fs::read_to_string("/proc/self/status").is_ok_and(|status| ignores_hangup(&status));
-    let mut signals = SignalsInfo::<Known>::new([SIGINT, SIGTERM, SIGHUP])
+    let mut signals = SignalsInfo::<Known>::new([SIGINT, SIGTERM, SIGHUP, SIGXFSZ])
         .map_err(|error| Failure::new(Code::Failed, format_args!("cannot listen for signals: {error}")))?;
     let work = move || {
         for received in signals.forever() {
             let (signal, sender) = number_and_sender(received);
+            // A file has reached the size of `ulimit -f`. The write fails as on a full disk, and the agent goes on.
+            if signal == SIGXFSZ {
+                continue;
+            }
             let Some(signal) = meaning(signal, sender, outlives_terminal) else { continue };
             if main.send(Message::Signal(signal)).is_err() {
                 // The main thread has ended, so the process is ending too.

@@ -3,12 +3,12 @@
 //! An agent that has just started may be alone only because its former cluster has not found it yet. So members are
 //! counted only when the agent is ready.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use bruit::Phase;
 use bruit::net::{Handle, Surveyed};
 use bruit::wire::Progress;
+use bruit::{Inability, NodeId, Phase};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::super::Shared;
@@ -17,7 +17,7 @@ use super::super::standing::Electorate;
 use super::surveying::wait;
 use super::who::Who;
 use crate::state::asked::WaitHeld;
-use crate::state::documents::{Held, HeldInZone, Waited};
+use crate::state::documents::{Held, HeldInZone, Unable, Waited};
 
 /// How long to wait for other members to hold a write if the request sets no time limit.
 const WAIT: Duration = Duration::from_secs(5);
@@ -50,17 +50,32 @@ impl<'a> Waiting<'a> {
         let turn = shared.surveys.turn(&shared.handle, self.asker, self.end)?;
         let voters = shared.standings.electorate(&shared.handle);
         let is_enough = |(held, of): (u32, u32)| f64::from(held) >= (self.asked.wait * f64::from(of)).ceil();
-        let surveyed = turn.survey(None, |surveyed| is_enough(counted(surveyed, voters.as_ref())))?;
+        let is_met = |surveyed: &Surveyed| is_enough(counted(surveyed, voters.as_ref()));
+        // If the event loop does not answer, the survey fails too.
+        let unable = || shared.handle.unable_to_store().unwrap_or_default();
+        // Waiting is in vain if all answers are there, and the share cannot be reached without the unable members.
+        let is_hopeless = |surveyed: &Surveyed| {
+            let mut unable: BTreeSet<NodeId> = unable().into_iter().map(|(id, _)| id).collect();
+            let (_, of) = counted(surveyed, voters.as_ref());
+            let is_final =
+                surveyed.members.iter().all(|(id, progress)| holds(surveyed, progress) || unable.contains(id));
+            unable.retain(|id| voters.as_ref().is_none_or(|voters| voters.includes(*id)));
+            is_final && !is_enough((of.saturating_sub(unable.len() as u32), of))
+        };
+        let (surveyed, unable) = if self.asked.stored {
+            (turn.survey_stored(|surveyed| is_met(surveyed) || is_hopeless(surveyed))?, unable())
+        } else {
+            (turn.survey(None, is_met)?, Vec::new())
+        };
         let (held, of) = counted(&surveyed, voters.as_ref());
         let who = Who::now(&shared.handle);
-        let holds = |progress: &Option<Progress>| progress.is_some_and(|p| p.complete >= surveyed.coverage.version);
         let mut zones: BTreeMap<String, (u32, u32)> = BTreeMap::new();
         for (id, progress) in &surveyed.members {
             let (held, of) = zones.entry(who.zone(*id)).or_default();
-            *held += u32::from(holds(progress));
+            *held += u32::from(holds(&surveyed, progress));
             *of += 1;
         }
-        let missing = surveyed.members.iter().filter(|(_, progress)| !holds(progress));
+        let missing = surveyed.members.iter().filter(|(_, progress)| !holds(&surveyed, progress));
         Ok(Held {
             met: is_enough((held, of)) && (self.is_ready || self.asked.wait == 0.0),
             ready: Some(self.is_ready),
@@ -68,10 +83,27 @@ impl<'a> Waiting<'a> {
             of,
             by_zone: zones.into_iter().map(|(zone, (held, of))| HeldInZone { zone, held, of }).collect(),
             missing: missing.map(|(id, _)| who.name(*id)).collect(),
+            stored: self.asked.stored,
+            unable: unable
+                .into_iter()
+                .map(|(id, why)| Unable { name: who.name(id), why: name(why).to_owned() })
+                .collect(),
             took_ms: self.began.elapsed().as_secs_f64() * 1e3,
             datagrams: surveyed.coverage.asked,
         })
     }
+}
+
+const fn name(why: Inability) -> &'static str {
+    match why {
+        Inability::NoFolder => "no_folder",
+        Inability::OlderVersion => "older_version",
+        _ => "disk_fails",
+    }
+}
+
+fn holds(surveyed: &Surveyed, progress: &Option<Progress>) -> bool {
+    progress.is_some_and(|progress| progress.complete >= surveyed.coverage.version)
 }
 
 /// Returns how many members hold the write that the survey was about, and how many members there are. With `voters`,

@@ -126,6 +126,16 @@ impl Turn<'_> {
         enough: impl Fn(&Surveyed) -> bool,
     ) -> Result<Surveyed, Failure> {
         self.handle.survey(of).map_err(answers::refused)?;
+        self.answers(enough)
+    }
+
+    /// Asks all members whether they have this node's writes on disk, and waits as [`Turn::survey`] does.
+    pub(super) fn survey_stored(&self, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
+        self.handle.survey_stored(None).map_err(answers::refused)?;
+        self.answers(enough)
+    }
+
+    fn answers(&self, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
         loop {
             let surveyed = self.handle.surveyed().map_err(answers::refused)?;
             let surveyed = surveyed.ok_or_else(|| Failure::new(Code::Failed, "the node has dropped this request"))?;

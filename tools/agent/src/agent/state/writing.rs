@@ -47,7 +47,7 @@ pub fn set(shared: &Shared, asker: Asker<'_>, asked: &asked::Set) -> Result<Writ
     if asked.ttl_ms == Some(0) {
         return Err(Failure::new(Code::Usage, "the time to live must be at least 1 ms"));
     }
-    let waiting = asked.waits().map(|waits| Waiting::begin(shared, asker, waits)).transpose()?;
+    let waiting = asked.waits()?.map(|waits| Waiting::begin(shared, asker, waits)).transpose()?;
     let written = if asked.mine { set_own(shared, asked, op) } else { set_shared(shared, asked, op) }?;
     Ok(Written { held: waiting.map(|waiting| waiting.finish(shared)).transpose()?, ..written })
 }
@@ -172,7 +172,7 @@ fn written(shared: &Shared, key: &[u8], life: u32, version: u64) -> Written {
 
 /// Removes the value of a key. If the request asks for it, waits until enough members hold the removal.
 pub fn unset(shared: &Shared, asker: Asker<'_>, asked: &asked::Unset) -> Result<Unset, Failure> {
-    let (waits, asked) = (asked.waits(), &asked.named());
+    let (waits, asked) = (asked.waits()?, &asked.named());
     if asked.of.is_some() {
         return Err(Failure::new(Code::Usage, "only its owner can remove an attribute")
             .advise("send the request to the agent that owns it"));

@@ -20,7 +20,11 @@ pub fn checks(status: &Status) -> Vec<Check> {
         agent.accept_cluster.as_ref().map(|label| format!(", and accepts the label {label} until the change is over"));
     let also = also.unwrap_or_default();
     let alive = count(status.counts.reachable.alive, "member");
-    let groups: [(&str, &[&str], Option<String>); 10] = [
+    let storage = match &agent.storage {
+        Some(storage) => format!("the data folder is {}: {}", storage.dir, storage.when()),
+        None => "no data folder: if no member has one, a restart of all agents loses every key".to_owned(),
+    };
+    let groups: [(&str, &[&str], Option<String>); 11] = [
         ("process", &["loop_stands_still", "unhealthy"], Some(process.into())),
         (
             "joined",
@@ -46,6 +50,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
             &["conflict", "diverged", "state_incomplete", "older_members"],
             with_node("no shared key is in conflict".into()),
         ),
+        ("storage", &["store_failed", "file_damaged"], with_node(storage)),
         ("network", &["narrow_path", "kernel_drops"], with_node("the agent's socket has not overflowed lately".into())),
     ];
     let mut checks = Vec::new();
