@@ -116,3 +116,40 @@ tests:
             exp_annotations:
               summary: The agent at hangs cannot write to its data folder
               runbook: docs/operations.md#bruitstatenotstored
+
+  # Writes are dropped at a running agent, and at one that has just started. Those of `earlier` are long past.
+  - interval: 1m
+    input_series:
+      - series: bruit_state_writes_dropped_total{job="bruit", instance="running"}
+        values: 0x4 2x15
+      - series: bruit_state_writes_dropped_total{job="bruit", instance="started"}
+        values: 1x20
+      - series: bruit_uptime_seconds{job="bruit", instance="started"}
+        values: 5+60x20
+      - series: bruit_state_writes_dropped_total{job="bruit", instance="earlier"}
+        values: 1x20
+      - series: bruit_uptime_seconds{job="bruit", instance="earlier"}
+        values: 90000+60x20
+      - series: bruit_fold_waits{job="bruit", instance="running"}
+        values: 1x20
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: BruitWritesDropped
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit, instance: running }
+            exp_annotations:
+              summary: The agent at running has dropped writes of shared keys
+              runbook: docs/operations.md#bruitwritesdropped
+          - exp_labels: { severity: critical, job: bruit, instance: started }
+            exp_annotations:
+              summary: The agent at started has dropped writes of shared keys
+              runbook: docs/operations.md#bruitwritesdropped
+      - eval_time: 10m
+        alertname: BruitFoldWaits
+      - eval_time: 16m
+        alertname: BruitFoldWaits
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bruit }
+            exp_annotations:
+              summary: The shared keys of bruit need room, and wait for a member
+              runbook: docs/operations.md#bruitfoldwaits

@@ -149,3 +149,23 @@ groups:
         annotations:
           summary: The agent at {{ $labels.instance }} cannot write to its data folder
           runbook: docs/operations.md#bruitstatenotstored
+
+      - alert: BruitWritesDropped
+        # The second part finds writes that were dropped before the first scrape, as after the restore of a backup.
+        expr: >-
+          increase(bruit_state_writes_dropped_total[1h]) > 0
+          or (bruit_state_writes_dropped_total > 0 and bruit_uptime_seconds < 3600)
+        labels:
+          severity: critical
+        annotations:
+          summary: The agent at {{ $labels.instance }} has dropped writes of shared keys
+          runbook: docs/operations.md#bruitwritesdropped
+
+      - alert: BruitFoldWaits
+        expr: max by (job) (bruit_fold_waits) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The shared keys of {{ $labels.job }} need room, and wait for a member
+          runbook: docs/operations.md#bruitfoldwaits

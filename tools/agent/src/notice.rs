@@ -6,6 +6,7 @@ use bruit::Notice;
 use serde_json::Value;
 
 use crate::event::member;
+use crate::state::spelling;
 
 /// Returns the fields of a notice without its name.
 pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
@@ -68,6 +69,15 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         }
         Notice::StoreRecovered { failures } => vec![("failures", (*failures).into())],
         Notice::FileDamaged { file } => vec![("file", (*file).into())],
+        Notice::WriteDropped { key, writer } => {
+            let (key, hex) = spelling::said(key.as_bytes());
+            let fields = [("key", key.into()), ("writer_id", writer.map(|id| id.to_string()).into())];
+            fields.into_iter().chain(hex.map(|hex| ("key_hex", hex.into()))).collect()
+        }
+        Notice::MoreWritesDropped { count } => vec![("count", (*count).into())],
+        Notice::FoldWaits { member, name } => {
+            vec![("member", name.map_or_else(|| member.to_string(), |name| name.to_string()).into())]
+        }
         other => vec![("notice", format!("{other:?}").into())],
     }
 }

@@ -246,6 +246,18 @@ pub struct Info {
     /// The data folder. Null if the agent has none.
     #[serde(default)]
     pub storage: Option<Storage>,
+    /// The folding of shared keys. Null while the event loop does not answer, and in answers from earlier builds.
+    #[serde(default)]
+    pub folding: Option<Folding>,
+}
+
+/// The folding of shared keys, which replaces old writes by a checkpoint.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Folding {
+    /// How many checkpoints the agent has installed since its start.
+    pub checkpoints: u64,
+    /// The name or id of the member for which a fold waits.
+    pub waits_for: Option<String>,
 }
 
 /// The data folder of an agent.

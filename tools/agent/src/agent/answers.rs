@@ -153,6 +153,7 @@ fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
 pub fn info(shared: &Shared) -> Info {
     let info = shared.handle.info();
     let (standing, voters) = standing::described(shared.standings.seen(&shared.handle), shared.standings.declared());
+    let answers = info.since_last_round < super::monitor::SLOW_AFTER;
     Info {
         schema: 1,
         name: info.name.to_string(),
@@ -197,6 +198,7 @@ pub fn info(shared: &Shared) -> Info {
         older_members: Some(older_members(&shared.handle)),
         state_value_max: Some(shared.value_max),
         storage: super::storage::described(&shared.handle),
+        folding: if answers { super::folds::described(&shared.handle) } else { None },
     }
 }
 

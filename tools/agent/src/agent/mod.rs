@@ -20,6 +20,7 @@ mod departures;
 mod event_program;
 mod examine;
 mod families;
+mod folds;
 mod gate;
 mod http;
 pub mod interfaces;

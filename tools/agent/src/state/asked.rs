@@ -73,6 +73,9 @@ pub struct Set {
     /// The element to remove from a set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remove: Option<String>,
+    /// Whether the value stands beside those that the key has, as if another member had written it at the same time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub beside: bool,
     /// Whether this is an attribute of the agent itself, and not a shared key, which all members may write.
     #[serde(default)]
     pub mine: bool,

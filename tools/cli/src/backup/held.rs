@@ -63,7 +63,7 @@ pub fn read(client: &mut Client, progress: &Line) -> Result<Held, Failure> {
     for key in listed.keys {
         let name = key.key_hex.as_deref().and_then(from_hex).unwrap_or_else(|| key.key.clone().into_bytes());
         if !key.shared {
-            held.size += Size { entries: 1, bytes: name.len() + bytes(&key.said).len() };
+            held.size += Size { keys: 1, entries: 1, bytes: name.len() + bytes(&key.said).len() };
             continue;
         }
         let content = content(&key, now).ok_or_else(|| {

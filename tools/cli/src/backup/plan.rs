@@ -40,8 +40,8 @@ pub struct Counts {
 pub struct Step<'a> {
     pub entry: &'a Entry,
     op: Op<'a>,
-    /// 0 for an ordinary write. The writes of each later round stand beside those of the earlier ones.
-    round: usize,
+    /// The write must follow all writes of lower rounds. After round 0, a value stands beside the earlier ones.
+    pub round: usize,
     is_new_key: bool,
 }
 
@@ -92,9 +92,11 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
             plan.counts.unchanged += 1;
             continue;
         };
-        let size = Size::of(&entry.key, &entry.content, last_round + 1);
+        let entries = if matches!(ops[..], [.., (_, Op::Remove(_))]) { 1 } else { last_round + 1 };
+        let size = Size::of(&entry.key, &entry.content, entries);
         let freed = present.map_or_else(Size::default, |present| Size::of(&entry.key, &present.content, 1));
-        needed += Size { entries: size.entries - freed.entries, bytes: size.bytes.saturating_sub(freed.bytes) };
+        let (keys, entries) = (size.keys - freed.keys, size.entries - freed.entries);
+        needed += Size { keys, entries, bytes: size.bytes.saturating_sub(freed.bytes) };
         let is_new_key = present.is_none();
         *if is_new_key { &mut plan.counts.created } else { &mut plan.counts.changed } += 1;
         plan.steps.extend(ops.into_iter().map(|(round, op)| Step { entry, op, round, is_new_key }));
@@ -146,6 +148,7 @@ impl Planner<'_> {
     fn permit_several(&self) -> Result<(), String> {
         match self.info.older_members.as_deref() {
             None => Err("which an agent of an earlier version cannot write; upgrade it".to_owned()),
+            Some([]) => Ok(()),
             Some(older) => Err(format!("which cannot be written while older members are up; upgrade {}", named(older))),
         }
     }
@@ -223,7 +226,7 @@ impl Planner<'_> {
 
     fn set<'a>(&self, elements: &'a BTreeSet<Vec<u8>>, present: Option<&BTreeSet<Vec<u8>>>) -> Result<Ops<'a>, String> {
         if elements.is_empty() && present.is_none() {
-            return Ok(vec![(0, Op::Insert(b"")), (0, Op::Remove(b""))]);
+            return Ok(vec![(0, Op::Insert(b"")), (1, Op::Remove(b""))]);
         }
         let mut ops = Vec::new();
         // The present elements may all be in the contribution of this agent.
@@ -262,6 +265,7 @@ impl Step<'_> {
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());
+                set.beside = self.round > 0;
                 set.ttl_ms = match value.expiry {
                     Expiry::After(ms) => Some(ms),
                     Expiry::At(at) => Some(at.saturating_sub(now).clamp(1, TTL_MAX_MS)),

@@ -1,5 +1,6 @@
 //! Estimates the room that keys take at an agent, so that an import that cannot fit is refused before it begins.
 
+use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use bruit_agent::view::Info;
@@ -18,10 +19,16 @@ pub const PER_ELEMENT: usize = 9;
 /// The most elements in one contribution.
 pub const ELEMENTS_MAX: usize = 255;
 
+/// The logs that an import usually opens, and the bytes that each one needs for itself.
+const LOGS: usize = 2;
+const LOG_HEADER: usize = 64;
+
 /// Room in the store of an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     /// Counts against `limits.state_keys`.
+    pub keys: usize,
+    /// The contributions to the keys. They may exceed that limit by three eighths, but not at earlier builds.
     pub entries: usize,
     /// Counts against `limits.state_bytes`.
     pub bytes: usize,
@@ -37,12 +44,13 @@ impl Size {
                 entries * (SET_HEAD - HEAD) + elements.iter().map(|element| PER_ELEMENT + element.len()).sum::<usize>()
             }
         };
-        Self { entries, bytes: bytes + entries * (key.len() + HEAD) }
+        Self { keys: 1, entries, bytes: bytes + entries * (key.len() + HEAD) }
     }
 }
 
 impl AddAssign for Size {
     fn add_assign(&mut self, other: Self) {
+        self.keys += other.keys;
         self.entries += other.entries;
         self.bytes += other.bytes;
     }
@@ -51,15 +59,23 @@ impl AddAssign for Size {
 /// Checks that the agent has room for `needed` besides `held`. The agent's own count may be higher than `held`, because
 /// it includes removed keys, which make room when it is needed.
 pub fn check(info: &Info, held: Size, needed: Size) -> Result<(), Failure> {
-    let limits = [("state_keys", held.entries, needed.entries), ("state_bytes", held.bytes, needed.bytes)];
-    let mut short = Vec::new();
-    for (name, held, needed) in limits {
+    let (keys, eighths) = if info.older_members.is_some() { (held.keys, 11) } else { (held.entries, 8) };
+    let headers = if needed.entries > 0 { LOGS * LOG_HEADER } else { 0 };
+    let limits = [
+        ("state_keys", keys, needed.keys, 8),
+        ("state_keys", held.entries, needed.entries, eighths),
+        ("state_bytes", held.bytes, needed.bytes + headers, 8),
+    ];
+    let mut short = BTreeMap::new();
+    for (name, held, needed, eighths) in limits {
         let Some((_, usage)) = info.limits.0.iter().find(|(found, _)| found == name) else { continue };
         let (used, max) = (held.min(usage.used as usize), usage.max as usize);
-        if used + needed > max {
-            short.push(format!("limits.{name} is {max}, {used} are used, and the import needs {needed} more"));
+        if needed > 0 && used + needed > max * eighths / 8 {
+            let text = format!("limits.{name} is {max}, {used} are used, and the import needs {needed} more");
+            short.entry(name).or_insert(text);
         }
     }
+    let short: Vec<String> = short.into_values().collect();
     if short.is_empty() {
         return Ok(());
     }

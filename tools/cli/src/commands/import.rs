@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use bruit_agent::control::{self, Client, Control, Next, Refused, Request};
 use bruit_agent::state::asked::WaitHeld;
@@ -19,6 +20,10 @@ use crate::holding::{self, Holding};
 
 /// The most requests that are sent before their answers are read. The answers must fit into the socket's buffer.
 const BATCH: usize = 16;
+/// The words with which agents of all versions refuse a write to a full store.
+const NO_ROOM: &str = "no room for another key";
+/// The pause before such a write is sent again.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// Write the shared keys of a file of JSON lines, such as one from `bruit export`
 ///
@@ -26,7 +31,7 @@ const BATCH: usize = 16;
 /// {"key":"who","elements":["a","b"]}. The whole file is checked before anything is written. Only differences are
 /// written, so a second import writes nothing. Other keys stay as they are.
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("timeout", |arg| arg.default_value("30s").help("How long to wait until the agent is ready, and then for the members")))]
+#[command(mut_arg("timeout", |arg| arg.default_value("30s").help("How long to wait until the agent is ready, for room, and for the members")))]
 pub struct Args {
     #[command(flatten)]
     control: Control,
@@ -70,7 +75,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let plan = plan::plan(&file, &held::read(&mut client, &progress)?, &info, now_ms())?;
     let mut held = None;
     if !args.dry_run {
-        write(&mut client, &file.name, &plan.steps, &progress)?;
+        write(&mut client, &file.name, &plan.steps, *args.holding.timeout, &progress)?;
         // Another agent would add the same differences again, if it got this file before it holds the additions.
         let for_counters =
             WaitHeld { wait: 1.0, timeout_ms: Some(millis(*args.holding.timeout)), ..WaitHeld::default() };
@@ -88,37 +93,58 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     args.holding.judge(report.held.as_ref(), "the import", "bruit views")
 }
 
-fn write(client: &mut Client, file: &str, steps: &[Step<'_>], progress: &Line) -> Result<(), Failure> {
-    let (mut sender, mut done) = (client.sender()?, 0);
+/// Makes the writes. If the store is full, tries again for the time `patience`: replaced values take room until all
+/// members have the new ones.
+fn write(
+    client: &mut Client,
+    file: &str,
+    steps: &[Step<'_>],
+    patience: Duration,
+    progress: &Line,
+) -> Result<(), Failure> {
+    let mut done = 0;
     let stopped = |no: Failure, done| {
         let advice = no.advice.map(|advice| format!("{advice}\n  ")).unwrap_or_default();
         let state =
             format!("it stopped after {done} of {}; the same import makes only the rest", count(steps.len(), "write"));
         Failure::new(no.code, no.cause).advise(advice + &state)
     };
-    for batch in steps.chunks(BATCH) {
-        progress.show_text(|| format!("{done} of {} writes", steps.len()));
-        let requests: String = batch.iter().map(|step| control::line(&Request::Set(step.request(now_ms())))).collect();
-        sender.send(requests.as_bytes()).map_err(|no| stopped(no, done))?;
-        let mut first_refusal = None;
-        for step in batch {
-            let answer = match client.answer_within(control::ANSWER_WITHIN).map_err(|no| stopped(no, done))? {
-                Next::Line(answer) => answer,
-                Next::Nothing => return Err(stopped(client.silent(), done)),
-                Next::Closed => return Err(stopped(client.closed(), done)),
-            };
-            let Ok(no) = serde_json::from_str::<Refused>(&answer) else {
-                done += 1;
-                continue;
-            };
-            let cause = format!("{file}, line {}: `{}`: {}", step.entry.line, spelled(&step.entry.key), no.error);
-            first_refusal.get_or_insert(Failure { cause, ..no.into() });
-        }
-        if let Some(no) = first_refusal {
-            return Err(stopped(no, done));
+    for batch in steps.chunk_by(|a, b| a.round == b.round).flat_map(|round| round.chunks(BATCH)) {
+        let (mut open, began): (Vec<&Step<'_>>, _) = (batch.iter().collect(), Instant::now());
+        while !open.is_empty() {
+            progress.show_text(|| format!("{done} of {} writes", steps.len()));
+            let refusals = send(client, &open).map_err(|no| stopped(no, done))?;
+            done += open.len() - refusals.len();
+            open.clear();
+            for (step, no) in refusals {
+                if !no.error.contains(NO_ROOM) || began.elapsed() >= patience {
+                    let cause =
+                        format!("{file}, line {}: `{}`: {}", step.entry.line, spelled(&step.entry.key), no.error);
+                    return Err(stopped(Failure { cause, ..no.into() }, done));
+                }
+                open.push(step);
+            }
+            if !open.is_empty() {
+                std::thread::sleep(RETRY_AFTER);
+            }
         }
     }
     Ok(())
+}
+
+/// Sends writes at once, and returns those that the agent has refused.
+fn send<'a>(client: &mut Client, steps: &[&'a Step<'a>]) -> Result<Vec<(&'a Step<'a>, Refused)>, Failure> {
+    let requests: String = steps.iter().map(|step| control::line(&Request::Set(step.request(now_ms())))).collect();
+    client.sender()?.send(requests.as_bytes())?;
+    let mut refusals = Vec::new();
+    for step in steps {
+        match client.answer_within(control::ANSWER_WITHIN)? {
+            Next::Line(answer) => refusals.extend(serde_json::from_str(&answer).ok().map(|no| (*step, no))),
+            Next::Nothing => return Err(client.silent()),
+            Next::Closed => return Err(client.closed()),
+        }
+    }
+    Ok(refusals)
 }
 
 fn text(report: &Report) -> String {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bruit_agent::control::Request;
 use bruit_agent::view::Info;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes};
+use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count, named};
 
 use crate::watch::{self, Show};
 
@@ -63,6 +63,18 @@ fn storage(doc: &Info) -> String {
     format!("{} ({}), {}", storage.dir, bytes(storage.bytes), storage.when())
 }
 
+fn shared_keys(doc: &Info) -> String {
+    let Some(folding) = &doc.folding else { return "-".to_owned() };
+    let mut text = format!("{} since the start", count(folding.checkpoints, "checkpoint"));
+    if let Some(member) = &folding.waits_for {
+        text += &format!("; a fold waits for {member}");
+    }
+    if let Some(older) = doc.older_members.as_deref().filter(|older| !older.is_empty()) {
+        text += &format!("; weaker guarantees because of older members: {}", named(older));
+    }
+    text
+}
+
 fn table(doc: &Info, paint: Paint) -> String {
     let uptime = humantime::format_duration(Duration::from_secs(doc.uptime_s as u64)).to_string();
     let allocations = doc.allocations_after_start.map_or_else(|| "not counted".to_owned(), |n| n.to_string());
@@ -82,6 +94,7 @@ fn table(doc: &Info, paint: Paint) -> String {
         ("fence", fence(doc)),
         ("sealed", seal(doc)),
         ("data folder", storage(doc)),
+        ("shared keys", shared_keys(doc)),
         ("uptime", uptime),
         ("health", health),
         ("memory allocated", bytes(doc.memory_bytes)),

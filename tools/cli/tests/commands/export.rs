@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Outcome, bruit, cluster, scratch};
+use crate::support::{Agent, Outcome, TIMEOUT, bruit, cluster, scratch};
 
 /// An export in version 1 of the format. Never change this file: every later version must import it whole.
 const SAMPLE: &str = include_str!("../golden/keys-1.jsonl");
@@ -42,9 +42,14 @@ fn the_first_format_is_imported_whole_and_once() {
     let keys = lasting.len() as u64;
     assert_eq!(import(&a, SAMPLE, &["--dry-run"]).json()["created"], keys);
     assert_eq!(exported(&a), [""; 0]);
-    assert_eq!(imported(&a, SAMPLE), [keys, 0, 0, 1]);
-    assert_eq!(imported(&b, SAMPLE), [0, 0, keys, 1], "the first import has waited for the other member");
+    assert_eq!(imported(&a, SAMPLE), [keys, 0, 0, 2]);
+    assert_eq!(imported(&b, SAMPLE), [0, 0, keys, 2], "the first import has waited for the other member");
     assert_eq!(import(&a, SAMPLE, &["--wait", "100%"]).json()["writes"], 0);
+    assert_eq!(exported(&b), lasting);
+
+    // A conflict also returns after it was settled.
+    assert_eq!(b.ask(&["set", "mode", "lax"]).code, 0);
+    assert_eq!(imported(&b, SAMPLE), [0, 1, keys - 1, 2]);
     assert_eq!(exported(&b), lasting);
 }
 
@@ -161,6 +166,22 @@ fn a_mistake_in_any_line_writes_nothing() {
     let most = (1..32).rev().find(|keys| import(&a, &many(*keys, 1), &["--dry-run"]).code == 0).expect("some fit");
     assert!(most >= 24, "{most}");
     assert_eq!(imported(&a, &many(most, 1)), [most as u64, 0, 0, 0]);
+}
+
+#[test]
+fn an_import_waits_until_replaced_values_make_room() {
+    let dir = scratch("export-room");
+    let a = with_limits(&dir, "state_keys = 64");
+    let config = dir.join("limits.toml");
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--config", config.to_str().expect("a plain path")]);
+    b.wait(&["--members", "2"]);
+    for (agent, total) in [(&a, 1), (&b, 2), (&a, 3)] {
+        let rule = |i: usize| ["counter", "conflict"][i % 2];
+        let lines: Vec<String> =
+            (0..56).map(|i| format!(r#"{{"key":"k{i:02}","rule":"{}","value":"{total}"}}"#, rule(i))).collect();
+        let out = import(agent, &lines.join("\n"), &["--wait", "100%", "--timeout", TIMEOUT]);
+        assert!(out.code == 0 && exported(&b) == lines, "{out:?}");
+    }
 }
 
 #[test]

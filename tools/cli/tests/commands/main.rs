@@ -13,6 +13,7 @@ mod demo;
 mod doctor;
 mod export;
 mod fence;
+mod folds;
 mod fuzz_corpus;
 mod hosts;
 mod http;

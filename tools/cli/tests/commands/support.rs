@@ -164,13 +164,19 @@ impl Agent {
         // Close the descriptors that `command` holds for the child process, such as one end of a pseudo-terminal.
         drop(command);
         let mut lines = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut first = String::new();
-        lines.read_line(&mut first).expect("a line");
-        let started: Value = serde_json::from_str(&first).unwrap_or_else(|e| {
-            let _ = (child.kill(), child.wait());
-            panic!("{e}: {first:?}")
-        });
-        assert_eq!(started["event"], "started", "{first}");
+        // Only warnings about seeds come before the line `started`.
+        let started = loop {
+            let mut line = String::new();
+            lines.read_line(&mut line).expect("a line");
+            match serde_json::from_str::<Value>(&line) {
+                Ok(started) if started["event"] == "started" => break started,
+                Ok(warning) if warning["message"].as_str().is_some_and(|text| text.starts_with("cannot resolve")) => {}
+                Ok(_) | Err(_) => {
+                    let _ = (child.kill(), child.wait());
+                    panic!("the agent has not started: {line:?}");
+                }
+            }
+        };
         let addr = started["addr"].as_str().expect("an address").to_owned();
         Self { child, control, addr, started, lines }
     }

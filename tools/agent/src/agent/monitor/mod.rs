@@ -28,6 +28,7 @@ use rates::Rates;
 use reachability::Reachability;
 pub use recent::Recent;
 use snapshot::LastKnown;
+pub use snapshot::SLOW_AFTER;
 pub use status::{status, status_without_node};
 
 /// The data that the agent keeps in order to answer later requests for its status and its metrics.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bruit::Event;
 use bruit_terminal::output::{count, micros, named};
 
-use super::super::families;
+use super::super::{families, folds};
 use super::snapshot::Snapshot;
 use super::{Monitor, Recent, lock};
 use crate::status::{Line, Problem, SeedName, Severity, Status};
@@ -33,7 +33,7 @@ const OBSTACLES: [(&str, &str); 5] = [
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 13] = [
+const NOTICES: [&str; 15] = [
     "no_seed_answers",
     "other_cluster",
     "unknown_key",
@@ -47,6 +47,8 @@ const NOTICES: [&str; 13] = [
     "diverged",
     "state_incomplete",
     "file_damaged",
+    "write_dropped",
+    "more_writes_dropped",
 ];
 
 /// The members that have failed and have not come back, with the time of their failure. The node forgets dead members
@@ -356,6 +358,10 @@ fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
             "A restart of all agents may lose the latest writes. Make room, or make the folder writable; the agent \
              tries again by itself",
         );
+    }
+    if let Some(member) = &snapshot.fold_waits_for {
+        let text = format!("The shared keys need a fold to make room, and it waits for {member}");
+        found.add(Severity::Warning, "fold_waits", text, folds::REMEDY);
     }
     if !snapshot.older.is_empty() {
         let (have, older) = (have(&snapshot.older), named(&snapshot.older));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
 use bruit::{NodeId, SeenVoters};
 
-use super::super::{Shared, answers, storage};
+use super::super::{Shared, answers, folds, storage};
 use super::lock;
 use crate::view::Storage;
 
@@ -16,7 +16,7 @@ use crate::view::Storage;
 pub const STILL_AFTER: Duration = Duration::from_secs(5);
 /// If the event loop has had no round for this long, the agent does not ask it any question whose answer it would have
 /// to wait for.
-const SLOW_AFTER: Duration = Duration::from_millis(500);
+pub const SLOW_AFTER: Duration = Duration::from_millis(500);
 
 /// The last known zones and voters. They are shown while the event loop does not answer.
 #[derive(Debug, Default)]
@@ -43,6 +43,8 @@ pub struct Snapshot {
     pub older: Vec<String>,
     /// The data folder, if the agent has one.
     pub storage: Option<Storage>,
+    /// The member for which a fold of the shared keys waits.
+    pub fold_waits_for: Option<String>,
 }
 
 impl Snapshot {
@@ -67,6 +69,7 @@ impl Snapshot {
             conflicts: if answers { monitor.conflicts.still(handle) } else { monitor.conflicts.last() },
             older: answers::older_members(handle),
             storage: storage::described(handle),
+            fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
             stats: handle.stats(),
             missing_key: handle.missing_key(),
             ranges: handle.ranges(),

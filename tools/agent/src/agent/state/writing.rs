@@ -10,7 +10,7 @@ use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 
 use super::super::asker::Asker;
-use super::super::{Shared, answers};
+use super::super::{Shared, answers, folds};
 use super::holding::Waiting;
 use super::reading;
 use super::who::Who;
@@ -69,7 +69,7 @@ fn set_own(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<Writ
     shared
         .handle
         .write(&Write { key, value: Some(value), class, durable: asked.durable, ttl })
-        .map_err(answers::refused)?;
+        .map_err(|error| refused(shared, error, false))?;
     let value = shared.handle.value(shared.handle.id(), key).map_err(answers::refused)?;
     let (life, version) = value.map_or((0, 0), |value| (value.life, value.version));
     Ok(Written { shared: false, rule: None, ..written(shared, key, life, version) })
@@ -96,7 +96,10 @@ fn set_shared(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<W
     let key = asked.key()?;
     match asked.total {
         Some(total) => bring_to(shared, &key, total, asked)?,
-        None => write_shared(shared, &key, op, (asked.class, asked.rule), ttl)?,
+        None => {
+            let write = permitted(shared, &key, op, (asked.class, asked.rule))?;
+            carry_out(shared, &write, ttl, asked.beside).map_err(|error| refused(shared, error, ttl.is_some()))?;
+        }
     }
     let found = shared.handle.shared(&key).map_err(answers::refused)?;
     let own = |found: &bruit::net::SharedKey| {
@@ -112,22 +115,20 @@ fn set_shared(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<W
 fn bring_to(shared: &Shared, key: &[u8], total: i64, asked: &asked::Set) -> Result<(), Failure> {
     // The mutex protects no data, so a panic cannot have left it inconsistent.
     let _alone = shared.totaling.lock().unwrap_or_else(PoisonError::into_inner);
-    let write = |op| write_shared(shared, key, op, (asked.class, asked.rule), None);
-    let found = shared.handle.shared(key).map_err(answers::refused)?;
-    let Some(Merged::Number(present)) = found.map(|found| found.value) else { return write(SharedOp::Add(total)) };
-    if present == total {
-        return Ok(());
-    }
-    // A counter at an end of its range may hide a sum beyond it.
-    let difference = total.checked_sub(present).filter(|_| present != i64::MIN && present != i64::MAX);
-    let overflow = answers::refused(CommandError::Refused(Refusal::CounterOverflow)).cause;
-    match difference.map(|difference| write(SharedOp::Add(difference))) {
-        Some(Err(no)) if no.cause == overflow => {}
-        Some(result) => return result,
-        None => {}
-    }
-    write(SharedOp::Unset)?;
-    write(SharedOp::Add(total))
+    let write = permitted(shared, key, SharedOp::Unset, (asked.class, asked.rule))?;
+    let write = |op| shared.handle.write_shared(&SharedWrite { op, ..write });
+    let anew = || write(SharedOp::Unset).and_then(|()| write(SharedOp::Add(total)));
+    let done = match shared.handle.shared(key).map_err(answers::refused)?.map(|found| found.value) {
+        Some(Merged::Number(present)) if present == total => Ok(()),
+        // A counter at an end of its range may hide a sum beyond it.
+        Some(Merged::Number(i64::MIN | i64::MAX)) => anew(),
+        Some(Merged::Number(present)) => match total.checked_sub(present).map(|rest| write(SharedOp::Add(rest))) {
+            None | Some(Err(CommandError::Refused(Refusal::CounterOverflow))) => anew(),
+            Some(done) => done,
+        },
+        _ => write(SharedOp::Add(total)),
+    };
+    done.map_err(|error| refused(shared, error, false))
 }
 
 /// Writes a shared key, unless the agent refuses such writes in a minority.
@@ -135,23 +136,50 @@ pub fn write_shared(
     shared: &Shared,
     key: &[u8],
     op: SharedOp<'_>,
-    (class, rule): (RumorClass, Option<asked::Rule>),
+    how: (RumorClass, Option<asked::Rule>),
     ttl: Option<Span>,
 ) -> Result<(), Failure> {
+    let write = permitted(shared, key, op, how)?;
+    carry_out(shared, &write, ttl, false).map_err(|error| refused(shared, error, ttl.is_some()))
+}
+
+/// Returns a write at the present time, unless the agent refuses such writes in a minority.
+fn permitted<'a>(
+    shared: &Shared,
+    key: &'a [u8],
+    op: SharedOp<'a>,
+    (class, rule): (RumorClass, Option<asked::Rule>),
+) -> Result<SharedWrite<'a>, Failure> {
     shared.standings.permit_write(&shared.handle)?;
-    // The merge rule `latest` compares the wall-clock times of writes. Nothing else uses them.
-    let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let wall_ms = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
-    let (class, rule) = (Class::from(class), rule.map(Into::into));
-    let write = SharedWrite { key, op, rule, class, wall_ms };
-    let Some(ttl) = ttl else { return shared.handle.write_shared(&write).map_err(answers::refused) };
-    shared.handle.write_shared_with_ttl(&write, ttl).map_err(|error| match error {
-        CommandError::Refused(Refusal::OtherRule { rule }) if !rule.replaces() => {
+    let wall_ms = answers::millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+    Ok(SharedWrite { key, op, rule: rule.map(Into::into), class: class.into(), wall_ms })
+}
+
+fn carry_out(shared: &Shared, write: &SharedWrite<'_>, ttl: Option<Span>, beside: bool) -> Result<(), CommandError> {
+    match ttl {
+        _ if beside => shared.handle.write_shared_beside(write, ttl),
+        Some(ttl) => shared.handle.write_shared_with_ttl(write, ttl),
+        None => shared.handle.write_shared(write),
+    }
+}
+
+/// Explains why the node has refused a write. If it lacks room, names the member for which a fold waits.
+fn refused(shared: &Shared, error: CommandError, has_ttl: bool) -> Failure {
+    match error {
+        CommandError::Refused(Refusal::OtherRule { rule }) if has_ttl && !rule.replaces() => {
             let cause = format!("a key with the merge rule {} cannot have a time to live", rule.name());
             Failure::new(Code::Failed, cause).advise(TTL_ADVICE)
         }
+        CommandError::Refused(Refusal::StateFull { .. }) => {
+            let no = answers::refused(error);
+            let Some(member) = folds::described(&shared.handle).and_then(|folding| folding.waits_for) else {
+                return no;
+            };
+            Failure::new(no.code, format_args!("{no}; the fold that would make room waits for {member}"))
+                .advise(folds::REMEDY)
+        }
         other => answers::refused(other),
-    })
+    }
 }
 
 fn written(shared: &Shared, key: &[u8], life: u32, version: u64) -> Written {

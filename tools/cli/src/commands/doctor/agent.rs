@@ -47,7 +47,15 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ("limits", &["limit", "table_full", "setting_too_small"], with_node("no limit is nearly reached".into())),
         (
             "state",
-            &["conflict", "diverged", "state_incomplete", "older_members"],
+            &[
+                "conflict",
+                "diverged",
+                "state_incomplete",
+                "older_members",
+                "fold_waits",
+                "write_dropped",
+                "more_writes_dropped",
+            ],
             with_node("no shared key is in conflict".into()),
         ),
         ("storage", &["store_failed", "file_damaged"], with_node(storage)),
