@@ -31,6 +31,9 @@
 // long is not cut to a valid length.
 #define BRUIT_DATAGRAM_SIZE 1200
 
+// The maximum length of a part of a snapshot in bytes.
+#define BRUIT_PART_SIZE 16384
+
 // The result of a call. Everything but BRUIT_OK means that the call has not done what it is for.
 typedef enum {
   // The call has succeeded.
@@ -207,6 +210,9 @@ typedef struct {
   uint32_t voters;
   // How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
   uint32_t fence_ttl_ms;
+  // The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
+  // Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
+  const char *data_dir;
 } bruit_config;
 
 // Something that a node reports. Fields without a meaning for its kind are zero.
@@ -257,6 +263,36 @@ typedef struct {
   // The datagram.
   uint8_t data[BRUIT_DATAGRAM_SIZE];
 } bruit_datagram;
+
+// What a node has stored.
+typedef struct {
+  // When the state was last stored, in milliseconds since 1970; 0 if it never was.
+  uint64_t stored_at_ms;
+  // The size of the last snapshot.
+  uint64_t bytes;
+  // How many snapshots were stored since the start.
+  uint64_t snapshots;
+  // How many attempts have failed since the start.
+  uint64_t failures;
+  // 1 if nothing has changed since the last snapshot, else 0.
+  uint32_t is_current;
+  // 1 if the last attempt has failed, else 0.
+  uint32_t is_failing;
+} bruit_storage;
+
+// A part of a snapshot. The snapshot is the data of all parts from a first one to the last one.
+typedef struct {
+  // 1 if a snapshot begins with this part. Discard the parts of an unfinished one.
+  uint32_t is_first;
+  // 1 if the snapshot ends with this part.
+  uint32_t is_last;
+  // 1 if the state changes faster than the parts are taken. Take all remaining ones before any other call.
+  uint32_t is_behind;
+  // The length of the data.
+  uint32_t len;
+  // The data.
+  uint8_t data[BRUIT_PART_SIZE];
+} bruit_part;
 
 #ifdef __cplusplus
 extern "C" {
@@ -392,6 +428,33 @@ bruit_status bruit_core_get(bruit_core *core, const char *key, void *data, size_
 
 // Like bruit_watch.
 bruit_status bruit_core_watch(bruit_core *core, uint64_t now, const char *prefix);
+
+// Stores what the node has in its data folder. Returns BRUIT_REFUSED if it has none. Does not wait.
+bruit_status bruit_stored(const bruit_node *node, bruit_storage *storage);
+
+// Waits until the node is ready, and a share of the members, from 0 to 1, has all writes of this node on disk. Returns
+// BRUIT_TIMEOUT otherwise; the writes still spread. Calls of several threads wait for each other.
+bruit_status bruit_wait_stored(const bruit_node *node, double share, int timeout_ms);
+
+// Creates a node as bruit_core_new does, but one that hands out snapshots of its state. `snapshot` is the last one that
+// the program has stored; at the first start, `len` is 0. `wall_ms` is the time in milliseconds since 1970. Returns null
+// if the snapshot is truncated, of a newer format, or of another name or cluster; bruit_error says which.
+bruit_core *bruit_core_restore(const bruit_config *config, uint64_t boot, uint64_t seed, uint64_t now, uint64_t wall_ms, const void *snapshot, size_t len);
+
+// Returns the time from which bruit_core_snapshot has a part; UINT64_MAX if nothing has to be stored. Ask after each
+// call that takes a time, and sleep no longer than this.
+uint64_t bruit_core_snapshot_due(bruit_core *core);
+
+// Stores the next part of a snapshot. Returns BRUIT_TIMEOUT if none is due. Other calls may come between two parts.
+// After the last part, or if a write fails, call bruit_core_snapshot_done.
+bruit_status bruit_core_snapshot(bruit_core *core, uint64_t now, uint64_t wall_ms, bruit_part *part);
+
+// Ends a snapshot. `error` is 0 if the whole snapshot would survive a power cut from now on, and the node then tells
+// members that wait for this. Otherwise it is the errno of the failure, and the node tries again later.
+bruit_status bruit_core_snapshot_done(bruit_core *core, uint64_t now, int error);
+
+// Makes a snapshot due at once. Call this and store the snapshot before bruit_core_free.
+bruit_status bruit_core_last_snapshot(bruit_core *core);
 
 // Replaces all tags of this node. They have the same form as in bruit_config; null removes all. The other members
 // report the node as BRUIT_UP again, so use tags for what changes a few times a day at most.

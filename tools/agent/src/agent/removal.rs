@@ -18,9 +18,9 @@ pub fn member(shared: &Shared, node: &str) -> Result<Removed, Failure> {
     let found =
         members.iter().find(|m| m.name.as_str() == node).or_else(|| members.iter().find(|m| Some(m.id) == by_id));
     let Some(member) = found else {
-        // A dead voter keeps its seat after the member table has forgotten it.
+        // A dead voter keeps its seat, and a fold waits for an absent member, although the member table lacks them.
         let mut ids = bruit::Name::new(node).map(|name| name.id()).into_iter().chain(by_id);
-        if let Some(id) = ids.find(|id| shared.standings.declared() > 0 && shared.handle.remove(*id).is_ok()) {
+        if let Some(id) = ids.find(|id| shared.handle.remove(*id).is_ok()) {
             return Ok(Removed { schema: 1, removed: node.to_owned(), id: id.to_string() });
         }
         return Err(Failure::new(Code::Failed, format_args!("no member is called `{node}`"))

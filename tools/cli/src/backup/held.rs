@@ -33,6 +33,8 @@ pub struct HeldKey {
     pub content: Content,
     /// The time to live of the last write, in milliseconds.
     pub ttl_ms: Option<u64>,
+    /// Whether the agent is one of the writers.
+    pub is_own: bool,
 }
 
 /// Waits until the agent holds the keys of its cluster, and returns its description.
@@ -72,7 +74,8 @@ pub fn read(client: &mut Client, progress: &Line) -> Result<Held, Failure> {
         })?;
         held.size += Size::of(&name, &content, key.writers.len());
         if !is_command(&name) {
-            held.keys.insert(name, HeldKey { content, ttl_ms: key.ttl_ms });
+            let is_own = key.writers.iter().any(|writer| writer.writer == listed.own);
+            held.keys.insert(name, HeldKey { content, ttl_ms: key.ttl_ms, is_own });
         }
     }
     Ok(held)

@@ -95,7 +95,12 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
         let entries = if matches!(ops[..], [.., (_, Op::Remove(_))]) { 1 } else { last_round + 1 };
         let size = Size::of(&entry.key, &entry.content, entries);
         let freed = present.map_or_else(Size::default, |present| Size::of(&entry.key, &present.content, 1));
-        let (keys, entries) = (size.keys - freed.keys, size.entries - freed.entries);
+        // A write to a counter, a set, a maximum or a minimum stays beside those of other writers.
+        let is_kept = |present: &HeldKey| {
+            !present.is_own && !matches!(present.content.rule(), Some(Rule::Conflict | Rule::Latest))
+        };
+        let (keys, entries) =
+            (size.keys - freed.keys, size.entries - freed.entries + usize::from(present.is_some_and(is_kept)));
         needed += Size { keys, entries, bytes: size.bytes.saturating_sub(freed.bytes) };
         let is_new_key = present.is_none();
         *if is_new_key { &mut plan.counts.created } else { &mut plan.counts.changed } += 1;
@@ -187,7 +192,7 @@ impl Planner<'_> {
     fn values<'a>(&self, content: &Content, values: &'a [Value], present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
         let values: Vec<&Value> = values.iter().filter(|value| !value.is_over(self.now)).collect();
         let mut replaces = false;
-        if let Some(HeldKey { content: Content::Values { rule, values: held, has_unset }, ttl_ms }) = present {
+        if let Some(HeldKey { content: Content::Values { rule, values: held, has_unset }, ttl_ms, .. }) = present {
             let (wanted, first) = (&values[0].bytes, &held[0].bytes);
             let is_same = values.len() == held.len()
                 && values.iter().zip(held).all(|(value, held)| value.is_held_as(held, *ttl_ms))

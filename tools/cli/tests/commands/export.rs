@@ -176,7 +176,7 @@ fn an_import_waits_until_replaced_values_make_room() {
     let b = Agent::start_with(&dir, "b", &[&a.addr], &["--config", config.to_str().expect("a plain path")]);
     b.wait(&["--members", "2"]);
     for (agent, total) in [(&a, 1), (&b, 2), (&a, 3)] {
-        let rule = |i: usize| ["counter", "conflict"][i % 2];
+        let rule = |i: usize| ["counter", "conflict", "latest", "conflict"][i % 4];
         let lines: Vec<String> =
             (0..56).map(|i| format!(r#"{{"key":"k{i:02}","rule":"{}","value":"{total}"}}"#, rule(i))).collect();
         let out = import(agent, &lines.join("\n"), &["--wait", "100%", "--timeout", TIMEOUT]);
