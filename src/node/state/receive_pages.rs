@@ -467,9 +467,13 @@ impl States {
         if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
         }
-        // Measure how long the change took to arrive. Leave out entries that were written before this node joined, and
-        // its own ones that it gets back.
-        if cx.is_member() && age <= now.since(self.joined_at) && self.store.log(log).owner != cx.me.id {
+        // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
+        // own ones that it gets back, and reserved ones such as the header of a log.
+        if cx.is_member()
+            && draft.key.first() != Some(&0)
+            && age <= now.since(self.joined_at)
+            && self.store.log(log).owner != cx.me.id
+        {
             cx.change_age.record(age);
         }
         self.on_entry_stored(cx, members, slot, Some(source.sender));
