@@ -76,6 +76,10 @@ pub struct Set {
     /// Whether the value stands beside those that the key has, as if another member had written it at the same time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub beside: bool,
+    /// Whether the answer may lack the version and the rule. The agent then does not read the key again, which takes long
+    /// for a large set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
     /// Whether this is an attribute of the agent itself, and not a shared key, which all members may write.
     #[serde(default)]
     pub mine: bool,

@@ -43,6 +43,8 @@ pub struct Step<'a> {
     /// The write must follow all writes of lower rounds. After round 0, a value stands beside the earlier ones.
     pub round: usize,
     is_new_key: bool,
+    /// Whether the agent knows the field `brief` of a request.
+    brief: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +106,13 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
         needed += Size { keys, entries, bytes: size.bytes.saturating_sub(freed.bytes) };
         let is_new_key = present.is_none();
         *if is_new_key { &mut plan.counts.created } else { &mut plan.counts.changed } += 1;
-        plan.steps.extend(ops.into_iter().map(|(round, op)| Step { entry, op, round, is_new_key }));
+        plan.steps.extend(ops.into_iter().map(|(round, op)| Step {
+            entry,
+            op,
+            round,
+            is_new_key,
+            brief: !planner.is_earlier_build(),
+        }));
     }
     mistakes.check()?;
     room::check(info, held.size, needed)?;
@@ -267,6 +275,7 @@ impl Step<'_> {
     pub fn request(&self, now: u64) -> Set {
         let (key, key_hex) = payload_fields(self.entry.key.clone());
         let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
+        set.brief = self.brief;
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());

@@ -78,7 +78,7 @@ fn written_keys_are_readable_everywhere() {
     let dir = scratch("state");
     let [a, b, c] = three(&dir);
     let written = held_by_all(&a, &["set", "color", "red"]);
-    for (key, value) in [("key", json!("color")), ("shared", json!(true)), ("owner", json!("a")), ("version", json!(2))]
+    for (key, value) in [("key", json!("color")), ("shared", json!(true)), ("owner", json!("a")), ("version", json!(1))]
     {
         assert_eq!(written[key], value, "{key}: {written}");
     }

@@ -101,7 +101,7 @@ fn set_shared(shared: &Shared, asked: &asked::Set, op: SharedOp<'_>) -> Result<W
             carry_out(shared, &write, ttl, asked.beside).map_err(|error| refused(shared, error, ttl.is_some()))?;
         }
     }
-    let found = shared.handle.shared(&key).map_err(answers::refused)?;
+    let found = if asked.brief { None } else { shared.handle.shared(&key).map_err(answers::refused)? };
     let own = |found: &bruit::net::SharedKey| {
         let own = found.contributions.iter().filter(|held| held.stamp.owner == shared.handle.id());
         own.map(|held| (held.stamp.life, held.stamp.version)).max()
