@@ -257,7 +257,7 @@ impl Net {
 
     /// Lets a millisecond pass.
     fn step(&mut self, buf: &mut [u8]) {
-        self.now = self.now + Span::millis(1);
+        self.now += Span::millis(1);
         let (now, wall_ms) = (self.now, self.wall_ms());
         let arriving = std::mem::take(&mut self.flying);
         for host in &mut self.hosts {

@@ -44,7 +44,7 @@ fn a_snapshot_equals_the_store_at_its_end() {
             bytes.extend_from_slice(&buf[..part.len]);
             late += if part.is_behind { part.len } else { 0 };
             if !part.is_last && !part.is_behind {
-                now = now + Span::millis(1);
+                now += Span::millis(1);
                 (0..changes).for_each(|_| change(&mut node, now, &mut rng));
                 if rng.below(60) == 0 {
                     node.set_tags(now, [("at", &*now.as_nanos().to_string())]).expect("room");
