@@ -79,6 +79,18 @@ fn contributions_that_name_each_other_expire_once() {
     assert_eq!(node.state_root(), node.state_root_anew());
 }
 
+#[test]
+fn a_contribution_that_names_its_successor_takes_it_along() {
+    let mut node = with_one_member();
+    let at = |version| Stamp { owner: NodeId::from_u64(1), life: 0xf8000, version };
+    contribute(&mut node, at(1), &[at(3)], 0);
+    contribute(&mut node, at(3), &[], 0);
+    let Stamp { owner, life, .. } = at(2);
+    let head = StateHead { owner, life, base: 1, upto: 2, floor: 0, partial: false, lost: false };
+    feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries: Vec::new() }], MIN_MAX_DATAGRAM).0);
+    assert_eq!((node.watermark(owner, life), node.shared_contributions(b"k").count()), (3, 0));
+}
+
 /// Returns the node `anna` with a small store, before its start.
 fn small() -> Node {
     let limits = Limits { state_keys: 16, state_bytes: 2_400, state_value: 100, ..Limits::for_members(8) };

@@ -95,6 +95,10 @@ impl States {
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
             }
+            // The former contribution may have named this one, which no writer does.
+            if !self.still_holds(slot, &entry) {
+                continue;
+            }
             self.emit_changed(cx, slot, entry.is_tombstone());
             self.on_contribution_counts(cx, members, slot, true);
             if entry.stage() == EntryStage::Settled {
