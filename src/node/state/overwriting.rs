@@ -144,6 +144,9 @@ impl States {
             for held in states.counting(write.key).filter(is_left) {
                 is_whole &= name(&held, writer);
                 has_named = writer.stamp_count() > before;
+                if has_named && !is_whole {
+                    break;
+                }
             }
             has_named || is_whole
         })?;

@@ -18,7 +18,7 @@ use crate::node::state::shared_keys::LOGICAL_BITS;
 use crate::state::{Contribution, LogKind, Stamp, Target, greater};
 
 /// The number of contributions with stamps that a read remembers. If there are more, it searches all contributions.
-const NAMERS_MAX: usize = 64;
+const NAMERS_MAX: usize = 256;
 
 /// The merged value of a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -144,7 +144,7 @@ impl States {
                 let (slot, stamp) = (held.slot, held.stamp);
                 let listed = namers.iter().filter(|_| has_all).filter_map(|slot| self.held_at(*slot));
                 let all = (!has_all).then(|| self.contributions_to(key)).into_iter().flatten();
-                for namer in listed.chain(all).filter(|namer| namer.slot != slot) {
+                for namer in listed.chain(all).filter(|namer| namer.slot != slot && namer.may_name(stamp.owner)) {
                     for target in namer.targets().filter(|target| target.stamp.has_same_generation(&stamp)) {
                         is_superseded |= target.stamp.covers(&stamp);
                         let is_later = held.unset_upto.is_none_or(|known| known.stamp < target.stamp);
