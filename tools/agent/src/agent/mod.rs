@@ -475,7 +475,7 @@ fn log_start(log: &Log, shared: &Shared, settings: &Settings) {
         fields.push(("data_dir", storage.dir.display().to_string().into()));
         fields.push(("restored_entries", storage.restored_keys.into()));
         sentence +=
-            &format!(", data folder {} with {} stored", storage.dir.display(), count(storage.restored_keys, "write"));
+            &format!(", data folder {} ({} restored)", storage.dir.display(), count(storage.restored_keys, "write"));
     }
     log.event(Level::Info, "started", fields, &sentence);
 }
