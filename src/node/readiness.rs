@@ -73,7 +73,7 @@ impl Node {
             // A restored node knows that its cluster had no other member, unless a node has answered since.
             None if self.members.has_met_all_recalled() && self.readiness.seed_waits_until.is_none() => Some(now),
             None => Some(now + self.founder_wait()),
-            Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && self.states.store.len() == 0),
+            Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && !self.has_older_state(*until)),
         };
         if let Some(until) = until {
             self.readiness.stage = Stage::Founded { at: now, until, is_sought: false };
@@ -84,6 +84,15 @@ impl Node {
             // Equal fingerprints prove nothing before they include everything that was written until now.
             self.catch_up_from(now + self.members.settle_time());
         }
+    }
+
+    /// Whether this node holds an entry from before the start of a seed that waits `until` a time. Later entries do not
+    /// show that the seed has found its cluster.
+    fn has_older_state(&self, until: Instant) -> bool {
+        let (store, now) = (&self.states.store, self.cx.now);
+        let uptime = self.founder_wait().saturating_sub(until.since(now));
+        let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
+        slots.any(|slot| store.get(slot).born.age(now) > uptime + self.cx.params.gossip_interval)
     }
 
     /// Notes for how long the seed has been running through which this node joins. A seed that is still joining counts as

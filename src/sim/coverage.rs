@@ -38,6 +38,10 @@ impl Observer for Coverage {
 
     fn noticed(&mut self, _at: Instant, _host: HostId, notice: &Notice) {
         self.count("notice", notice.name());
+        // Only the entries of a checkpoint have no writer.
+        if let Notice::WriteDropped { writer: None, .. } = notice {
+            self.count("shared", "rival_checkpoint");
+        }
     }
 }
 

@@ -106,9 +106,10 @@ const FEATURES: [&str; 22] = [
 ];
 
 /// What some histories must do to shared keys, and what must happen to data folders.
-const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk";
-const FOLDERS: &str = "opened snapshot_stored file_torn change_dropped damaged restored cloned";
-const NOTICES: &str = "store_failed store_recovered file_damaged";
+const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk \
+                      checkpoints_installed rival_checkpoint store_full";
+const FOLDERS: &str = "opened snapshot_stored snapshot_failed file_torn change_dropped damaged restored cloned";
+const NOTICES: &str = "write_dropped fold_waits store_failed store_recovered file_damaged";
 
 fn explained(report: &Report) -> String {
     let script = |failure: &bruit::sim::swarm::Failure| failure.shorter.as_ref().map(|s| s.script.clone());

@@ -108,7 +108,19 @@ fn an_unset_removes_what_it_has_seen() {
         .op(1, Absent, Add(9))
         .judges([(Number(12), ""), (Number(13), "was removed")])
         .op(1, Number(1), Add(27))
-        .judges([(Number(31), "")]);
+        .judges([(Number(30), ""), (Number(31), "was removed")]);
+}
+
+#[test]
+fn only_a_concurrent_write_keeps_an_unset_maximum() {
+    let story = Story::of(MergeRule::Max).op(1, Absent, put("5")).op(2, bytes("5"), Unset);
+    story
+        .survivor_shows(bytes("5"))
+        .survivor_shows(Absent)
+        .op(3, bytes("5"), put("1"))
+        .judges([(bytes("1"), ""), (bytes("5"), "was removed")])
+        .op(1, bytes("5"), put("2"))
+        .judges([(bytes("5"), "")]);
 }
 
 #[test]

@@ -79,18 +79,16 @@ impl Verdict<'_> {
         self.ledger.ops.iter().any(|op| self.ledger.removes(op, nth))
     }
 
-    /// Returns whether a write belongs to an account that an unset has missed. An unset removes all that a process has
-    /// contributed to a key or nothing, and nothing if it has not seen the last write of the process.
+    /// Returns whether a maximum or a minimum may keep a value that was unset. A process has only one value for all its
+    /// writes, which stays if an unset has not seen the last of them.
     fn may_outlast_unset(&self, nth: usize) -> bool {
         let ops = &self.ledger.ops;
         let carries = |later: &usize| {
             let op = &ops[*later];
             op.by == ops[nth].by && op.change != Change::Unset && (*later == nth || op.saw.maybe.contains(&nth))
         };
-        // An unset of a set also ends the removals that it has seen, even if it has not seen their elements.
-        let concerns = |op: &&Op| op.saw.maybe.contains(&nth) || self.ledger.rule == Some(MergeRule::Set);
-        let mut unsets = ops[nth..].iter().filter(|op| op.change == Change::Unset).filter(concerns);
-        !self.ledger.rule.is_some_and(MergeRule::replaces)
+        let mut unsets = ops.iter().filter(|op| self.ledger.removes(op, nth));
+        matches!(self.ledger.rule, Some(MergeRule::Max | MergeRule::Min))
             && unsets.any(|unset| (nth..ops.len()).filter(carries).any(|carrier| !unset.knew.contains(&carrier)))
     }
 

@@ -1,6 +1,7 @@
 //! Plays the writes of shared keys that the oracle can tell apart.
 
 use super::{Player, ProcessState};
+use crate::error::Refusal;
 use crate::node::{SharedOp, SharedWrite};
 use crate::sim::HostId;
 use crate::sim::swarm::act::SharedDeed;
@@ -32,11 +33,15 @@ impl Player<'_> {
         self.script.push_command(&command);
         let wall_ms = self.stage.world.wall_clock_ms(host);
         let write = SharedWrite { key: key.as_bytes(), op, rule: Some(share.rule), class: share.class, wall_ms };
-        match share.ttl {
-            Some(ttl) => self.stage.world.write_shared_with_ttl(host, &write, ttl).ok()?,
-            None => self.stage.world.write_shared(host, write).ok()?,
-        }
+        let written = match share.ttl {
+            Some(ttl) => self.stage.world.write_shared_with_ttl(host, &write, ttl),
+            None => self.stage.world.write_shared(host, write),
+        };
         let coverage = &mut self.stage.world.observer.1;
+        if let Err(Refusal::StateFull { .. }) = written {
+            coverage.count("shared", "store_full");
+        }
+        written.ok()?;
         let kinds =
             [Some(share.rule.name()), Some(verb), share.ttl.map(|_| "ttl"), (padding > 1_400).then_some("long")];
         kinds.into_iter().flatten().for_each(|kind| coverage.count("shared", kind));
