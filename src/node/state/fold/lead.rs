@@ -190,7 +190,8 @@ impl States {
     fn ask_next_members(&self, cx: &mut Context, members: &Members, leading: &mut Leading) {
         let is_quick = leading.quick_rounds <= QUICK_ROUNDS;
         let is_asked = |slot: &u32| match self.folds.votes[*slot as usize] {
-            Vote::None => leading.is_slow_round || is_quick,
+            // A small send budget may cut a round to all members short, each time before the same ones.
+            Vote::None => true,
             Vote::Waiting => leading.is_slow_round || leading.quick_rounds == 1,
             Vote::Confirmed => leading.is_slow_round,
         };
