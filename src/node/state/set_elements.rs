@@ -13,8 +13,8 @@ use crate::node::state::shared_values::Held;
 use crate::node::state::{SharedOp, SharedWrite, States};
 use crate::state::{Dot, ElementsWriter, LogKind, Removals, Stamp, elements_of};
 
-/// The number of removals of a set that a read can look up quickly. For each further one it searches all contributions.
-const INDEXED_REMOVALS: usize = 1_536;
+/// The number of additions that a read compares with all removals in one pass.
+const BATCH: usize = 1_024;
 /// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
 /// of a program that inserts its name would leave an entry.
 const DUPLICATES_REMOVED: usize = 8;
@@ -27,13 +27,6 @@ pub(super) struct Element<'a> {
     pub holder: Held<'a>,
     pub dot: Dot,
     pub element: &'a [u8],
-}
-
-/// The hashes of the removals of a set, in ascending order.
-struct RemovalIndex {
-    hashes: ArrayVec<u64, INDEXED_REMOVALS>,
-    /// Whether it has all removals, and none of them has the format of earlier builds.
-    is_exact: bool,
 }
 
 /// Returns the number that stands for the addition of an element.
@@ -66,30 +59,52 @@ fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
 impl States {
     /// Returns the additions that are in a set. Those of one contribution follow each other.
     pub(super) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
-        let mut index = RemovalIndex { hashes: ArrayVec::new(), is_exact: true };
-        if self.contributions_to(key).any(|held| is_set(&held) && Removals::any_in(held.content)) {
-            for held in self.counting(key).filter(is_set) {
-                index.is_exact &= Removals::inexact_of(held.content).next().is_none();
-                index.is_exact &= Removals::of(held.content).all(|dot| index.hashes.try_push(dot_hash(dot)).is_ok());
-            }
-            index.hashes.sort_unstable();
+        let (mut has_removals, mut has_inexact) = (false, false);
+        for held in self.contributions_to(key).filter(|held| is_set(held) && Removals::any_in(held.content)) {
+            has_removals = true;
+            has_inexact |= Removals::inexact_of(held.content).next().is_some();
         }
-        let all = self.counting(key).filter(is_set).flat_map(|holder| {
-            elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
-        });
-        all.filter(move |Element { holder, dot, .. }| {
+        let (mut nth, mut removed) = (0, [0; BATCH / 64]);
+        self.additions(key).filter(move |Element { holder, dot, .. }| {
+            if has_removals && nth % BATCH == 0 {
+                removed = self.removed_in_batch(key, nth);
+            }
             let is_remover = |held: Held<'_>| {
                 is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
             };
-            let is_unset = holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())));
-            let is_removed = is_unset
-                || index.hashes.binary_search(&dot_hash(*dot)).is_ok()
-                || !index.is_exact && self.contributions_to(key).any(is_remover);
+            let is_removed = removed[nth % BATCH / 64] & 1 << (nth % 64) != 0
+                || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
+                || has_inexact && self.contributions_to(key).any(is_remover);
+            nth += 1;
             // An older member may hold the element in a copy, or may have merged that into its own account.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
             !is_removed
                 && (dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(holder, &copy)))
         })
+    }
+
+    /// Returns the additions in all contributions to a set that count, also those that were removed.
+    fn additions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+        self.counting(key).filter(is_set).flat_map(|holder| {
+            elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
+        })
+    }
+
+    /// Returns one bit for each of the next additions from `first` on, which says whether a removal names it. To search
+    /// the removals for each addition would take long in a set with many writers.
+    #[inline(never)]
+    fn removed_in_batch(&self, key: &[u8], first: usize) -> [u64; BATCH / 64] {
+        let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
+        batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
+        batch.sort_unstable();
+        let mut removed = [0; BATCH / 64];
+        for hash in self.counting(key).filter(is_set).flat_map(|held| Removals::of(held.content)).map(dot_hash) {
+            let equal = batch[batch.partition_point(|(other, _)| *other < hash)..]
+                .iter()
+                .take_while(|(other, _)| *other == hash);
+            equal.for_each(|(_, nth)| removed[nth / 64] |= 1 << (nth % 64));
+        }
+        removed
     }
 
     /// Writes the content of the contribution to a set that will have the stamp `next`. Returns its length, and whether
