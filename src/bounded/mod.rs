@@ -2,7 +2,6 @@
 //! refused.
 
 mod arena;
-mod bloom_filter;
 mod budget;
 mod compact_timers;
 mod deadlines;
@@ -15,7 +14,6 @@ mod slot_set;
 mod transmit_queue;
 
 pub use arena::Arena;
-pub(crate) use bloom_filter::BloomFilter;
 pub use budget::TokenBucket;
 pub use compact_timers::CompactTimers;
 pub use deadlines::Deadlines;

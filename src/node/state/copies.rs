@@ -59,8 +59,7 @@ impl States {
     pub(super) fn counted_amount(&self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {
-            let unset = held.unset_upto.filter(|unset| held.since().is_some_and(|since| since <= unset.stamp.version));
-            return i128::from(held.total()) - i128::from(unset.and_then(|unset| unset.total).unwrap_or(0));
+            return i128::from(held.total()) - i128::from(held.unset_upto.and_then(|unset| unset.total).unwrap_or(0));
         }
         let left_out = held.copies(&held.stamp).filter(|copy| !self.copy_counts(held, copy));
         i128::from(held.total()) - left_out.map(|copy| i128::from(copy.amount)).sum::<i128>()

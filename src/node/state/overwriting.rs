@@ -32,6 +32,11 @@ pub(super) fn is_total(held: &Held<'_>) -> bool {
     !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
 }
 
+/// Whether an account has an element or an amount that its log had added at or before a write.
+pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
+    has_element_upto(account, write) || account.since().is_some_and(|since| since <= write.version)
+}
+
 /// Whether a write with this rule wins against a contribution by its time alone.
 fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
     rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
@@ -105,11 +110,9 @@ impl States {
     /// Whether a write or a part of its account would count here, now or later, if nothing named it. This does not cover
     /// what its writer may still add to the account.
     pub(super) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
-        let has_part =
-            |held: Held<'_>| has_element_upto(&held, write) || held.since().is_some_and(|since| since <= write.version);
         self.is_unseen(write)
             || self.holds_write(key, write)
-            || self.contribution_in(write.log(), key).is_some_and(has_part)
+            || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
     }
 
     /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.

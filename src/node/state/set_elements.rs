@@ -9,12 +9,10 @@ use crate::id::NodeId;
 use crate::merge_rule::MergeRule;
 use crate::node::context::Context;
 use crate::node::members::Members;
-use crate::node::state::shared_values::Held;
+use crate::node::state::shared_values::{BATCH, BatchBits, Held};
 use crate::node::state::{SharedOp, SharedWrite, States};
 use crate::state::{Dot, ElementsWriter, LogKind, Removals, Stamp, elements_of};
 
-/// The number of additions that a read compares with all removals in one pass.
-const BATCH: usize = 1_024;
 /// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
 /// of a program that inserts its name would leave an entry.
 const DUPLICATES_REMOVED: usize = 8;
@@ -64,7 +62,7 @@ impl States {
             has_removals = true;
             has_inexact |= Removals::inexact_of(held.content).next().is_some();
         }
-        let (mut nth, mut removed) = (0, [0; BATCH / 64]);
+        let (mut nth, mut removed) = (0, BatchBits::default());
         self.additions(key).filter(move |Element { holder, dot, .. }| {
             if has_removals && nth % BATCH == 0 {
                 removed = self.removed_in_batch(key, nth);
@@ -72,7 +70,7 @@ impl States {
             let is_remover = |held: Held<'_>| {
                 is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
             };
-            let is_removed = removed[nth % BATCH / 64] & 1 << (nth % 64) != 0
+            let is_removed = removed.get(nth)
                 || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
                 || has_inexact && self.contributions_to(key).any(is_remover);
             nth += 1;
@@ -93,16 +91,16 @@ impl States {
     /// Returns one bit for each of the next additions from `first` on, which says whether a removal names it. To search
     /// the removals for each addition would take long in a set with many writers.
     #[inline(never)]
-    fn removed_in_batch(&self, key: &[u8], first: usize) -> [u64; BATCH / 64] {
+    fn removed_in_batch(&self, key: &[u8], first: usize) -> BatchBits {
         let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
         batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
         batch.sort_unstable();
-        let mut removed = [0; BATCH / 64];
+        let mut removed = BatchBits::default();
         for hash in self.counting(key).filter(is_set).flat_map(|held| Removals::of(held.content)).map(dot_hash) {
             let equal = batch[batch.partition_point(|(other, _)| *other < hash)..]
                 .iter()
                 .take_while(|(other, _)| *other == hash);
-            equal.for_each(|(_, nth)| removed[nth / 64] |= 1 << (nth % 64));
+            equal.for_each(|(_, nth)| removed.set(*nth));
         }
         removed
     }

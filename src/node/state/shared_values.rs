@@ -1,24 +1,38 @@
 //! Merges the contributions of all writers of a shared key into its value.
 //!
-//! Any contribution may overwrite any other one, but most overwrite none. To compare all pairs would take long if a key
-//! has many writers. So a read first collects in a Bloom filter what the contributions name. A contribution is compared
-//! with all others only if the filter may contain it.
+//! Any contribution may overwrite any other one. To compare all pairs would take long if a key has many writers. So a read
+//! sorts a batch of contributions by their logs, and looks up each write that any contribution names.
 
 use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::BloomFilter;
 use crate::event::Event;
 use crate::merge_rule::MergeRule;
 use crate::node::Node;
 use crate::node::context::Context;
 use crate::node::state::States;
+use crate::node::state::overwriting::has_part_upto;
 use crate::node::state::shared_keys::LOGICAL_BITS;
-use crate::state::{Contribution, LogKind, Stamp, Target, greater};
+use crate::state::{Contribution, LogId, LogKind, Stamp, Target, greater};
 
-/// The number of contributions with stamps that a read remembers. If there are more, it searches all contributions.
-const NAMERS_MAX: usize = 256;
+/// The number of contributions, or of additions to a set, that a read compares with all others in one pass.
+pub(super) const BATCH: usize = 1_024;
+
+/// One bit for each item of a batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct BatchBits([u64; BATCH / 64]);
+
+impl BatchBits {
+    /// Sets the bit of an item. Items are numbered through all batches.
+    pub(super) const fn set(&mut self, nth: usize) {
+        self.0[nth % BATCH / 64] |= 1 << (nth % 64);
+    }
+
+    pub(super) const fn get(&self, nth: usize) -> bool {
+        self.0[nth % BATCH / 64] & 1 << (nth % 64) != 0
+    }
+}
 
 /// The merged value of a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,11 +92,6 @@ impl<'a> Deref for Held<'a> {
     }
 }
 
-/// Returns the number that stands for the log of a write in a Bloom filter.
-fn log_hash(write: &Stamp) -> u64 {
-    write.owner.as_u64().rotate_left(32) ^ u64::from(write.life)
-}
-
 /// Returns the nearest number that fits into 64 bits.
 pub(super) fn clamped(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
@@ -133,30 +142,54 @@ impl States {
 
     /// Returns all contributions to a key, and for each whether it [is superseded](States::is_superseded).
     fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let (mut named, mut namers, mut has_all) = (BloomFilter::EMPTY, ArrayVec::<u32, NAMERS_MAX>::new(), true);
-        for held in self.contributions_to(key).filter(|held| held.has_stamps()) {
-            held.named_stamps().for_each(|write| named.insert(log_hash(&write)));
-            has_all &= namers.try_push(held.slot).is_ok();
-        }
-        self.contributions_to(key).map(move |mut held| {
-            let mut is_superseded = self.has_only_outdated_copies(&held, |_| true);
-            if named.may_contain(log_hash(&held.stamp)) {
-                let (slot, stamp) = (held.slot, held.stamp);
-                let listed = namers.iter().filter(|_| has_all).filter_map(|slot| self.held_at(*slot));
-                let all = (!has_all).then(|| self.contributions_to(key)).into_iter().flatten();
-                for namer in listed.chain(all).filter(|namer| namer.slot != slot && namer.may_name(stamp.owner)) {
-                    for target in namer.targets().filter(|target| target.stamp.has_same_generation(&stamp)) {
-                        is_superseded |= target.stamp.covers(&stamp);
-                        let is_later = held.unset_upto.is_none_or(|known| known.stamp < target.stamp);
-                        if is_later && namer.stamp.log().kind() == LogKind::Totals && stamp.log().kind().is_of_writer()
-                        {
-                            held.unset_upto = Some(target);
-                        }
-                    }
+        let has_stamps = self.contributions_to(key).any(|held| held.has_stamps());
+        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
+        self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
+            if !has_stamps {
+                return (held, false);
+            }
+            if nth % BATCH == 0 {
+                (named, partly_unset) = self.named_in_batch(key, nth);
+            }
+            if partly_unset.get(nth) {
+                let unsets = self.others(&held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
+                let targets =
+                    unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
+                held.unset_upto = targets.max_by_key(|target| target.stamp);
+            }
+            (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
+        })
+    }
+
+    /// Returns for the next contributions from `first` on whether another one names them, and whether an unset names an
+    /// earlier write to their account.
+    #[inline(never)]
+    fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
+        let mut batch = ArrayVec::<(LogId, u32, u16), BATCH>::new();
+        batch.extend(
+            self.contributions_to(key)
+                .skip(first)
+                .take(BATCH)
+                .zip(0..)
+                .map(|(held, nth)| (held.stamp.log(), held.slot, nth)),
+        );
+        batch.sort_unstable();
+        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
+        for namer in self.contributions_to(key) {
+            for target in namer.named_stamps() {
+                let Ok(at) = batch.binary_search_by_key(&target.log(), |(log, ..)| *log) else { continue };
+                let (log, slot, nth) = batch[at];
+                if target.version >= self.store.get(slot).version() && slot != namer.slot {
+                    named.set(nth.into());
+                } else if namer.stamp.log().kind() == LogKind::Totals
+                    && log.kind().is_of_writer()
+                    && self.held_at(slot).is_some_and(|held| has_part_upto(&held, &target))
+                {
+                    partly_unset.set(nth.into());
                 }
             }
-            (held, is_superseded)
-        })
+        }
+        (named, partly_unset)
     }
 
     /// Returns the contributions that count in the value of a key.

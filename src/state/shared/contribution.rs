@@ -32,7 +32,6 @@
 //! of date.
 
 use super::stamp::Stamp;
-use crate::id::NodeId;
 use crate::merge_rule::MergeRule;
 use crate::wire::RawSequence;
 
@@ -130,13 +129,6 @@ impl<'a> Contribution<'a> {
     #[must_use]
     pub const fn has_stamps(&self) -> bool {
         !self.stamps.is_empty()
-    }
-
-    /// Whether any stamp has this owner id. This is much quicker than decoding them.
-    #[must_use]
-    pub fn may_name(&self, owner: NodeId) -> bool {
-        let owner = owner.as_u64().to_le_bytes();
-        self.stamps.chunks_exact(Stamp::LEN).any(|stamp| stamp.first_chunk() == Some(&owner))
     }
 
     /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
@@ -322,6 +314,7 @@ impl<'b> ContributionWriter<'b> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::id::NodeId;
 
     const HEAD_OF_VALUE: ContributionHead =
         ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 7 };
