@@ -77,7 +77,7 @@ impl States {
                         self.end_entry(cx, slot, &entry);
                     }
                 }
-                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
+                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, slot) => {
                     self.emit_changed(cx, slot, entry.is_tombstone());
                     self.drop_entry(now, slot);
                 }
@@ -102,13 +102,13 @@ impl States {
     /// nothing of the log is being requested. Such an entry cannot be forwarded, because a page must contain all
     /// entries in its range of versions (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison
     /// brings the entry back.
-    fn is_stranded(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+    ///
+    /// In the log of a writer this is so even while the writer is up. The entry is held back but counts in the
+    /// fingerprint, so no comparison would find that this node lacks it.
+    fn is_stranded(&mut self, cx: &Context, slot: u32) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         let (owner, life) = (log.owner, log.life);
-        self.is_after_gap(cx, slot)
-            && !log.owner_is_up
-            && self.writer_slot(members, self.store.get(slot).log()).is_none()
-            && self.fetching.gaps.find(owner, life).is_none()
+        self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, life).is_none()
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
