@@ -121,7 +121,7 @@ fn explained(report: &Report) -> String {
 
 #[test]
 fn random_histories_break_no_rule() {
-    let setup = Setup { seeds: 1..401, size: Size { nodes: 8, acts: 20 } };
+    let setup = Setup { seeds: 1_001..1_401, size: Size { nodes: 8, acts: 20 } };
     let report = run(&setup, &|_, _| ());
     assert!(report.failures.is_empty(), "{}", explained(&report));
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));

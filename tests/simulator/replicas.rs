@@ -102,10 +102,10 @@ fn full_store_holds_what_it_claims() {
     let limits = Limits { state_keys: 16, ..Limits::for_members(64) };
     let small = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
     let mut world = World::watched(1, Bounds::default(), Checks::default());
-    let hosts = world.form(&["a", "b", "c"].map(|name| Spec::new(name, small.clone()))).expect("good specs");
+    let hosts = world.form(&["a", "b", "c", "d"].map(|name| Spec::new(name, small.clone()))).expect("good specs");
     world.run_for(Span::secs(5));
-    // Each of the three members writes as many keys as it may. A member has room for only twice as many, so no member
-    // can hold all keys.
+    // Each of the four members writes as many keys as it may. A member has room for only three times as many, so no
+    // member can hold all keys.
     for host in &hosts {
         for n in 0..limits.state_keys {
             world.write(*host, own(&format!("k{n}"), Some("1"))).expect("there is room at its owner");
@@ -120,7 +120,7 @@ fn full_store_holds_what_it_claims() {
     // Let the checks believe that an owner has written another key. The first member lacks this key, which is wrong
     // only if the member claims to hold all writes of the owner.
     for (owners, is_wrong) in [(incomplete, false), (complete, true)] {
-        let owner = *owners.first().expect("there is room for the keys of one other member");
+        let owner = *owners.first().expect("there is room for the keys of two other members");
         pretend(&mut checks, owner, node(owner), &Written::Own(&own("another", Some("1"))));
         let wrong = wrong_at(hosts[0], &checks, &world);
         assert_eq!(wrong.is_some(), is_wrong, "{wrong:?}");

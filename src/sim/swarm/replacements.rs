@@ -20,7 +20,7 @@ use crate::time::Span;
 /// The number of probe intervals in which a write reaches all members, and a new process gets all keys.
 const CALM_INTERVALS: u32 = 10;
 /// The possible pauses after a process has ended, in thousandths of the time of [`CALM_INTERVALS`]. Other members
-/// notice the end and take over its amounts within the shorter ones.
+/// notice the end within the shorter ones.
 const PAUSES: [u64; 8] = [0, 50, 200, 400, 600, 1_000, 2_000, 12_000];
 /// The most hosts in a plan.
 const HOSTS_MAX: u32 = 16;
