@@ -93,7 +93,10 @@ impl Node {
     /// be cut off before any member hears of it, and then write.
     pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
         self.members.on_page_request(&mut self.cx, sender, raw)?;
-        if raw.cursor.get() == 0 && sender.slot.is_none() && self.states.store.has_shared_keys() {
+        // A node whose name is taken may ask for ever. If it gets the name, the former holder is waited for.
+        let is_taken =
+            self.members.table.find(sender.id).is_some_and(|slot| self.members.table.get(slot).state.is_up());
+        if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
             self.members.note_absence(&self.cx, sender.id, self.cx.now, Some((sender.boot, sender.addr)));
         }
         Ok(())

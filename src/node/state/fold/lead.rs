@@ -190,7 +190,6 @@ impl States {
     fn ask_next_members(&self, cx: &mut Context, members: &Members, leading: &mut Leading) {
         let is_quick = leading.quick_rounds <= QUICK_ROUNDS;
         let is_asked = |slot: &u32| match self.folds.votes[*slot as usize] {
-            // A small send budget may cut a round to all members short, each time before the same ones.
             Vote::None => true,
             Vote::Waiting => leading.is_slow_round || leading.quick_rounds == 1,
             Vote::Confirmed => leading.is_slow_round,
@@ -200,9 +199,12 @@ impl States {
             .filter(is_up)
             .filter(is_asked)
             .enumerate();
-        // A request that finds the outbox full is the first one next time.
-        let rest = slots
-            .find(|(nth, slot)| *nth == ASKED_PER_INTERVAL || !cx.try_push(members.outgoing(*slot, Asking.into())));
+        // A request for which there is no budget, or no room in the outbox, is the first one next time.
+        let rest = slots.find(|(nth, slot)| {
+            let has_budget =
+                *nth < ASKED_PER_INTERVAL && cx.has_budget() && cx.budgets.datagrams.covers(cx.now, *nth as u32 + 1);
+            !has_budget || !cx.try_push(members.outgoing(*slot, Asking.into()))
+        });
         leading.next_slot = rest.map(|(_, slot)| slot);
         let pause = match leading.next_slot {
             Some(_) => cx.params.gossip_interval,
