@@ -121,9 +121,11 @@ fn explained(report: &Report) -> String {
 
 #[test]
 fn random_histories_break_no_rule() {
-    let setup = Setup { seeds: 1_001..1_401, size: Size { nodes: 8, acts: 20 } };
-    let report = run(&setup, &|_, _| ());
-    assert!(report.failures.is_empty(), "{}", explained(&report));
+    // Only seeds above 1,000 have long values, and replacements of all processes.
+    let [mut report, later] =
+        [1..401, 1_001..1_081].map(|seeds| run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()));
+    assert!(report.failures.is_empty() && later.failures.is_empty(), "{}{}", explained(&report), explained(&later));
+    report.coverage.add(&later.coverage);
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
     let acts = acts.chain(FEATURES.map(|name| ("feature", name)));
     let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));

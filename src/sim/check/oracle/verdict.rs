@@ -1,6 +1,6 @@
 //! Judges the value that a key has once all faults are repaired and all updates have spread.
 
-use super::ledger::{Change, Knowledge, Ledger, Op, Reading};
+use super::ledger::{Change, Knowledge, Ledger, Reading};
 use super::shown::{Shown, Value};
 use crate::merge_rule::MergeRule;
 use crate::time::Instant;
