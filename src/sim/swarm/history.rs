@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn histories_have_all_kinds_of_steps() {
         let mut kinds = BTreeSet::new();
-        for seed in 0..600 {
+        for seed in 600..1_200 {
             let history = History::draw(seed, Size::default());
             assert_eq!(history, History::draw(seed, Size::default()));
             assert!(history.steps.is_sorted_by_key(|(at, _)| *at) && history.setting.acts.is_empty(), "seed {seed}");
