@@ -396,3 +396,29 @@ fn values_can_be_changed_in_a_store_that_nothing_can_be_folded_out_of() {
     world.run_for(Span::secs(2));
     all_see(&world, &hosts, "value", "second");
 }
+
+#[test]
+fn a_reset_keeps_the_shared_keys_of_former_processes() {
+    let (mut world, hosts) = cluster(18, 3);
+    world.write_shared(hosts[2], set("value", "v")).expect("taken");
+    add_and_restart(&mut world, hosts[2], hosts[0], 3);
+    world.reset_state(hosts[0]).expect("it is a member");
+    world.run_for(Span::secs(10));
+    [("value", "v"), ("n", "3")].iter().for_each(|(key, value)| all_see(&world, &hosts, key, value));
+}
+
+#[test]
+fn the_wait_for_a_process_whose_name_has_moved_can_be_ended() {
+    let (mut world, hosts) = cluster(19, 3);
+    add(&mut world, hosts[0], "n", 1);
+    world.crash(hosts[2], Death::Refusing);
+    let moved = world.start(&Spec::new("n2", small()), &[world.addr(hosts[0])]).expect("a good name");
+    world.run_for(Span::secs(10));
+    assert_eq!(world.remove(hosts[0], world.id(moved)), Err(Refusal::StillAlive));
+    add_and_restart(&mut world, hosts[1], hosts[0], 15);
+    world.run_for(Span::secs(10));
+    assert_eq!(checkpoints(&world, hosts[0]), 0);
+    world.remove(hosts[0], world.id(moved)).expect("a fold waits for it");
+    world.run_until(Span::secs(20), |world| checkpoints(world, hosts[0]) > 0).expect("they fold");
+    assert_eq!(world.sees(hosts[0], world.id(moved)), Some(State::Alive));
+}

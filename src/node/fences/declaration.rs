@@ -91,7 +91,9 @@ impl Node {
             self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
         let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
-        if is_awaited && (result.is_ok() || is_forgotten) {
+        // If the name is up, a fold may wait for another process of it.
+        let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
+        if is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);
             result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
         }

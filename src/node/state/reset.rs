@@ -1,5 +1,6 @@
 //! Resets the state of the whole cluster: every member forgets the entries of others, and every owner sends its own
-//! entries again (rule R22 in `docs/rules.md`). Durable entries of owners that have gone are lost.
+//! entries again (rule R22 in `docs/rules.md`). Durable entries of owners that have gone are lost. The logs of shared
+//! keys stay, since most of their writers have gone.
 //!
 //! The command to reset travels as an urgent entry, under a key that embedders (programs that use this library) cannot
 //! write. Each member carries the command out if it receives it within [`RESET_TTL`].
@@ -10,6 +11,7 @@ use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::timers::Timer;
+use crate::state::LogKind;
 use crate::time::Span;
 use crate::wire::{KEY_MAX, Nature};
 
@@ -57,9 +59,8 @@ impl States {
         let mut at = 0;
         while let Some(log) = self.store.first_log_from(at) {
             at = log + 1;
-            // The checkpoint has no owner that could send it again, and keeps the logs that it has replaced void.
-            let is_checkpoint = self.is_installed(self.store.log(log).id());
-            if !self.is_own_log(cx, log) && Some(log) != command_log && !is_checkpoint {
+            let is_named = self.store.log(log).id().kind() == LogKind::Named;
+            if is_named && !self.is_own_log(cx, log) && Some(log) != command_log {
                 self.forget_log(cx, log);
             }
         }
@@ -92,11 +93,10 @@ impl States {
         }
     }
 
-    /// Whether a log is of this node's present generation, or of this process.
+    /// Whether a log is of this node's present generation.
     fn is_own_log(&self, cx: &Context, log: u32) -> bool {
         let record = self.store.log(log);
         record.owner == cx.me.id && record.owner_is_up
-            || self.writer_of(record.id()).is_some_and(|writer| writer.boot == cx.me.boot)
     }
 
     /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.

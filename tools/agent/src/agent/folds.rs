@@ -6,7 +6,7 @@ use crate::view::Folding;
 
 /// The advice while a fold waits for a member.
 pub const REMEDY: &str = "Start that member or repair the network to it, and upgrade it if it has an earlier version. If it \
-                          is gone for good, use `bruit remove NAME`; otherwise the wait ends after protocol.down_retention";
+                          is gone for good, pass its name or id to `bruit remove`; otherwise the wait ends after protocol.down_retention";
 
 /// Asks the event loop for the state of the folding. Returns `None` if it does not answer.
 pub fn described(handle: &Handle) -> Option<Folding> {
