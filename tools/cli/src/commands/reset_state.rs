@@ -11,8 +11,8 @@ use bruit_agent::state::documents::Reset;
 /// Make every member rebuild its copy of the replicated state
 ///
 /// Every member deletes the keys of other owners, and every owner sends its own keys again. Use this if the members do
-/// not come to agree by themselves. Durable attributes are lost if their owners are not running. The command requires
-/// --yes. Exit code 4 if the members do not all agree again in time.
+/// not come to agree by themselves. Durable attributes are lost if their owners are not running. Shared keys are kept.
+/// The command requires --yes. Exit code 4 if the members do not all agree again in time.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
