@@ -116,7 +116,7 @@ messages! {
     };
     /// Answers a hello with a cookie. The receiver must return it when it requests pages of the member list.
     Cookie { nonce: u64, asker: NodeId, status: SeedStatus } Alone =>
-        node.members.write_cookie(&mut node.cx, outgoing, (nonce, asker, status), writer);
+        node.members.write_cookie(&mut node.cx, &node.states, outgoing, (nonce, asker, status), writer);
     /// Requests pages of the member list.
     PageRequest { nonce: u64, cookie: u64, cursor: u32, pages: u8 } Alone =>
         node.cx.put(writer, Kind::PageRequest, &RawPageRequest::new(nonce, cookie, cursor, pages));

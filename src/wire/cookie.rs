@@ -47,6 +47,11 @@ pub struct Held {
     pub addr: Option<SocketAddr>,
 }
 
+impl Held {
+    /// The boot id in a record that was made from the name's entries of replicated state.
+    pub(crate) const NO_BOOT: BootId = BootId::from_u64(0);
+}
+
 /// The content of a cookie section, the answer to a hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cookie {

@@ -20,7 +20,7 @@ use crate::node::{Node, Phase};
 use crate::notice::Notice;
 use crate::time::{Instant, Span};
 use crate::wire::{
-    Binding, Cookie, Datagram, Hello, OVERHEAD, RawCookie, RawWhois, SECTION_HEADER, Section, SeedStatus,
+    Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawCookie, RawWhois, SECTION_HEADER, Section, SeedStatus,
 };
 
 /// A joining node sends this many rounds of hellos before the interval between the rounds begins to double. A member
@@ -300,7 +300,9 @@ impl Members {
     fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
         let Some(held) = cookie.held.filter(|_| cx.phase == Phase::Joining) else { return };
         self.note_held(cx, held.incarnation);
-        self.join.predecessors.note(cx, held.boot.short());
+        if held.boot != Held::NO_BOOT {
+            self.join.predecessors.note(cx, held.boot.short());
+        }
         let elsewhere = held.addr.filter(|addr| held.state.is_up() && *addr != self.table.addr(LOCAL_SLOT));
         if let Some(addr) = elsewhere.filter(|_| held.boot != cx.me.boot) {
             self.join.namesake = Some((addr, held.boot));

@@ -8,6 +8,7 @@ use crate::node::context::Context;
 use crate::node::members::{Members, listing_room};
 use crate::node::messages::Message;
 use crate::node::outbox::Outgoing;
+use crate::node::state::States;
 use crate::time::Span;
 use crate::wire::{
     Claim, Cookie, Held, Kind, RawClaim, RawCookie, RawListing, RawPing, RawPingRequest, RawWant, SeedStatus, State,
@@ -68,6 +69,7 @@ impl Members {
     pub(in crate::node) fn write_cookie(
         &mut self,
         cx: &mut Context,
+        states: &States,
         outgoing: &Outgoing,
         (nonce, asker, status): (u64, NodeId, SeedStatus),
         writer: &mut Writer<'_>,
@@ -75,12 +77,17 @@ impl Members {
         let now = cx.now;
         let (_, boot) = self.resolve(outgoing.receiver);
         let Some(boot) = boot else { return };
+        // A log can outlast every record of its owner. If it is empty, the joiner does not receive it.
+        let of_log = || {
+            let incarnation = Incarnation::new(states.last_life_of(asker)?, 0);
+            Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
+        };
         let cookie = Cookie {
             nonce,
             cookie: self.join.cookies.make(now, outgoing.to, boot),
             uptime_ms: cx.uptime().as_millis(),
             status,
-            held: self.last_known(asker),
+            held: self.last_known(asker).or_else(of_log),
             members: self.up_count(),
             end: MEMBER_LIST_END,
             observed: outgoing.to,

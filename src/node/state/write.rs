@@ -2,7 +2,7 @@
 
 use crate::class::Class;
 use crate::error::Refusal;
-use crate::id::Incarnation;
+use crate::id::{Incarnation, NodeId};
 use crate::membership::LOCAL_SLOT;
 use crate::merge_rule::MergeRule;
 use crate::node::Phase;
@@ -187,7 +187,7 @@ impl States {
     /// is ignored if it is implausibly far above this.
     pub(in crate::node) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
-        let in_logs = Incarnation::new(store.logs_in(me, me).map(|log| store.log(log).life).max().unwrap_or(0), 0);
+        let in_logs = Incarnation::new(self.last_life_of(me).unwrap_or(0), 0);
         let held =
             (0..store.slots_used()).filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
         let named = held.flat_map(|held| {
@@ -198,6 +198,11 @@ impl States {
         let lives = named.filter(|log| log.owner == me).map(|log| log.life).chain([self.last_folded_life(me)]);
         let lives = lives.map(|life| Incarnation::new(life, 0));
         lives.filter(|life| life.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
+    }
+
+    /// Returns the highest generation among the logs of an owner.
+    pub(in crate::node) fn last_life_of(&self, owner: NodeId) -> Option<u32> {
+        self.store.logs_in(owner, owner).map(|log| self.store.log(log).life).max()
     }
 
     /// Returns the refusal of a write for whose log there is no room.
