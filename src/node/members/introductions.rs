@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use crate::membership::LOCAL_SLOT;
+use crate::membership::{Introduction, LOCAL_SLOT};
 use crate::node::Phase;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -65,6 +65,10 @@ impl Members {
         if (cx.last_packet_counter() as u32).wrapping_sub(counter) > 4_096 {
             cx.counters.late_answers += 1;
             return;
+        }
+        if cx.is_asking_about_key(sender.id) {
+            // Repeated refusals of a key do not show that the member's table is full.
+            self.table.get_mut(slot).introduction = Introduction::NotNeeded;
         }
         self.introduce_to(cx, slot);
     }

@@ -119,6 +119,11 @@ impl KeyChoice {
 }
 
 impl Context {
+    /// Whether a peer was asked if it accepts this node's key, and has not accepted it. It refuses with a whois.
+    pub(in crate::node) fn is_asking_about_key(&self, id: NodeId) -> bool {
+        self.sealer.as_ref().and_then(|sealer| sealer.choice.asked).is_some_and(|(asked, _)| asked == id)
+    }
+
     /// Asks a member that does not answer whether it accepts this node's key. It may have restarted with another one, and
     /// then sends nothing by itself.
     pub(in crate::node) fn ask_about_key(&mut self, id: NodeId, addr: SocketAddr) {
