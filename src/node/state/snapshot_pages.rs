@@ -182,7 +182,7 @@ impl States {
         }
         // No member can be asked for the versions in a gap.
         self.fetching.no_room_until = cx.now + Span::nanos(1);
-        self.folds.has_handed_over = was_handed_over;
+        (self.folds.is_restored, self.folds.has_handed_over) = (true, was_handed_over);
         if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
             self.on_fold_notes(cx, notes);
         }

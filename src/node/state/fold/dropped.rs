@@ -5,7 +5,9 @@
 
 use crate::id::NodeId;
 use crate::limits::Limits;
+use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
+use crate::node::members::Members;
 use crate::node::state::States;
 use crate::node::state::set_elements::is_set;
 use crate::notice::Notice;
@@ -80,11 +82,12 @@ impl States {
     }
 
     /// Reports the writes that a checkpoint is about to replace without containing them.
-    pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, new: &Checkpoint) {
+    pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
         let is_child = new.seal.parent == self.folds.checkpoint();
         // A manifest does not list what earlier checkpoints have folded. But if a member has received all that this node
-        // holds, the cluster has folded it, or that member reports it.
-        let trusts = self.folds.has_handed_over && !is_child;
+        // holds, the cluster has folded it, or that member reports it. A newcomer holds only what members have sent.
+        let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.life() == 0;
+        let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
         let mut from = 0;
         while let Some(log) = self.store.first_log_from(from) {
             from = log + 1;

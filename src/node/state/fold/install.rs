@@ -18,7 +18,7 @@ impl States {
         // If this node has checked the proposal, and nothing else has happened, no value changes.
         let is_expected = self.folds.pledges.find(new.id).is_some_and(|pledge| pledge.is_checked)
             && new.seal.parent == self.folds.checkpoint();
-        self.report_dropped_writes(cx, &new);
+        self.report_dropped_writes(cx, members, &new);
         self.drop_folded_entries(cx, &new, is_expected);
         self.folds.installed = Some(new);
         self.release_logs(cx, |states, log| states.is_replaced(&new, log));

@@ -73,6 +73,8 @@ pub(in crate::node) struct Folds {
     replaced_rival: Option<(u32, Instant)>,
     /// Whether everything that this node holds was handed over to members when its former process stopped.
     pub has_handed_over: bool,
+    /// Whether this node has started from a snapshot.
+    pub is_restored: bool,
 }
 
 impl Folds {
@@ -92,6 +94,7 @@ impl Folds {
             dropped: dropped::Dropped::new(limits),
             replaced_rival: None,
             has_handed_over: false,
+            is_restored: false,
         }
     }
 
