@@ -161,7 +161,10 @@ fn joiners_copy_keys_that_no_fingerprint_shows_yet() {
     assert_eq!(node(&world, hosts[0]).state_root(), 0);
     let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
     world.run_until(Span::millis(100), |w| node(w, joiner).phase() == Phase::Joined).expect("it joins");
-    assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, true));
+    assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, false));
+    // The founder may be a restarted seed that has written at once. So the joiner waits with it for former members.
+    assert!(!node(&world, hosts[0]).is_ready());
+    until_ready(&mut world, joiner, Span::millis(3_001));
 }
 
 #[test]
