@@ -53,9 +53,9 @@ mod counts {
     /// 2 seconds in which digests of 100 origins are gossiped.
     pub const DIGESTS: u64 = 248_514;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 814_528;
+    pub const READ_COUNTER: u64 = 378_875;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 999_063;
+    pub const READ_SET: u64 = 958_421;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 276;
     /// A datagram with 48 claims, without a node.
