@@ -61,6 +61,9 @@ pub struct bruit_config {
     pub voters: u32,
     /// How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
     pub fence_ttl_ms: u32,
+    /// Must be null.
+    // A released program sets this field to see that unknown settings are refused.
+    pub reserved: *const core::ffi::c_void,
     /// The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
     /// Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
     pub data_dir: *const c_char,
@@ -98,16 +101,17 @@ unsafe fn copied(config: *const bruit_config) -> Result<bruit_config, bruit_stat
     }
     // SAFETY: the caller says that the config has `size` bytes.
     let later = unsafe { std::slice::from_raw_parts(config.cast::<u8>().add(size.min(OWN)), size.saturating_sub(OWN)) };
-    if later.iter().any(|byte| *byte != 0) {
-        return Err(fail(BRUIT_INVALID, "the config has settings that this version of the library does not know"));
-    }
     let mut copy = MaybeUninit::<bruit_config>::zeroed();
     // SAFETY: `config` and `copy` both have at least `size.min(OWN)` bytes. All fields are numbers and pointers, for
     // which any bytes are valid.
-    unsafe {
+    let copy = unsafe {
         std::ptr::copy_nonoverlapping(config.cast::<u8>(), copy.as_mut_ptr().cast::<u8>(), size.min(OWN));
-        Ok(copy.assume_init())
+        copy.assume_init()
+    };
+    if !copy.reserved.is_null() || later.iter().any(|byte| *byte != 0) {
+        return Err(fail(BRUIT_INVALID, "the config has settings that this version of the library does not know"));
     }
+    Ok(copy)
 }
 
 /// Reads and checks the settings of a caller.
