@@ -211,7 +211,7 @@ typedef struct {
   // How many milliseconds after the last answers of a majority the fence of a node expires. Default: 10000.
   uint32_t fence_ttl_ms;
   // Must be null.
-  const void *reserved;
+  const void *unused;
   // The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
   // Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
   const char *data_dir;

@@ -63,7 +63,7 @@ pub struct bruit_config {
     pub fence_ttl_ms: u32,
     /// Must be null.
     // A released program sets this field to see that unknown settings are refused.
-    pub reserved: *const core::ffi::c_void,
+    pub unused: *const core::ffi::c_void,
     /// The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
     /// Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
     pub data_dir: *const c_char,
@@ -108,7 +108,7 @@ unsafe fn copied(config: *const bruit_config) -> Result<bruit_config, bruit_stat
         std::ptr::copy_nonoverlapping(config.cast::<u8>(), copy.as_mut_ptr().cast::<u8>(), size.min(OWN));
         copy.assume_init()
     };
-    if !copy.reserved.is_null() || later.iter().any(|byte| *byte != 0) {
+    if !copy.unused.is_null() || later.iter().any(|byte| *byte != 0) {
         return Err(fail(BRUIT_INVALID, "the config has settings that this version of the library does not know"));
     }
     Ok(copy)
