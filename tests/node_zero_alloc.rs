@@ -51,7 +51,7 @@ const EVENTS: [&str; 19] = [
     "resync",
 ];
 
-/// What the folding of shared keys and their surveys must show.
+/// The required effects of folds and surveys of shared keys.
 const FOLDS: [&str; 7] = [
     "sent fold_request",
     "sent fold_vote",

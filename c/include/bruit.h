@@ -266,7 +266,7 @@ typedef struct {
   uint8_t data[BRUIT_DATAGRAM_SIZE];
 } bruit_datagram;
 
-// What a node has stored.
+// The status of a node's snapshots.
 typedef struct {
   // When the state was last stored, in milliseconds since 1970; 0 if it never was.
   uint64_t stored_at_ms;

@@ -16,7 +16,7 @@ use bruit_status::{BRUIT_INVALID, BRUIT_REFUSED, BRUIT_TIMEOUT};
 /// The maximum length of a part of a snapshot in bytes.
 pub const BRUIT_PART_SIZE: usize = 16384;
 
-/// What a node has stored.
+/// The status of a node's snapshots.
 #[repr(C)]
 pub struct bruit_storage {
     /// When the state was last stored, in milliseconds since 1970; 0 if it never was.

@@ -26,7 +26,7 @@ use pages::{KEYS, Pages, id_bytes};
 /// The maximum number of timers that one step runs.
 const TICKS_MAX: usize = 100;
 
-/// What a script has exercised.
+/// The events that a script has caused.
 #[derive(Default)]
 pub struct Reached {
     pub counters: Counters,

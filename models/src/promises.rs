@@ -33,7 +33,7 @@ impl Promise {
     }
 }
 
-/// What the user of an unset expects. Members never look at this.
+/// The expected effect of an unset. Members never look at this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Unset {
     /// The additions that counted at its member. It must remove them.

@@ -41,7 +41,7 @@ impl Change {
     }
 }
 
-/// What a power cut has done to a disk.
+/// The effects of a power cut on a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Losses {
     pub has_torn_file: bool,

@@ -105,7 +105,7 @@ const FEATURES: [&str; 22] = [
     "sparse_traffic",
 ];
 
-/// What some histories must do to shared keys, and what must happen to data folders.
+/// The events of shared keys and data folders that some histories must have.
 const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk \
                       checkpoints_installed rival_checkpoint store_full";
 const FOLDERS: &str = "opened snapshot_stored snapshot_failed file_torn change_dropped damaged restored cloned";

@@ -33,7 +33,7 @@ const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
 pub(in crate::node) const RECENT_LOGS: usize = 15;
 
-/// What an open log is used for.
+/// The purpose of an open log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Values,

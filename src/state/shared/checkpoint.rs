@@ -15,7 +15,7 @@ use crate::state::Store;
 /// The key of the seal.
 pub const SEAL_KEY: &[u8] = b"\0seal";
 
-/// What a checkpoint has done with a log.
+/// The fate of a log in a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The checkpoint replaces the log, or for a named log its totals.

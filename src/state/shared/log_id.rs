@@ -28,7 +28,7 @@ pub struct LogId {
     pub life: u32,
 }
 
-/// What a log is for.
+/// The purpose of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogKind {
     /// The keys of one generation of a member. While older members are up, also its contributions to shared keys.

@@ -16,7 +16,7 @@ use crate::state::{LogKind, Store};
 /// A fold must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;
 
-/// What has happened since this node last looked whether a fold is needed. That takes a pass through the store.
+/// The changes since the last check whether a fold is needed. A check takes a pass through the store.
 #[derive(Debug, Default)]
 pub(super) struct Need {
     /// The number of contributions that were stored.

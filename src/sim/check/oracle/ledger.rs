@@ -17,7 +17,7 @@ use crate::time::{Instant, Span};
 /// Some operations on a key, by their positions in its [`Ledger`].
 pub(super) type Ops = BTreeSet<usize>;
 
-/// What an operation does.
+/// The effect of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     /// Sets a value, or inserts an element.
@@ -76,7 +76,7 @@ pub(super) struct Reading {
     pub maybe: Ops,
 }
 
-/// What a process or a data folder is known to have received of a key.
+/// The writes of one key that a process or a data folder is known to have received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Knowledge {
     /// The writes that it has made or shown.

@@ -25,7 +25,7 @@ use ledger::{Knowledge, Ledger, Op, Reading};
 use shown::Shown;
 use verdict::Verdict;
 
-/// What a process or a data folder is known to have received of each key.
+/// For each key, the writes that a process or a data folder is known to have received.
 type Replica = BTreeMap<Vec<u8>, Knowledge>;
 
 /// Numbers of which at least one changes with the store of a node.

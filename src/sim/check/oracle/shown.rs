@@ -58,7 +58,7 @@ pub(super) fn text(bytes: &[u8]) -> String {
     bytes[..bytes.len().min(16)].escape_ascii().to_string()
 }
 
-/// What a node shows of a shared key.
+/// A shared key, as a program reads it from a node.
 #[derive(Clone, Debug)]
 pub(super) struct Shown {
     pub value: Value,
