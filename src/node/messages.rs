@@ -103,6 +103,7 @@ messages! {
     Leave { nonce: u32 } Immediate => {
         let leave = RawLeave::new(node.members.table.get(LOCAL_SLOT).incarnation, nonce);
         node.cx.put(writer, Kind::Leave, &leave);
+        node.write_keys_kept(writer);
     };
     /// Asks to join the cluster, or asks which node runs at the receiver's address.
     Hello { nonce: u64 } Alone => {

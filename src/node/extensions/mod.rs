@@ -9,6 +9,7 @@
 pub mod fold_notes;
 pub mod fold_request;
 pub mod fold_vote;
+pub mod keys_kept;
 pub mod loops;
 pub mod padding;
 pub mod rumor_ends;
@@ -145,6 +146,8 @@ extensions! {
     75 FoldVote(&'a fold_vote::RawFoldVote) sent as fold_vote::RawFoldVote = "fold_vote",
     /// The pledges of a seed and the members that it misses, for a node that joins.
     76 FoldNotes(fold_notes::FoldNotes<'a>) = "fold_notes",
+    /// Says that the sender leaves with shared keys on its disk that no member has confirmed.
+    77 KeysKept(keys_kept::KeysKept) = "keys_kept",
 }
 
 impl ExtensionKind {

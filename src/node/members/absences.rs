@@ -2,7 +2,7 @@
 //!
 //! A fold of shared keys waits for them, for up to `down_retention`. Most of them are dead members in the table. This file
 //! remembers the others: joiners that have not become members yet, dead members that were evicted, instances that were
-//! replaced at another address, and those of which the seed or the data folder knew.
+//! replaced at another address, members that have left with unconfirmed keys on their disks, and those of which the seed or the data folder knew.
 
 use core::net::SocketAddr;
 

@@ -57,6 +57,11 @@ impl States {
         self.kept = Some(Box::default());
     }
 
+    /// Whether this node keeps snapshots.
+    pub(in crate::node) const fn keeps_snapshots(&self) -> bool {
+        self.kept.is_some()
+    }
+
     /// Whether the pages that are being applied come from a snapshot.
     pub(super) fn is_restoring(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.is_restoring)
