@@ -86,7 +86,8 @@ pub enum Refusal {
         /// The limit: [`Limits::seeds`](crate::Limits::seeds).
         max: u32,
     },
-    /// Only a member can do this, and the node has not joined yet.
+    /// Only a member can do this, and the node has not joined yet. For the unset of a counter, a set, a maximum or a
+    /// minimum, the join may last until the node [is ready](crate::Node::is_ready).
     NotJoined,
     /// The payload is longer than a rumor may be.
     PayloadTooLong {

@@ -69,6 +69,7 @@ impl Node {
     pub(super) fn begin_getting_ready(&mut self) {
         let now = self.cx.now;
         self.states.end_peer_check();
+        self.states.folds.has_caught_up = false;
         let until = match self.readiness.witness {
             // A restored node knows that its cluster had no other member, unless a node has answered since.
             None if self.members.has_met_all_recalled() && self.readiness.seed_waits_until.is_none() => Some(now),
@@ -79,7 +80,7 @@ impl Node {
             self.readiness.stage = Stage::Founded { at: now, until, is_sought: false };
             self.cx.arm(Timer::StateCheck, until);
         } else if self.states.is_copy_complete {
-            self.readiness.stage = Stage::Ready;
+            self.become_ready();
         } else {
             // Equal fingerprints prove nothing before they include everything that was written until now.
             self.catch_up_from(now + self.members.settle_time());
@@ -107,6 +108,10 @@ impl Node {
         if matches!(self.readiness.stage, Stage::Founded { .. }) {
             self.catch_up_from(self.cx.now + self.members.settle_time());
         }
+    }
+
+    const fn become_ready(&mut self) {
+        (self.readiness.stage, self.states.folds.has_caught_up) = (Stage::Ready, true);
     }
 
     fn founder_wait(&self) -> Span {
@@ -161,7 +166,7 @@ impl Node {
             Stage::Founded { is_sought, .. }
                 if self.members.table.len() == 1 || !is_sought && !self.members.join.cluster_has_state =>
             {
-                self.readiness.stage = Stage::Ready;
+                self.become_ready();
             }
             Stage::Founded { .. } => self.catch_up_from(now),
             Stage::CatchingUp { since, entries, progress_at } => {
@@ -187,7 +192,7 @@ impl Node {
                 self.cx.notify(Notice::StateIncomplete { waited });
             }
             self.states.end_peer_check();
-            self.readiness.stage = Stage::Ready;
+            self.become_ready();
             return;
         }
         let silence = self.cx.params.ack_ceiling * 2;

@@ -112,7 +112,7 @@ impl Node {
         let has_absent =
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
         let has_notes =
-            page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && (self.states.has_fold_notes() || has_absent());
+            page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && (self.states.ended_era() > 0 || has_absent());
         self.members.write_page(&mut self.cx, outgoing, page, has_notes, writer);
         if has_notes {
             self.write_fold_notes(writer);

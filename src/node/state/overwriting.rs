@@ -62,7 +62,7 @@ impl States {
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
         if log.kind() == LogKind::Totals {
-            self.name_proposals(key, writer);
+            self.name_proposals(writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
@@ -116,10 +116,8 @@ impl States {
     }
 
     /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.
-    /// A node that holds nothing of the key has seen nothing of that total: it may have its pledges from a seed.
-    fn name_proposals(&self, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
-        self.contributions_to(key).next().is_none()
-            || self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+    fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
+        self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
     }
 
     /// Whether an unset names a proposed checkpoint. Its targets then stay until the fold: a member that only saw them
@@ -170,9 +168,8 @@ impl States {
         let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
         let mut scratch = self.take_scratch();
         let max = self.value_len_max(cx, key);
-        let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {
-            (self.name_proposals(key, &mut writer) && name(self, &mut writer)).then(|| writer.len())
-        });
+        let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
+            .and_then(|mut writer| (self.name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len()));
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, self.new_log(cx, LogKind::Totals), (key, &scratch[..len]), nature, None)

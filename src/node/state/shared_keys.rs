@@ -86,6 +86,9 @@ impl States {
         }
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
+        if role == Role::Unsets && self.is_behind_fold() {
+            return Err(Refusal::NotJoined);
+        }
         let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
             // The account in this log is full, so the writer begins another one.

@@ -71,7 +71,7 @@ impl States {
     }
 
     /// Reports the contributions of a log after a version.
-    fn report_after(&mut self, cx: &mut Context, log: u32, version: u64) {
+    pub(super) fn report_after(&mut self, cx: &mut Context, log: u32, version: u64) {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);

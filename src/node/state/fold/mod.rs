@@ -12,6 +12,7 @@
 //! - `vote`: answers the leader
 //! - `removed`: ends the wait for a member that an operator has removed
 //! - `make`: writes the checkpoint
+//! - `room`: makes room for a checkpoint in a full store
 //! - `install`: takes a complete checkpoint in place of the logs that it replaces
 //! - `dropped`: reports the writes that came too late for it
 
@@ -23,6 +24,7 @@ mod make;
 mod need;
 mod pledges;
 mod removed;
+mod room;
 mod vote;
 
 pub(in crate::node) use pledges::{PLEDGES_MAX, Pledge};
@@ -75,6 +77,8 @@ pub(in crate::node) struct Folds {
     pub has_handed_over: bool,
     /// Whether this node has started from a snapshot.
     pub is_restored: bool,
+    /// Whether this node is [ready](Node::is_ready), and so holds all that the folds before its join were made from.
+    pub has_caught_up: bool,
 }
 
 impl Folds {
@@ -95,6 +99,7 @@ impl Folds {
             replaced_rival: None,
             has_handed_over: false,
             is_restored: false,
+            has_caught_up: false,
         }
     }
 

@@ -107,9 +107,11 @@ impl States {
         self.writers.ended_era
     }
 
-    /// Whether a node that joins through this one must learn of a fold. Otherwise the checkpoint shows it all.
-    pub(in crate::node) fn has_fold_notes(&self) -> bool {
-        self.open_proposals().next().is_some() || self.writers.ended_era > self.folds.checkpoint().map_or(0, LogId::era)
+    /// Whether this node has joined during or after a fold, and may lack the checkpoint or a part of its totals. An unset
+    /// would then come too late for the checkpoint, or remove additions that this node has never held.
+    pub(in crate::node::state) fn is_behind_fold(&self) -> bool {
+        let installed_era = self.folds.checkpoint().map_or(0, LogId::era);
+        !self.folds.has_caught_up && (self.open_proposals().next().is_some() || self.writers.ended_era > installed_era)
     }
 
     /// Takes over the pledges of a seed, or of this node's former process.
