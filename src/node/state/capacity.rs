@@ -18,7 +18,7 @@ use crate::node::state::States;
 use crate::node::state::receive_pages::Replaced;
 use crate::node::state::shared_values::Held;
 use crate::node::state::write::{Room, ttl_ms};
-use crate::state::{Contribution, Full, Store};
+use crate::state::{Contribution, Full, LogId, Store};
 use crate::time::Span;
 use crate::wire::{Draft, Nature};
 
@@ -86,11 +86,11 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        draft: &Draft<'_>,
+        (log, draft): (LogId, &Draft<'_>),
         replaced: &Replaced,
     ) -> bool {
         while self.room_to_hold(draft, replaced).is_err() {
-            if !self.forget_older_tombstones(cx, members, replaced) {
+            if !self.forget_older_tombstones(cx, members, replaced) && !self.make_room_for_checkpoint(cx, log) {
                 self.note_refusal(cx, members);
                 return false;
             }

@@ -6,7 +6,7 @@ use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::state::States;
-use crate::state::Log;
+use crate::state::{Log, LogId, Store};
 use crate::time::Instant;
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
@@ -33,7 +33,10 @@ impl States {
         }
         let added = self.store.add_log(owner, life, now);
         let log = match added {
-            None if self.release_an_empty_log(now) || self.release_log_of_member(cx) => {
+            None if self.release_an_empty_log(now)
+                || self.release_log_of_member(cx)
+                || self.make_room_for_checkpoint(cx, LogId { owner, life }) =>
+            {
                 self.store.add_log(owner, life, now)?
             }
             Some(_) | None => added?,
@@ -48,7 +51,15 @@ impl States {
         let recent = cx.now - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
         // All restored logs are recent, and a search for each of them would take quadratic time.
         let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
-        while self.store.log_count() >= owners_max && self.release_an_empty_log(recent) {}
+        // Only its floor shows an absent member that a key was removed. Such a log stays while slots are plentiful.
+        let (away_since, ample) = (cx.now - cx.params.down_retention, Store::own_logs_max(&cx.params.limits) / 2);
+        while self.store.log_count() >= owners_max {
+            let has_slots = (self.store.log_count() as usize) < ample;
+            let gone_by = |log: &Log| if log.floor > 0 && has_slots { away_since } else { recent };
+            if !self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= gone_by(log)) {
+                break;
+            }
+        }
     }
 
     /// Whether an owner is up in this generation. This node itself always counts as up.

@@ -457,7 +457,7 @@ impl States {
         if replaced.is_empty() && same_version.is_none() && is_gone && !may_be_lost {
             return EntryResult::Old;
         }
-        if !self.make_room_to_hold(cx, members, draft, &replaced) {
+        if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
             return EntryResult::NoRoom;
         }
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
