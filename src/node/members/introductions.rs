@@ -26,6 +26,11 @@ impl Predecessors {
         self.0.contains(&boot)
     }
 
+    /// Whether no other instance is known to have had this node's name.
+    pub(in crate::node) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the short boot ids of the last instances, followed by `own`.
     pub(in crate::node) fn with(&self, own: u16) -> ArrayVec<u16, PREDECESSORS_MAX> {
         self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()

@@ -300,11 +300,11 @@ fn is_predecessor(cx: &Context, record: &Origin) -> bool {
     record.id == cx.me.id && record.boot != cx.me.boot.tag()
 }
 
-/// Whether the member tables show that this node has taken the place of an origin. A member that was paused passes on
-/// ages that are too low, so they cannot overrule this.
+/// Whether the member tables show that this node has taken the place of an origin, or of a later instance of its name. A
+/// member that was paused passes on ages that are too low, so they cannot overrule this.
 fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
     let join = &members.join;
-    is_predecessor(cx, record) && join.predecessors.contains(record.boot as u16) && join.reported_conflict.is_none()
+    is_predecessor(cx, record) && !join.predecessors.is_empty() && join.reported_conflict.is_none()
 }
 
 /// Whether the member table holds this instance of an origin, or may have held it.
