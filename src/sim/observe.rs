@@ -50,6 +50,9 @@ pub trait Observer {
     /// A node has been given other encryption keys, or another cluster label. It has sent nothing with them yet.
     fn rekeyed(&mut self, _host: HostId, _node: &Node) {}
 
+    /// An operator has removed a member or a zone.
+    fn removed(&mut self) {}
+
     /// The simulator is about to call a method of a node. Only code of the node runs on this thread until
     /// [`Observer::called`]. So an observer can measure that code.
     fn calling(&mut self) {}
@@ -201,6 +204,11 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn rekeyed(&mut self, host: HostId, node: &Node) {
         self.0.rekeyed(host, node);
         self.1.rekeyed(host, node);
+    }
+
+    fn removed(&mut self) {
+        self.0.removed();
+        self.1.removed();
     }
 
     fn equipped(&mut self, host: HostId, build: Build) {

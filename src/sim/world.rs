@@ -352,7 +352,7 @@ impl<O: Observer> World<O> {
     /// # Errors
     /// If the node refuses.
     pub fn remove(&mut self, host: HostId, member: NodeId) -> Result<(), Refusal> {
-        self.erased().command(host, Input::Remove(member))
+        self.erased().command(host, Input::Remove(member)).map(|()| self.observer.removed())
     }
 
     /// Lets a node remove all members of a lost zone, and returns their number; see [`Node::remove_zone`].
@@ -363,6 +363,7 @@ impl<O: Observer> World<O> {
         let host_now = self.hosts[host.index()].clock_time(self.now);
         let node = self.hosts[host.index()].node.as_mut().ok_or(Refusal::NotRunning)?;
         let removed = node.remove_zone(host_now, zone)?;
+        self.observer.removed();
         self.erased().command(host, Input::Tick).map(|()| removed)
     }
 

@@ -255,6 +255,7 @@ impl ExactlyOnce {
         }
         let retention = node.params().rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
         let retained = at.since(all[to as usize - 1].at) < retention;
+        let has_newcomer = self.subscribers.values().any(|other| other.joined_at > Some(all[from as usize - 1].at));
         let subscriber = self.subscribers.get_mut(&host)?;
         subscriber.last_loss_at = at;
         // A node allows for clocks that are one thousandth apart, and rather reports too much.
@@ -288,7 +289,9 @@ impl ExactlyOnce {
             };
             wrong = wrong.or_else(|| Some(format!("received a report that {} is lost, {why}", what(n))));
         }
-        let is_available = retained && self.members.contains(&publisher) && has_ample_limits(node);
+        // If the origin seems dead, a node believes the members that cannot supply a rumor. A newcomer is one of them.
+        let is_misled = has_newcomer && !is_held_up;
+        let is_available = retained && self.members.contains(&publisher) && has_ample_limits(node) && !is_misled;
         wrong.or_else(|| {
             is_available.then(|| format!("received a report that {} is lost, which its origin retains", what(to)))
         })

@@ -278,6 +278,10 @@ impl Observer for Checks {
         self.own_record.profile_changed(host, &node.me());
     }
 
+    fn removed(&mut self) {
+        self.oracle.removed();
+    }
+
     fn rekeyed(&mut self, _host: HostId, node: &Node) {
         self.opener.learn(node);
     }

@@ -76,6 +76,13 @@ impl Accidents {
         }
     }
 
+    /// Notes that an operator has ended the wait for a member. That is an accident if the member can come back with its
+    /// keys: it runs apart from the others, or has a data folder.
+    pub fn removed(&mut self) {
+        self.has_happened |=
+            self.apart_since.is_some() || self.restored.iter().any(|host| !self.up_at.contains_key(host));
+    }
+
     /// Notes how full the store of a node is.
     pub fn note_room(&mut self, node: &Node) {
         let ((keys, logs, bytes), limits) = (node.state_used(), node.params().limits());

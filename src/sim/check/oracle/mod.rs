@@ -86,6 +86,10 @@ impl Oracle {
         self.accidents.ended(at, host);
     }
 
+    pub fn removed(&mut self) {
+        self.accidents.removed();
+    }
+
     pub fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
         self.accidents.folder(at, host, event);
         let process = self.processes.entry(host).or_default();
