@@ -15,7 +15,10 @@ const PERMANENT: u32 = 3;
 
 /// Returns the default settings. Debug builds have fewer writers, and so a smaller store.
 fn small() -> Params {
-    let state_keys = if cfg!(debug_assertions) { 256 } else { Limits::default().state_keys };
+    with_keys(if cfg!(debug_assertions) { 256 } else { Limits::default().state_keys })
+}
+
+fn with_keys(state_keys: u32) -> Params {
     params(
         &Config::default(),
         &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys, ..Limits::for_members(PERMANENT + 8) },
@@ -29,10 +32,14 @@ fn entries_max() -> u32 {
 
 /// Returns a cluster of the members that stay up. The simulation also has room for all writers, which join later.
 fn permanent_members(seed: u64) -> (Cluster, Vec<HostId>) {
+    permanent_members_with(seed, &small())
+}
+
+fn permanent_members_with(seed: u64, params: &Params) -> (Cluster, Vec<HostId>) {
     let bounds = Bounds { hosts: PERMANENT + writers(), events: 0, ..Bounds::default() };
     let mut world = World::watched(seed, bounds, Watch::default());
     world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let specs: Vec<Spec> = (0..PERMANENT).map(|n| Spec::new(&format!("n{n}"), small())).collect();
+    let specs: Vec<Spec> = (0..PERMANENT).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
     let hosts = world.form(&specs).expect("good specs");
     world.run_for(Span::secs(5));
     (world, hosts)
@@ -213,17 +220,20 @@ fn contributions_outlive_their_writers() {
 /// refused meanwhile, and the members say for whom they wait.
 #[test]
 fn crashing_writers_are_refused_until_a_fold_is_safe() {
-    let (mut world, hosts) = permanent_members(5);
+    // Each writer copies the whole store when it joins, and here the store is nearly always full.
+    let (params, entries_max) = (with_keys(256), 256 * 11 / 8);
+    let (mut world, hosts) = permanent_members_with(5, &params);
     let (add, mut refusals) = (shared(SharedOp::Add(1), MergeRule::Counter), 0);
     for n in 0..writers() {
-        let writer = world.start(&Spec::new(&format!("w{n}"), small()), &[world.addr(hosts[0])]).expect("a good name");
+        let writer =
+            world.start(&Spec::new(&format!("w{n}"), params.clone()), &[world.addr(hosts[0])]).expect("a good name");
         world.run_until(Span::secs(10), |world| joined(world, writer)).expect("it joins");
         let began = world.now();
         while world.write_shared(writer, add).is_err() {
             refusals += 1;
             world.run_for(Span::secs(20));
             let folding = world.node(hosts[0]).expect("it runs").folding();
-            let has_room = world.node(writer).expect("it runs").state_used().0 < entries_max();
+            let has_room = world.node(writer).expect("it runs").state_used().0 < entries_max;
             assert!(folding.waits_for.is_some() || has_room, "{folding:?}");
             assert!(world.now().since(began) < Span::secs(1_300), "no fold after twice the retention");
         }
