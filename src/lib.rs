@@ -103,7 +103,6 @@ mod error;
 mod event;
 mod excerpt;
 pub mod folder;
-mod hint;
 #[cfg(feature = "serde")]
 mod human_duration;
 mod id;

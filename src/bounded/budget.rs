@@ -45,14 +45,12 @@ impl TokenBucket {
     }
 
     /// Takes `tokens` that the bucket is known to [hold](Self::covers).
-    #[inline(always)]
     pub fn take(&mut self, now: Instant, tokens: u32) {
         debug_assert!(self.covers(now, tokens));
         self.empty_at = self.empty_after(now, tokens);
     }
 
     /// Returns the time at which the bucket would be empty if `tokens` were taken now.
-    #[inline(always)]
     fn empty_after(&self, now: Instant, tokens: u32) -> i64 {
         // A full bucket gains no more tokens, however long it has been full.
         self.empty_at.max(now.signed_nanos().wrapping_sub(self.burst)).wrapping_add(self.per_token * i64::from(tokens))
@@ -72,7 +70,6 @@ impl TokenBucket {
 
     /// Returns whether the bucket holds `tokens` now. Takes nothing.
     #[must_use]
-    #[inline(always)]
     pub fn covers(&self, now: Instant, tokens: u32) -> bool {
         let time = self.per_token * i64::from(tokens);
         time <= self.burst && self.empty_at <= now.signed_nanos().wrapping_sub(time)

@@ -1,7 +1,6 @@
 //! Timers in a binary heap: each key has at most one deadline.
 
 use super::boxed_slice;
-use crate::hint::cold_path;
 use crate::time::Instant;
 
 /// The deadlines of the keys `0..capacity`. If `n` keys have a deadline, it takes O(log n) steps to set or cancel one,
@@ -36,14 +35,12 @@ impl Deadlines {
 
     /// Whether `key` has a deadline.
     #[must_use]
-    #[inline(always)]
     pub fn has(&self, key: u32) -> bool {
         self.positions[key as usize] != 0
     }
 
     /// Returns the deadline of `key`, if it has one.
     #[must_use]
-    #[inline(always)]
     pub fn get(&self, key: u32) -> Option<Instant> {
         let at = self.positions[key as usize].checked_sub(1)?;
         let (due, owner) = self.heap[at as usize];
@@ -52,7 +49,6 @@ impl Deadlines {
     }
 
     /// Sets the deadline of `key` to `at`. This replaces any deadline that the key had.
-    #[inline(never)]
     pub fn set(&mut self, key: u32, at: Instant) {
         match self.positions[key as usize].checked_sub(1) {
             None => {
@@ -68,10 +64,8 @@ impl Deadlines {
     }
 
     /// Sets the deadline of `key` to `at`, unless the key already has an earlier one.
-    #[inline]
     pub fn set_earlier(&mut self, key: u32, at: Instant) {
         if self.get(key).is_none_or(|due| at < due) {
-            cold_path();
             self.set(key, at);
         }
     }
@@ -121,7 +115,6 @@ impl Deadlines {
 
     /// Moves the parents of `position` down for as long as they are later than `entry`. Returns the position that has
     /// become free.
-    #[inline(always)]
     fn sift_up(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
         while position > 0 {
             let parent = (position - 1) / 2;

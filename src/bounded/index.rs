@@ -10,10 +10,7 @@
 //! compares the tags first, so it rarely has to look up the full id of another member. A cache line holds sixteen
 //! cells, so a search stays within one or two lines.
 
-use core::hint::black_box;
-
 use super::boxed_slice;
-use crate::hint::cold_path;
 use crate::id::NodeId;
 
 /// A map from ids to slots.
@@ -143,7 +140,6 @@ impl Index {
     /// Does the same as [`Index::find`], but calls `is` without comparing the tags first. This is faster if the first
     /// slot is nearly always the right one.
     #[must_use]
-    #[inline(always)]
     pub fn find_untagged(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<u32> {
         let mut position = self.home(id);
         loop {
@@ -151,15 +147,8 @@ impl Index {
             if is(slot) {
                 return Some(slot);
             }
-            cold_path();
             position = self.next_position(position);
         }
-    }
-
-    /// Loads the cell at which a search for an id begins into the CPU's cache, so that a later search need not wait for
-    /// memory.
-    pub fn load(&self, id: NodeId) {
-        black_box(self.cells[self.home(id)]);
     }
 
     /// Adds an id that is not in the index yet. The caller must not add more ids than the index was created for.
@@ -205,7 +194,6 @@ impl Index {
     }
 
     /// Searches from the home cell of an id on. Returns the position of the first cell whose slot satisfies `is`.
-    #[inline(always)]
     fn position_where(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<usize> {
         let mut position = self.home(id);
         loop {

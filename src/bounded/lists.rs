@@ -57,16 +57,12 @@ impl Lists {
     }
 
     /// Appends `slot` to `list`. Removes it from the list that it was in.
-    // Always inlined, because `TransmitQueue::put` has already read the list of the slot. The compiler can then leave
-    // out the second read.
-    #[inline(always)]
     pub fn push_back(&mut self, list: u8, slot: u32) {
         self.remove(slot);
         self.append(list, slot);
     }
 
     /// Appends `slot`, which must be in no list, to `list`.
-    #[inline(always)]
     pub fn append(&mut self, list: u8, slot: u32) {
         debug_assert_eq!(self.list_of(slot), None);
         let own = self.own_link(list);
@@ -79,7 +75,6 @@ impl Lists {
 
     /// Appends `slots` to `list`, except for those that are in it already. Stops at the first slot that is in another
     /// list. Returns the number of appended slots, and the slot at which it has stopped.
-    #[inline(always)]
     pub fn append_unlisted(&mut self, list: u8, slots: &mut impl Iterator<Item = u32>) -> (u32, Option<u32>) {
         let own = self.own_link(list);
         let (links, list_of) = (&mut *self.links, &mut *self.list_of);
@@ -102,7 +97,6 @@ impl Lists {
     }
 
     /// Removes `slot` from its list, if it is in one.
-    #[inline]
     pub fn remove(&mut self, slot: u32) {
         if self.list_of[slot as usize] == UNLISTED {
             return;
@@ -121,7 +115,6 @@ impl Lists {
     /// `to`, which may be the same list, or leaves them in no list. Returns their number.
     ///
     /// The slots stay linked with each other, so this is faster than moving them one by one.
-    #[inline]
     pub fn move_while(&mut self, from: u8, to: Option<u8>, mut takes: impl FnMut(u32) -> bool) -> u32 {
         let (own, new_list) = (self.own_link(from), to.map_or(UNLISTED, |to| to + 1));
         let (links, list_of) = (&mut *self.links, &mut *self.list_of);

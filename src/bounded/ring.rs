@@ -48,7 +48,6 @@ impl<T: Copy> Ring<T> {
 
     /// Does the same as [`Ring::push`], but makes the item at its position, so that it need not be copied.
     #[must_use]
-    #[inline(always)]
     pub fn push_with(&mut self, item: impl Fn() -> T) -> bool {
         if self.len == self.capacity {
             return false;
@@ -65,7 +64,6 @@ impl<T: Copy> Ring<T> {
     /// Appends `count` items with stale values and returns them, so that the caller can overwrite them. Returns `None`
     /// and changes nothing unless the next `count` positions are free, adjacent, and have held items before.
     #[must_use]
-    #[inline(always)]
     pub fn append(&mut self, count: usize) -> Option<&mut [T]> {
         if self.len + count > self.capacity {
             return None;
@@ -76,7 +74,6 @@ impl<T: Copy> Ring<T> {
         Some(items)
     }
 
-    #[cold]
     fn push_at_new_position(&mut self, item: T) {
         debug_assert!(self.position(self.len) == self.items.len() && self.items.len() < self.items.capacity());
         self.items.push(item);
@@ -95,7 +92,6 @@ impl<T: Copy> Ring<T> {
     }
 
     /// Removes and returns the oldest item.
-    #[inline]
     pub fn pop(&mut self) -> Option<T> {
         self.pop_ref().copied()
     }

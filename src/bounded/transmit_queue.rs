@@ -86,7 +86,6 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Returns the class of an item that waits, and how often the item was sent. Returns `None` if it does not wait.
     #[must_use]
-    #[inline(always)]
     pub fn status(&self, slot: u32) -> Option<(usize, u32)> {
         let list = self.lists.list_of(slot)?;
         Some((usize::from(list / LEVELS), u32::from(list % LEVELS)))
@@ -105,7 +104,6 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     }
 
     /// Queues items as not sent yet. An item that waits already and was not sent yet keeps its position.
-    #[inline(always)]
     pub fn put_all_unsent(&mut self, mut slots: impl Iterator<Item = u32>, class: usize) {
         loop {
             let (added, other) = self.lists.append_unlisted(list(class, 0), &mut slots);
@@ -135,14 +133,12 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     }
 
     /// Begins a new burst: one datagram, or several to one receiver. Each item can be sent once in a burst.
-    #[inline(always)]
     pub fn begin_burst(&mut self) {
         if self.burst_len > 0 {
             self.forget_burst();
         }
     }
 
-    #[cold]
     fn forget_burst(&mut self) {
         match self.burst.get(..self.burst_len as usize) {
             Some(sent) => sent.iter().for_each(|slot| self.in_burst[*slot as usize / 64] = 0),
@@ -186,7 +182,6 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Offers the items of a class to `send`, in the order of [`TransmitQueue::least_sent`], until the datagram is full or
     /// all items are in the burst. An item leaves the queue when it has been sent `sends_max` times.
-    #[inline]
     pub fn send_least_sent(&mut self, class: usize, sends_max: u32, mut send: impl FnMut(u32) -> Offer) {
         debug_assert!(sends_max <= TRANSMISSIONS_MAX);
         while let Some((_, sends)) = self.least_sent(class) {
@@ -209,7 +204,6 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     /// Offers the items with the [status](TransmitQueue::status) `from` to `send`, until it returns `false` or an item is
     /// already in the burst. The sent items are added to the burst. They get the status `to`, or leave the queue if that is
     /// `None`. They move in one step, which is faster than [`TransmitQueue::put`] for each.
-    #[inline(always)]
     pub fn send_while(&mut self, from: (usize, u32), to: Option<(usize, u32)>, mut send: impl FnMut(u32) -> bool) {
         let ((class, sends), in_burst) = (from, &mut *self.in_burst);
         let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();

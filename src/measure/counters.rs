@@ -181,8 +181,8 @@ counters! {
     rumors_new,
     /// Rumors received although they had already arrived, or had been reported as lost.
     rumors_known,
-    /// Datagrams that were discarded without a look at their checksum, because they held only rumors that had already
-    /// arrived. These rumors count in `rumors_known`.
+    /// Sections of rumors that were discarded, because all their rumors had already arrived and needed no feedback. These
+    /// rumors count in `rumors_known`.
     duplicates_discarded,
     /// Rumors delivered to the program that embeds the node.
     rumors_delivered,

@@ -178,15 +178,12 @@ impl Differences {
     /// node has received something new from it. The next comparison is then due at once.
     ///
     /// Nearly always there is nothing to forget, and then `peer` is not called.
-    #[inline(always)]
     pub fn forget(&mut self, kind: FingerprintKind, peer: impl FnOnce() -> (u32, BootId)) {
         if !self.0.is_empty() {
             self.forget_peer(kind, peer());
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn forget_peer(&mut self, kind: FingerprintKind, peer: (u32, BootId)) {
         if let Some(at) = self.find(kind, peer) {
             self.0.swap_remove(at);

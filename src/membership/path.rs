@@ -330,7 +330,6 @@ impl Paths {
     }
 
     /// Notes the length of a datagram that came from the member at a slot.
-    #[inline]
     pub fn note_received(&mut self, slot: u32, boot: u32, len: usize) {
         if len > usize::from(MIN_LEN) {
             self.note_long(slot, boot, u16::try_from(len).unwrap_or(u16::MAX));

@@ -46,7 +46,6 @@ impl RepairLottery {
 
     /// Returns whether this node may begin a repair with the member at `slot` now. It always may if the link to the
     /// member has no limit. It may not begin a comparison or a walk while it exceeds its share of the link.
-    #[inline(never)]
     pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: u32, kind: RepairKind) -> bool {
         let Some(at) = zones.position(slot).filter(|_| zones.is_limited(slot)) else { return true };
         let zone = &zones.all()[at];

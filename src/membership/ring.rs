@@ -22,7 +22,6 @@ pub enum Direction {
 }
 
 /// Returns the nearest member in a direction from the id `of` for which `wanted` holds.
-#[inline]
 pub fn neighbour(table: &Table, of: NodeId, direction: Direction, wanted: impl Fn(u32) -> bool) -> Option<u32> {
     let ascending = direction == Direction::Forward;
     let begin = if ascending { of.as_u64().wrapping_add(1) } else { of.as_u64().wrapping_sub(1) };

@@ -6,7 +6,6 @@ use super::address::Address;
 use super::fingerprint::Inclusion;
 use super::member::{Contact, Introduction, Member, Rtt};
 use crate::bounded::{Arena, Index, NONE, boxed_slice};
-use crate::hint::cold_path;
 use crate::id::{BootId, Incarnation, NodeId};
 use crate::limits::Limits;
 use crate::time::Instant;
@@ -194,7 +193,6 @@ impl Table {
     #[must_use]
     pub fn addr(&self, slot: u32) -> SocketAddr {
         if slot == LOCAL_SLOT {
-            cold_path();
             if let Some(addr) = self.own_addr {
                 return addr;
             }

@@ -221,7 +221,6 @@ impl UpdateQueue {
     ///
     /// `write` gets the slot of each update and the number of times that it was sent before. If it returns `false`, that
     /// update stays where it is, and the group ends.
-    #[inline(always)]
     pub fn send_group(
         &mut self,
         form: Form,
@@ -267,8 +266,6 @@ impl UpdateQueue {
 
     /// Counts a transmission or a receipt of an update. Depending on the new count, the update then changes its form or
     /// leaves the queue.
-    // Always inlined, since it runs for each claim in each datagram.
-    #[inline(always)]
     fn count(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
         let Some(status) = self.get(slot) else { return };
         match self.after_count(status, limits, priority) {
@@ -279,7 +276,6 @@ impl UpdateQueue {
 
     /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves the
     /// queue.
-    #[inline(always)]
     fn after_count(
         &self,
         (form, times): (Form, u32),

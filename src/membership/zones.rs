@@ -251,7 +251,6 @@ impl Zones {
     }
 
     /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
-    #[inline(always)]
     pub fn get_mut(&mut self, slot: u32) -> Option<&mut Zone> {
         let at = usize::from(self.index(slot).checked_sub(1)?);
         self.known.get_mut(at)
@@ -597,7 +596,6 @@ impl Zones {
     }
 
     /// Counts a datagram to a member. `uses_budget` says whether it counts against this node's share of the link.
-    #[inline(always)]
     pub fn note_sent(&mut self, now: Instant, slot: u32, len: usize, uses_budget: bool) {
         if uses_budget && self.is_far(slot) {
             self.note_time_on_link(now, slot, len);

@@ -85,7 +85,6 @@ impl Inner {
     }
 
     /// Returns the reader of all rumors of the node.
-    #[inline]
     pub(super) fn rumors(&self) -> &Reader {
         self.all_rumors.get().unwrap_or(&self.own_rumors)
     }

@@ -206,7 +206,6 @@ impl Handle {
     }
 
     /// Takes an item after one of the queues has ended. The node is ending, but the others may still get items.
-    #[cold]
     fn take_last(&self, timeout: Duration) -> Option<Incoming> {
         let look = || match self.take(&mut Vec::new()) {
             Err(TryRecvError::Empty) => None,

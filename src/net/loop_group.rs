@@ -197,7 +197,6 @@ impl GroupedLoop {
 
 impl Endpoint {
     /// Passes the datagram that the node has handled last to the other event loops that need it.
-    #[inline]
     pub(super) fn pass_on(&mut self, from: SocketAddr, bytes: &[u8]) {
         if let Some(grouped) = &self.grouped {
             let mut needed_by = self.node.take_needed_by();
@@ -212,7 +211,6 @@ impl Endpoint {
 
     /// Lets a node with keys write only datagrams that cannot wait, if its packet counter is too far ahead of the unsent
     /// datagrams of another event loop.
-    #[inline]
     pub(super) fn limit_lead(&mut self) {
         let Some(grouped) = self.grouped.as_deref_mut() else { return };
         let is_limited = self.shared.fixed.has_keys && self.node.may_transmit();
@@ -222,7 +220,6 @@ impl Endpoint {
     }
 
     /// Wakes the event loops that wait for this one, after the kernel has taken all its datagrams.
-    #[inline]
     pub(super) fn release_lead(&mut self) {
         let Some(grouped) = self.grouped.as_deref_mut() else { return };
         let mut waiting = grouped.lead.note_all_sent(&grouped.group.counters);
@@ -233,7 +230,6 @@ impl Endpoint {
     }
 
     /// Tries to write the datagrams that have waited for another event loop.
-    #[inline]
     pub(super) fn end_wait_for_lead(&mut self, now: Instant, buffers: &mut Buffers) {
         if self.grouped.as_deref_mut().is_some_and(|grouped| core::mem::take(&mut grouped.lead.is_waiting)) {
             self.node.set_congested(self.backlog.full().is_some());
@@ -256,7 +252,6 @@ impl Endpoint {
     }
 
     /// On a rumor loop, copies the members and the phase of the node from the first event loop.
-    #[inline]
     pub(super) fn follow_first_loop(&mut self, now: Instant) {
         let Some(grouped) = self.grouped.as_deref_mut() else { return };
         let (Some(first), Some(copied)) = (grouped.group.loops().first(), &mut grouped.copied) else { return };

@@ -81,7 +81,6 @@ impl Payloads {
 }
 
 /// Copies bytes into the first of these words. There must be enough words.
-#[inline]
 pub(super) fn store_bytes(words: &[AtomicU64], bytes: &[u8]) {
     let (whole, rest) = bytes.split_at(bytes.len() / WORD * WORD);
     for (word, bytes) in words.iter().zip(whole.chunks_exact(WORD)) {
@@ -93,7 +92,6 @@ pub(super) fn store_bytes(words: &[AtomicU64], bytes: &[u8]) {
 }
 
 /// Fills `into` with the bytes of the first of these words. There must be enough words.
-#[inline]
 pub(super) fn load_bytes(words: &[AtomicU64], into: &mut [u8]) {
     // Copy whole words first. Their length is known to the compiler, so each takes one instruction and no call.
     let (whole, rest) = into.split_at_mut(into.len() / WORD * WORD);

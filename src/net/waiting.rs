@@ -34,7 +34,6 @@ thread_local! {
 
 /// Calls `take` until it finds an item or the end of the queue, but only a few times. Under load, the next item usually
 /// comes meanwhile, and the event loop need not wake the thread.
-#[inline]
 pub(super) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
     let mut taken = spin_without_yields(&mut take);
     for _ in 0..YIELDS {
@@ -53,7 +52,6 @@ pub(super) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Resu
 
 /// Like [`spin`], but yields even if yields are slow. An event loop that spins on the same core yields too, so the two
 /// threads take turns.
-#[inline]
 pub(super) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
     let mut taken = spin_without_yields(&mut take);
     for _ in 0..YIELDS {
@@ -66,7 +64,6 @@ pub(super) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRe
     taken
 }
 
-#[inline]
 fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
     for look in 0..SPINS {
         match take() {
@@ -96,7 +93,6 @@ fn pause_after(took: Duration) -> Option<Duration> {
 }
 
 /// Takes the next item out of a queue. Waits up to `timeout` for it.
-#[inline]
 pub(super) fn take_within<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
     match if timeout == Duration::ZERO { queue.try_recv() } else { spin(|| queue.try_recv()) } {
         Ok(item) => Ok(item),

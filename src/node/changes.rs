@@ -54,15 +54,12 @@ impl Changes {
 
 impl Node {
     /// Reports the membership changes to the other components. Usually there are none.
-    #[inline]
     pub(super) fn report_changes(&mut self) {
         if !self.members.changes.0.is_empty() {
             self.report_all_changes();
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn report_all_changes(&mut self) {
         let now = self.cx.now;
         let noted = self.members.changes.0.len();

@@ -221,14 +221,12 @@ impl Context {
     }
 
     /// Sets a timer, unless it is set for an earlier time already.
-    #[inline(always)]
     pub(super) fn arm_earlier(&mut self, timer: Timer, at: Instant) {
         if self.division.needs(timer) {
             self.timers.set_earlier(self.timer_keys.key(timer), at);
         }
     }
 
-    #[inline(always)]
     pub(super) fn is_armed(&self, timer: Timer) -> bool {
         self.timers.has(self.timer_keys.key(timer))
     }
@@ -245,7 +243,6 @@ impl Context {
         }
     }
 
-    #[inline(always)]
     pub(super) fn emit(&mut self, event: Event) {
         if self.division.reports(&event) {
             self.events.emit(event, &mut self.counters);
@@ -283,7 +280,6 @@ impl Context {
 
     /// Returns whether the node may do something for a stranger at an address, and counts it against the limit on
     /// answers to strangers. Strangers may fill only half of the outbox, so that there is room for answers to members.
-    #[cold]
     pub(super) fn admit_stranger(&mut self, stranger: SocketAddr) -> bool {
         if self.outbox.len() >= self.params.limits.outbox as usize / 2 {
             return false;
@@ -293,14 +289,12 @@ impl Context {
     }
 
     /// Like [`Self::admit_stranger`], for the answer to a ping.
-    #[cold]
     pub(super) fn admit_ping_of_stranger(&mut self, stranger: SocketAddr) -> bool {
         let spent = self.budgets.stranger_acks.spend(self.now, stranger.ip());
         self.is_admitted(spent)
     }
 
     /// Like [`Self::admit_stranger`], for a section with rumors or with changes of keys.
-    #[cold]
     pub(super) fn admit_data_of_stranger(&mut self, stranger: SocketAddr) -> bool {
         let spent = self.budgets.stranger_data.spend(self.now, stranger.ip());
         self.is_admitted(spent)
@@ -313,7 +307,6 @@ impl Context {
 
     /// Answers a datagram at the address from which it came, never at an address that the datagram contains (M4 in
     /// `docs/rules.md`).
-    #[inline(always)]
     pub(super) fn answer(&mut self, sender: Sender, message: Message) -> Result<(), DropReason> {
         let queued = self.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
         if queued { Ok(()) } else { Err(DropReason::NoRoom) }

@@ -59,19 +59,16 @@ impl Division {
     }
 
     /// Whether this event loop does something about `message`.
-    #[inline]
     pub(super) const fn sends(&self, message: &Message) -> bool {
         !self.only_rumors || is_about_rumors(message) || matches!(message, Message::Challenge { .. })
     }
 
     /// Whether this event loop needs a timer.
-    #[inline]
     pub(super) const fn needs(&self, timer: Timer) -> bool {
         !self.only_rumors || matches!(timer, Timer::Gossip | Timer::Rumors | Timer::RumorWalk | Timer::RumorPush)
     }
 
     /// Whether this event loop reports an event. The first one reports everything about members.
-    #[inline]
     pub(super) const fn reports(&self, event: &Event) -> bool {
         !self.only_rumors
             || matches!(
@@ -85,7 +82,6 @@ impl Division {
 
     /// Returns the fingerprints of the members and of the replicated state for the header of a datagram. `own` are
     /// those of this `Node`.
-    #[inline]
     pub(super) const fn fingerprints(&self, own: (u64, u64)) -> (u64, u64) {
         if self.only_rumors { self.fingerprints } else { own }
     }
@@ -96,7 +92,6 @@ const fn is_about_rumors(message: &Message) -> bool {
         message,
         Message::Gossip { .. }
             | Message::Rumors
-            | Message::LoneRumor { .. }
             | Message::RumorWants { .. }
             | Message::RumorSupply { .. }
             | Message::RumorFeedback { .. }
@@ -113,12 +108,10 @@ const fn is_about_rumors(message: &Message) -> bool {
 impl Context {
     /// Whether this event loop handles the rumors of an origin. If not, notes that another one needs the present
     /// datagram.
-    #[inline]
     pub(super) fn handles(&mut self, origin: NodeId) -> bool {
         self.division.part.is_whole() || self.handles_part(origin)
     }
 
-    #[inline(never)]
     fn handles_part(&mut self, origin: NodeId) -> bool {
         let Division { part, needed_by, .. } = &mut self.division;
         let handles = part.has(origin);
@@ -134,7 +127,6 @@ impl Context {
     }
 
     /// Whether the present datagram is for another event loop of this node, which then gets it.
-    #[inline]
     pub(super) fn is_for_another_loop(&mut self, datagram: &Datagram<'_>) -> bool {
         let (part, addressed) = (self.division.part, datagram.event_loop());
         let is_for_another = addressed != part.index();
@@ -145,7 +137,6 @@ impl Context {
     }
 
     /// Returns the packet counter of the next datagram.
-    #[inline]
     pub(super) fn next_packet_counter(&self) -> u64 {
         match &self.division.packet_counter {
             None => self.me.counter + 1,
@@ -196,15 +187,12 @@ impl Node {
 
     /// Tells a member how many event loops this node has, now and then. Called after a datagram of this member has
     /// arrived at the first event loop.
-    #[inline]
     pub(super) fn tell_loops(&mut self, sender: &Sender) {
         if self.cx.division.needed_by != 0 {
             self.tell_loops_sometimes(sender);
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn tell_loops_sometimes(&mut self, sender: &Sender) {
         let count = self.cx.division.part.count();
         if sender.slot.is_some() && self.cx.rng.below(TELL_ONE_IN) == 0 {

@@ -49,11 +49,6 @@ impl EagerPeers {
         self.version
     }
 
-    /// Returns the slots of the peers for eager push, or `None` if they have to be computed again.
-    pub(super) fn if_up_to_date(&self) -> Option<&[u32]> {
-        (self.slots_version == self.version).then_some(&self.slots)
-    }
-
     /// Whether a member was among the peers for eager push when these were last computed.
     pub(super) fn contains(&self, slot: u32) -> bool {
         // `slice::contains` is optimized for long slices, and takes more instructions for a few peers.

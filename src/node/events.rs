@@ -2,7 +2,6 @@
 
 use crate::bounded::Ring;
 use crate::event::Event;
-use crate::hint::cold_path;
 use crate::measure::Counters;
 use crate::rumor::RumorRef;
 
@@ -30,17 +29,14 @@ impl Events {
 
     /// Does the same as [`Events::emit`] for a rumor. Writes the event in place, because a rumor fills less than half of
     /// an [`Event`].
-    #[inline(always)]
     pub(super) fn emit_rumor(&mut self, rumor: RumorRef, counters: &mut Counters) {
         if self.lost > 0 || !self.ring.push_with(|| Event::Rumor(rumor)) {
-            cold_path();
             self.lost += 1;
             counters.events_lost += 1;
         }
     }
 
     /// Does the same as [`Events::emit_rumor`] for each of the `rumors`.
-    #[inline(always)]
     pub(super) fn emit_rumors(&mut self, rumors: impl ExactSizeIterator<Item = RumorRef>, counters: &mut Counters) {
         let appended = if self.lost == 0 { self.ring.append(rumors.len()) } else { None };
         match appended {
@@ -60,7 +56,6 @@ impl Events {
         }
     }
 
-    #[inline(always)]
     pub(super) fn pop(&mut self) -> Option<Event> {
         match self.ring.pop_ref() {
             // Most events are rumors. This arm copies only their own bytes.

@@ -26,7 +26,6 @@ impl Implausible {
 
 impl Context {
     /// Counts a claim about a member whose incarnation is too high to be true.
-    #[cold]
     pub(super) fn note_implausible_claim(&mut self) {
         self.counters.claims_implausible += 1;
         self.implausible.found = Some("incarnation");
@@ -34,7 +33,6 @@ impl Context {
 
     /// Counts a rumor, or a digest of rumors, whose sequence number is too high to be true. The sender is not to blame for
     /// a rumor of this node's own that this node has not published: others cannot recognize it, and forward it.
-    #[cold]
     pub(super) fn note_implausible_rumor(&mut self, is_own: bool) {
         self.counters.rumors_implausible += 1;
         if !is_own {
@@ -43,7 +41,6 @@ impl Context {
     }
 
     /// Counts a page with changes of keys whose versions are too high to be true.
-    #[cold]
     pub(super) fn note_implausible_version(&mut self) {
         self.refused.versions_implausible += 1;
         self.implausible.found = Some("version");
@@ -52,8 +49,6 @@ impl Context {
 
 impl Node {
     /// Reports the sender of a section that contained something that cannot be true.
-    #[cold]
-    #[inline(never)]
     pub(super) fn report_implausible(&mut self, sender: &Sender) {
         let now = self.cx.now;
         let Some(what) = self.cx.implausible.found.take() else { return };

@@ -10,7 +10,6 @@ use crate::time::Instant;
 
 impl Me {
     /// Returns the cluster that a header names by its tag, if this node accepts it.
-    #[inline]
     pub(super) fn accepted(&self, tag: u32) -> Option<ClusterKey> {
         if tag == self.cluster.tag() { Some(self.cluster) } else { self.also_accepted.filter(|key| key.tag() == tag) }
     }

@@ -58,7 +58,6 @@ macro_rules! messages {
         impl Node {
             /// Writes `message`, the main content of a datagram. `unknown` is set if the receiver may not know this node.
             #[expect(unused_variables, reason = "some functions take the fields from the message")]
-            #[inline(always)]
             pub(super) fn write_message(
                 &mut self,
                 $outgoing: &Outgoing,
@@ -86,10 +85,7 @@ messages! {
     /// A ping that is padded to a certain length. Its ack shows that datagrams of this length arrive.
     PaddedPing { ping: PaddedPing } Alone => node.members.write_padded_ping(&mut node.cx, ping, writer);
     /// Answers a ping.
-    Ack { nonce: u32 } Immediate => {
-        writer.push_first(Kind::Ack, &RawAck { nonce: nonce.into() });
-        node.cx.counters.sent_one(Kind::Ack);
-    };
+    Ack { nonce: u32 } Immediate => node.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() });
     /// Asks a helper to ping the member at the slot `target`. The answer must arrive within the time `budget`.
     PingRequest { target: u32, nonce: u32, budget: Span } Immediate =>
         node.members.write_ping_request(&mut node.cx, (target, nonce, budget), writer);
@@ -149,9 +145,6 @@ messages! {
             node.rumors.write_push(&mut node.cx, &node.members, slot, writer);
         }
     };
-    /// Like `Rumors`, for the single rumor at `index` in the store. It is sent only if no updates wait, and is
-    /// never queued in the outbox.
-    LoneRumor { index: u32 } Alone => node.rumors.write_lone_rumor(&mut node.cx, index, writer);
     /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
     OwnDigest Alone => node.rumors.write_own_digest(&mut node.cx, writer);
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.

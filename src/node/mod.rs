@@ -17,7 +17,6 @@
 //!
 //! Receiving and sending:
 //! - `receive`: checks a datagram and passes each section to its component.
-//! - `short_path`: does the same with fewer instructions for the two most frequent datagrams.
 //! - `messages`: the table of all messages: what each contains, and which function writes it.
 //! - `extensions`: the messages that earlier builds do not know. Each has a file of its own.
 //! - `outbox`: the messages that wait to be sent.
@@ -62,7 +61,6 @@ mod receive;
 mod rumors;
 mod sealing;
 mod setting_reports;
-mod short_path;
 mod snapshot;
 mod state;
 mod timers;
@@ -94,7 +92,6 @@ use crate::config::Params;
 use crate::error::{ConfigError, Refusal};
 use crate::event::Event;
 use crate::excerpt::debug_with_excerpt;
-use crate::hint::cold_path;
 use crate::id::Topic;
 use crate::id::{BootId, ClusterKey, Incarnation, Name, NodeId};
 use crate::membership::{CookieIssuer, LOCAL_SLOT, TagsError, encode_tags, protocols};
@@ -409,41 +406,19 @@ impl Node {
     /// # Errors
     /// Returns a [`Refusal`] if a command cannot be carried out now. Datagrams never cause an error: invalid ones are
     /// dropped and counted.
-    #[inline(always)]
     pub fn handle_input(&mut self, now: Instant, input: Input<'_>) -> Result<(), Refusal> {
         self.cx.now = now;
-        let result = match &input {
-            Input::Datagram { from, bytes } => {
-                self.on_received(from, bytes);
-                Ok(())
-            }
-            Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, publication),
-            _ => self.on_input(input),
-        };
+        let result = self.on_input(input);
         self.report_changes();
         debug_assert!(self.cx.requests.is_empty(), "requests are carried out as soon as they are made");
         result
     }
 
-    /// Counts and processes a datagram that the driver has received.
-    #[inline(always)]
-    fn on_received(&mut self, from: &SocketAddr, bytes: &[u8]) {
-        self.cx.counters.datagrams_received += 1;
-        self.cx.counters.bytes_received += bytes.len() as u64;
-        if !self.on_short_path(from, bytes) {
-            if let Err(reason) = self.on_datagram(*from, bytes, false) {
-                self.cx.count_drop(reason);
-            }
-        }
-    }
-
-    /// Passes an input to its component. This is a function of its own, so that a datagram does not pay for its large
-    /// stack frame.
-    #[inline(never)]
+    /// Passes an input to its component.
     fn on_input(&mut self, input: Input<'_>) -> Result<(), Refusal> {
         match input {
             Input::Datagram { from, bytes } => {
-                self.on_received(&from, bytes);
+                self.on_received(from, bytes);
                 Ok(())
             }
             Input::Unreachable { to } => {
@@ -487,14 +462,12 @@ impl Node {
     ///
     /// `buf` must have at least [`Params::max_datagram`] bytes.
     #[must_use]
-    #[inline]
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut [u8]) -> Option<Transmit> {
         self.cx.now = now;
         if self.has_nothing_to_send() { None } else { self.next_transmit(buf) }
     }
 
     /// Whether [`Self::next_transmit`] would do nothing. Drivers poll until they get `None`, so this case is frequent.
-    #[inline]
     fn has_nothing_to_send(&self) -> bool {
         self.cx.outbox.is_empty()
             && self.rumors.collects()
@@ -508,19 +481,10 @@ impl Node {
         !self.has_nothing_to_send()
     }
 
-    /// Writes the next datagram. This function only chooses between two others, so that it needs no stack frame.
+    /// Writes the next datagram: first new rumors, then the messages in the outbox.
     fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
-        match self.due_lone_rumor() {
-            Some(index) => self.push_lone_rumor(index, buf),
-            None => self.next_of_any_kind(buf),
-        }
-    }
-
-    #[inline(never)]
-    fn next_of_any_kind(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.congested {
             if self.members.has_updates_to_push() || self.states.has_state_to_push() {
-                cold_path();
                 self.push_updates_and_state();
             }
             if let Some(transmit) = self.push_rumors(buf) {
@@ -537,7 +501,6 @@ impl Node {
     }
 
     /// Queues the datagrams for new updates and state that do not wait for a gossip round, and for requested pages.
-    #[inline(never)]
     fn push_updates_and_state(&mut self) {
         self.members.push_new_updates(&mut self.cx);
         self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);
@@ -548,7 +511,6 @@ impl Node {
 
     /// Returns the next unread event.
     #[must_use]
-    #[inline]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.cx.events.pop()
     }
@@ -569,8 +531,6 @@ impl Node {
     /// Returns the time at which the next [`Input::Tick`] is due, or `None` if no timer is running.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        // Drivers ask this before they sleep, so the next rumor usually finds its memory in the cache.
-        self.rumors.store.prefetch_next();
         self.cx.timers.first().map(|(due, _)| due)
     }
 }

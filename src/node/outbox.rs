@@ -60,12 +60,10 @@ impl RecentReceivers {
 
 impl Context {
     /// Takes from the outbox the next message that may be sent now. The other messages keep their order.
-    #[inline]
     pub(super) fn next_outgoing(&mut self) -> Option<Outgoing> {
         if self.congested { self.next_immediate() } else { self.outbox.pop() }
     }
 
-    #[inline(never)]
     fn next_immediate(&mut self) -> Option<Outgoing> {
         let mut found = None;
         let waiting = self.outbox.len();

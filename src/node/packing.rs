@@ -66,7 +66,6 @@ impl Context {
         }
     }
 
-    #[cold]
     fn next_fixed_round(&self, phase: Span) -> Instant {
         let (now, interval) = (self.now, self.params.gossip_interval);
         let first = self.me.started_at + phase;
@@ -79,7 +78,6 @@ impl Context {
 
 /// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If the member
 /// is suspected, successive transmissions name its accusers in turn.
-#[inline(always)]
 fn claim_about(member: &Member, suspicions: &Suspicions, sends: u32) -> Claim {
     let claim = member.claim();
     match claim.state {
@@ -168,7 +166,6 @@ impl Members {
 
     /// Writes the next group of claims. After the first claim, it stops when at most `reserved` bytes remain free. Returns
     /// `false` if no claim fits.
-    #[inline(never)]
     fn write_claims(
         &mut self,
         cx: &mut Context,
@@ -230,21 +227,18 @@ impl Members {
     }
 
     /// Whether [`Self::push_new_updates`] has work.
-    #[inline]
     pub(super) const fn has_updates_to_push(&self) -> bool {
         self.unpushed.is_some()
     }
 
     /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
     /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
-    #[inline]
     pub(super) fn push_new_updates(&mut self, cx: &mut Context) {
         if self.has_updates_to_push() {
             self.push_updates(cx);
         }
     }
 
-    #[inline(never)]
     fn push_updates(&mut self, cx: &mut Context) {
         let now = cx.now;
         let Some(updates) = self.unpushed.take() else { return };
@@ -307,13 +301,11 @@ impl Members {
 impl Node {
     /// Adds updates, rumors and state for the receiver to a datagram. Updates that are only piggybacked are added to
     /// messages that are sent immediately, such as probes, since these leave anyway.
-    #[inline(always)]
     pub(super) fn fill(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message) {
         // Two kinds of messages get only updates. New rumors are pushed in many datagrams at once, and everything else
         // can wait for a gossip round. Feedback about known rumors goes to the member that has just sent them, and that
         // member has most of the rumors and state that this node could add.
-        let only_updates =
-            matches!(message, Message::Rumors | Message::LoneRumor { .. } | Message::RumorFeedback { .. });
+        let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
         // Members of other zones get rumors and state only through bridges, the members that exchange data between
         // zones.
         let is_near = !self.members.is_far(receiver);
@@ -329,7 +321,6 @@ impl Node {
 
     /// Adds the content of the given kinds. Each kind first fills its own share, and then the room that the others
     /// leave.
-    #[inline(never)]
     fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message, content: Content) {
         let room = writer.remaining();
         let limits = if content.updates { self.members.sends(&self.cx) } else { [0; 2] };

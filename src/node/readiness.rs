@@ -124,7 +124,6 @@ impl Node {
     }
 
     /// Makes a founder wait longer, because a member of some cluster is looking for a node at this address.
-    #[cold]
     pub(super) fn note_being_sought(&mut self) {
         let (now, wait) = (self.cx.now, self.founder_wait());
         if let Stage::Founded { at, until, is_sought } = &mut self.readiness.stage {

@@ -4,7 +4,6 @@
 use core::net::SocketAddr;
 
 use crate::error::DropReason;
-use crate::hint::cold_path;
 use crate::id::{BootId, NodeId};
 use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
@@ -70,7 +69,6 @@ impl Members {
     }
 
     /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
-    #[inline(always)]
     fn note_datagram(&mut self, cx: &mut Context, slot: u32, counter: u64) {
         debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
         let now = cx.now;
@@ -80,7 +78,6 @@ impl Members {
         self.heard_anybody_at = now;
         member.counter = member.counter.max(counter);
         if member.state == State::Dead && silent_for > cx.params.ack_prior {
-            cold_path();
             // The member is alive although it was declared dead. The ping contains this claim, so that the member can
             // refute it.
             self.probe(cx, slot);
@@ -90,7 +87,6 @@ impl Members {
     /// Sends the sender the profile that the member table holds under the sender's name. This profile belongs to
     /// another instance with the same name. If its generation is not lower than the sender's, the sender must begin a
     /// higher one.
-    #[cold]
     fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: u32) {
         if cx.phase == Phase::Joined && cx.admit_stranger(sender.addr) {
             let message = Message::HeldProfile { slot };
@@ -100,21 +96,27 @@ impl Members {
 }
 
 impl Node {
+    /// Counts and processes a datagram that the driver has received.
+    pub(super) fn on_received(&mut self, from: SocketAddr, bytes: &[u8]) {
+        self.cx.counters.datagrams_received += 1;
+        self.cx.counters.bytes_received += bytes.len() as u64;
+        if let Err(reason) = self.on_datagram(from, bytes, false) {
+            self.cx.count_drop(reason);
+        }
+    }
+
     /// Processes a datagram, or returns the reason why it was dropped. `was_passed` is set if another event loop of
     /// this node has received the datagram, and has passed it on.
-    #[inline(never)]
     pub(super) fn on_datagram(&mut self, from: SocketAddr, bytes: &[u8], was_passed: bool) -> Result<(), Dropped> {
         match self.cx.phase {
             Phase::Joining | Phase::Joined | Phase::Leaving => {}
             Phase::Idle | Phase::Left => return Err(DropReason::NotRunning.into()),
         }
         if bytes.len() > MAX_MAX_DATAGRAM {
-            cold_path();
             return Err(DropReason::Long.into());
         }
         let datagram = Datagram::parse_for(bytes, self.cx.division.part.count())?;
         if !was_passed && self.cx.is_for_another_loop(&datagram) {
-            cold_path();
             return Ok(());
         }
         let header = &datagram.header;
@@ -140,7 +142,6 @@ impl Node {
     }
 
     /// Processes a datagram of this cluster. If it is sealed, its sections are decrypted into `room`.
-    #[inline]
     pub(super) fn on_readable(
         &mut self,
         from: SocketAddr,
@@ -183,19 +184,12 @@ impl Node {
         };
         let Some(sections) = sections else { return Ok(()) };
         if receiver.is_none() && sections.into_iter().any(|s| !s.introduces(header.sender)) {
-            cold_path();
             return Err(DropReason::Unbound.into());
         }
         if let Some(slot) = sender.slot {
             self.note_verified(slot, &sender, counter, datagram.len());
         } else if self.members.may_be_of_other_cluster(&mut self.cx, &sender, receiver.is_some(), sections) {
             return Err(DropReason::UnknownSender.into());
-        }
-        if let Some(slot) = sender.slot.filter(|_| !self.cx.division.only_rumors) {
-            if self.dispatch_lone_section(&sender, sections) {
-                self.after_lone_section(slot, &sender, header);
-                return Ok(());
-            }
         }
         if self.cx.division.only_rumors && datagram.event_loop() == self.cx.division.part.index() {
             // Each event loop counts the datagrams that are addressed to it. The first one has counted those that it passes on.
@@ -220,56 +214,12 @@ impl Node {
     }
 
     /// Notes that a verified datagram of `len` bytes has arrived from the member at `slot`.
-    #[inline(always)]
-    pub(super) fn note_verified(&mut self, slot: u32, sender: &Sender, counter: u64, len: usize) {
+    fn note_verified(&mut self, slot: u32, sender: &Sender, counter: u64, len: usize) {
         self.members.note_datagram(&mut self.cx, slot, counter);
         if self.members.zones.is_any_known() {
             self.members.note_received_from(&mut self.cx, slot, len);
         }
         self.members.paths.note_received(slot, sender.boot.tag(), len);
-    }
-
-    /// Processes a lone ping or a lone section of rumors, which is faster than [`Self::dispatch`]. Returns `false`, and
-    /// does nothing, for any other datagram. Most unsealed datagrams of this kind take the `short_path` instead.
-    #[inline(always)]
-    fn dispatch_lone_section(&mut self, sender: &Sender, sections: Sections<'_>) -> bool {
-        if let Some(nonce) = sections.lone_ping() {
-            self.on_ping(sender, nonce);
-        } else if let Some(rumors) = sections.lone_rumors() {
-            self.cx.counters.received_one(Kind::Rumors);
-            self.rumors.on_rumors(&mut self.cx, &self.members, sender, rumors);
-            if self.cx.implausible.is_found() {
-                self.report_implausible(sender);
-            }
-        } else {
-            return false;
-        }
-        true
-    }
-
-    /// Counts a lone ping, and answers it.
-    #[inline(always)]
-    pub(super) fn on_ping(&mut self, sender: &Sender, nonce: u32) {
-        self.cx.counters.received_one(Kind::Ping);
-        self.members.reachability.note_ping(self.cx.now);
-        if let Err(reason) = self.members.on_ping(&mut self.cx, *sender, nonce) {
-            self.cx.counters.count_drop(reason);
-        }
-    }
-
-    /// Does the work that is left after a lone ping or a lone section of rumors from the member at `slot`.
-    #[inline(always)]
-    pub(super) fn after_lone_section(&mut self, slot: u32, sender: &Sender, header: &Header) {
-        self.tell_loops(sender);
-        self.read_fingerprints(slot, header);
-    }
-
-    /// Does the work of [`Self::after_lone_section`] if no other event loop needs the datagram.
-    #[inline(always)]
-    pub(super) fn read_fingerprints(&mut self, slot: u32, header: &Header) {
-        self.members.join.cluster_has_state |= header.state != 0;
-        self.states.continue_fetching(&mut self.cx, &self.members);
-        self.compare_with(slot, header, false);
     }
 
     /// Returns the sender of a datagram and the sender's whole packet counter, of which the header may contain only a
@@ -333,7 +283,6 @@ impl Node {
 
     /// Ends a probe of a member from which a datagram has arrived, and compares the fingerprints in the header of the
     /// datagram with this node's.
-    #[inline(always)]
     fn compare_with(&mut self, slot: u32, header: &Header, begins_with_ack: bool) {
         self.members.note_proof_of_life(&mut self.cx, slot);
         self.members.compare_members(&mut self.cx, slot, header.membership);
@@ -343,26 +292,17 @@ impl Node {
 
     /// Passes each section to the function for its kind. A section that cannot be processed is counted as dropped, and
     /// the others are still processed.
-    ///
-    /// Sender and section are passed on by reference. Both were written field by field just before, so a copy would
-    /// have to wait until all fields have reached the cache.
-    #[inline(always)]
     fn dispatch(&mut self, sender: &mut Sender, sections: Sections<'_>) {
         if self.cx.division.only_rumors {
             self.dispatch_rumors(sender, sections);
             return;
         }
         let mut via = UpdateSource::Gossip { from: sender.slot };
-        let (mut has_loaded_state, mut has_extensions) = (false, false);
-        let mut rest = sections;
-        while let Some(section) = &rest.next() {
-            self.cx.count_section(section);
+        let mut has_extensions = false;
+        for section in sections {
+            self.cx.count_section(&section);
             has_extensions |= matches!(section, Section::Unknown(_));
-            if !has_loaded_state && matches!(section, Section::StatePage(_)) {
-                self.states.load_for_pages(sections);
-                has_loaded_state = true;
-            }
-            let processed = self.on_section(sender, section, &mut via);
+            let processed = self.on_section(sender, &section, &mut via);
             self.report_changes();
             sender.slot = self.members.present_slot(sender);
             if let Err(reason) = processed {
@@ -458,7 +398,6 @@ impl Node {
     }
 
     /// Passes a section about rumors to their component.
-    #[inline]
     fn on_rumor_section(&mut self, sender: &Sender, section: &Section<'_>) -> Result<(), DropReason> {
         let (rumors, cx, members) = (&mut self.rumors, &mut self.cx, &self.members);
         match *section {
@@ -491,7 +430,6 @@ impl Node {
 
     /// Returns an error if data of users must not be processed, because too much of it comes from strangers. A few rumors
     /// of a new member may arrive before the update that it has joined. A node that joins itself knows nobody yet.
-    #[cold]
     pub(super) fn admit_data(&mut self, sender: &Sender) -> Result<(), DropReason> {
         let is_admitted = self.cx.phase != Phase::Joined
             || self.members.is_member(sender)
@@ -501,14 +439,12 @@ impl Node {
 
     /// Carries out the membership changes that the component for replicated state has requested, such as the end of
     /// joining.
-    #[inline]
     pub(super) fn serve_state_requests(&mut self) {
         if !self.cx.requests.is_empty() {
             self.carry_out_requests();
         }
     }
 
-    #[cold]
     fn carry_out_requests(&mut self) {
         let MemberRequests { raise_above, finish_joining, removed } = core::mem::take(&mut self.cx.requests);
         removed.into_iter().for_each(|id| self.members.give_up_absent(&self.cx, id));

@@ -126,7 +126,6 @@ impl Context {
 
 impl Node {
     /// Reports that there was no room for keys that the member `sender` has sent.
-    #[cold]
     pub(super) fn report_full_state(&mut self, sender: NodeId) {
         let (store, limits) = (&self.states.store, &self.cx.params.limits);
         let (setting, ours) = if store.log_count() as usize >= Store::log_slots(limits) {

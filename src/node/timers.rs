@@ -224,7 +224,6 @@ impl Members {
 
 impl Node {
     /// Runs the timers that are due.
-    #[inline(never)]
     pub(super) fn on_tick(&mut self) {
         let now = self.cx.now;
         let Some((due, _)) = self.cx.timers.first().filter(|(due, _)| *due <= now) else { return };

@@ -1,8 +1,5 @@
 //! Writes a message as a datagram: the header, the message, further content that fits, and the checksum.
 
-use core::net::SocketAddr;
-
-use crate::hint::cold_path;
 use crate::id::BootId;
 use crate::membership::Zones;
 use crate::membership::nonce::{self, Nonce};
@@ -19,7 +16,6 @@ use crate::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM, Writer};
 impl Context {
     /// Whether the driver reports no congestion, and the hard limits on datagrams and bytes permit another datagram
     /// now. Messages for which [`Message::is_immediate`] returns `true` are sent even if this is not so.
-    #[inline(always)]
     pub(super) fn has_budget(&self) -> bool {
         let now = self.now;
         !self.congested
@@ -35,7 +31,6 @@ impl Context {
     }
 
     /// Adds a record to a datagram, and counts the record as sent if it fits.
-    #[inline(always)]
     pub(super) fn put<T: zerocopy::IntoBytes + zerocopy::Immutable>(
         &mut self,
         writer: &mut Writer<'_>,
@@ -54,7 +49,6 @@ impl Members {
     /// also so if this node has joined only recently, and the member has not acked a ping yet.
     fn may_be_unknown_to(&self, now: Instant, slot: u32) -> bool {
         let member = self.table.get(slot);
-        // The time is compared first, because the processor can predict this result, but not `has_acked`.
         member.needs_introduction() || now < self.join.known_from && !member.has_acked
     }
 
@@ -73,45 +67,8 @@ impl Members {
 impl Node {
     /// Writes a message as a datagram. Returns `None` if the message has become useless or empty, or if a rate limit
     /// forbids it. Content that a rate limit holds back is sent later or requested again.
-    #[inline(always)]
     pub(super) fn write_datagram(&mut self, outgoing: &Outgoing, buf: &mut [u8]) -> Option<Transmit> {
-        if let Message::Ack { nonce } = outgoing.message {
-            return self.write_ack(outgoing, nonce, buf);
-        }
-        self.write_any(outgoing, buf)
-    }
-
-    /// Most datagrams of a quiet cluster are acks, or pings that lead to one. So acks get a copy of
-    /// [`Self::write_with`] in which the compiler has left out everything that concerns only other messages.
-    #[inline(never)]
-    fn write_ack(&mut self, outgoing: &Outgoing, nonce: u32, buf: &mut [u8]) -> Option<Transmit> {
-        self.write_with(outgoing, Message::Ack { nonce }, buf)
-    }
-
-    #[inline(never)]
-    fn write_any(&mut self, outgoing: &Outgoing, buf: &mut [u8]) -> Option<Transmit> {
-        self.write_with(outgoing, outgoing.message, buf)
-    }
-
-    /// Does the same as [`Self::write_datagram`] for a message with new rumors, and takes its bytes from their budget.
-    /// The caller must have checked that the budgets cover a whole datagram.
-    /// Most datagrams of a busy cluster are of this kind.
-    #[inline(always)]
-    pub(super) fn write_rumor_datagram(
-        &mut self,
-        to: SocketAddr,
-        receiver: Receiver,
-        message: Message,
-        buf: &mut [u8],
-    ) -> Option<Transmit> {
-        let transmit = self.write_with(&Outgoing { to, receiver, message }, message, buf)?;
-        self.cx.budgets.rumor_bytes.take(self.cx.now, transmit.len as u32);
-        Some(transmit)
-    }
-
-    /// Writes `message` as a datagram to the receiver of `outgoing`.
-    #[inline(always)]
-    fn write_with(&mut self, outgoing: &Outgoing, message: Message, buf: &mut [u8]) -> Option<Transmit> {
+        let message = outgoing.message;
         if self.is_useless(message) {
             return None;
         }
@@ -123,13 +80,8 @@ impl Node {
             self.rumors.begin_rumor_burst();
             self.states.begin_state_burst();
         }
-        let (slot, boot) = match (message, outgoing.receiver) {
-            // This message has not waited, so its receiver is still at its slot.
-            (Message::LoneRumor { .. }, Receiver::Member(slot, boot)) => (Some(slot), Some(boot)),
-            (_, receiver) => self.members.resolve(receiver),
-        };
+        let (slot, boot) = self.members.resolve(outgoing.receiver);
         if !self.is_permitted(message, slot) {
-            cold_path();
             self.cx.counters.budget_held += 1;
             self.members.withdraw_padded_ping(outgoing);
             return None;
@@ -155,7 +107,6 @@ impl Node {
             self.members.request_longer_datagrams(&mut self.cx, slot, writer.needed());
         }
         if writer.is_empty() {
-            cold_path();
             return None;
         }
         self.cx.me.counter = counter;
@@ -170,14 +121,9 @@ impl Node {
     }
 
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their answers
-    /// are always permitted. For a lone rumor, `spend_on_push` has checked the limits, so this only takes the token.
-    #[inline(always)]
+    /// are always permitted.
     fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
         if message.is_immediate() {
-            return true;
-        }
-        if let Message::LoneRumor { .. } = message {
-            self.cx.budgets.datagrams.take(self.cx.now, 1);
             return true;
         }
         let (now, zones) = (self.cx.now, &self.members.zones);
@@ -187,7 +133,6 @@ impl Node {
 
     /// Returns the header of the next datagram, which has the packet counter `counter`. `boot` is the boot id of the
     /// receiver, if it is known. `unknown` is set if the receiver may not know this node.
-    #[inline(always)]
     fn header(&self, message: Message, unknown: bool, boot: Option<BootId>, counter: u64) -> Header {
         let (membership, state) = self.cx.division.fingerprints((self.members.fingerprint.root(), self.states.root()));
         let introduces = message.is_for_outsiders() || unknown && !matches!(message, Message::Whois { .. });
@@ -206,7 +151,6 @@ impl Node {
 
     /// Whether the header must not have 0 as its state, which tells a joining node that there is nothing to copy. The
     /// fingerprint alone may be 0 although there are entries, since it does not include young ones.
-    #[inline(always)]
     fn shows_state(&self, message: Message) -> bool {
         matches!(message, Message::Pages { .. })
             && self.states.store.len() > 0
@@ -215,7 +159,6 @@ impl Node {
 
     /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is
     /// the length that the path to the receiver permits.
-    #[inline(always)]
     fn note_sent(&mut self, message: Message, slot: Option<u32>, (len, room): (usize, usize)) {
         let (now, is_immediate) = (self.cx.now, message.is_immediate());
         debug_assert!(len <= room, "no datagram is longer than the path permits");
@@ -238,7 +181,6 @@ impl Node {
 
     /// Whether a message has become useless while it waited. A ping is useless when its probe is over. A datagram that
     /// continues a burst is useless when the datagrams before it contained everything.
-    #[inline(always)]
     fn is_useless(&self, message: Message) -> bool {
         if let Message::Gossip { continues } = message {
             let has_more =

@@ -43,7 +43,6 @@ impl FreshOrigins {
     /// Adds the origin at a slot, unless it is fresh already. A fresh origin does not count in the fingerprint of the
     /// rumors. So this returns the amount that the origin has added to it until now, which the caller must subtract.
     #[must_use]
-    #[inline(always)]
     pub fn add(&mut self, slot: u32, origin: &mut Origin) -> u64 {
         if origin.is_fresh {
             debug_assert_eq!(origin.in_fingerprint, 0, "a fresh origin does not count in the fingerprint");
@@ -56,7 +55,6 @@ impl FreshOrigins {
     }
 
     /// Empties the list, and passes the slot of each origin to `schedule`.
-    #[inline]
     pub fn clear(&mut self, origins: &mut Origins, mut schedule: impl FnMut(u32)) {
         for &slot in &self.slots[..core::mem::take(&mut self.len)] {
             origins.get_mut(slot).is_fresh = false;

@@ -10,7 +10,6 @@ use super::requests::RumorRequests;
 use super::stream_links::StreamLinks;
 use super::window::SequenceWindow;
 use crate::bounded::{Index, boxed_slice};
-use crate::hint::cold_path;
 use crate::id::{NodeId, RumorId};
 use crate::time::Instant;
 use crate::wire::RawDigest;
@@ -94,18 +93,15 @@ const _: () = assert!(size_of::<Origin>() <= 256, "an origin must fit into four 
 impl Origin {
     /// Whether no rumor is missing, and no gap or request is still recorded.
     #[must_use]
-    #[inline(always)]
     pub const fn lacks_none(&self) -> bool {
         !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
     }
 
     /// Notes that a new rumor of this origin arrives at `now`, and is retained. A stream ends if the previous rumor arrived
     /// before `pause_cutoff`. See [`StreamLinks::note_rumor`] for `from`.
-    #[inline(always)]
     pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<(u32, u8)>) {
         self.retained += 1;
         if self.last_arrival < pause_cutoff {
-            cold_path();
             self.links.end_stream();
         }
         self.links.note_rumor(now, from);
@@ -124,7 +120,6 @@ impl Origin {
     }
 
     /// Notes that a rumor of this origin is no longer retained.
-    #[inline(always)]
     pub fn note_eviction(&mut self, sequence: u64) {
         self.supplied_after = self.supplied_after.max(sequence);
         self.retained -= 1;
@@ -178,7 +173,6 @@ impl Origins {
 
     /// Returns the slot of the origin with this node id and this lower half of the boot id.
     #[must_use]
-    #[inline(always)]
     pub fn find(&self, id: NodeId, boot: u32) -> Option<u32> {
         let is_it = |origin: &Origin| origin.id == id && origin.boot == boot;
         self.index.find_untagged(key(id, boot), |slot| self.list.get(slot as usize).is_some_and(is_it))
@@ -186,14 +180,12 @@ impl Origins {
 
     /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
     #[must_use]
-    #[inline(always)]
     pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
         self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
     }
 
     /// Does the same as [`Origins::find`], and also returns a mutable reference to the origin.
     #[must_use]
-    #[inline(always)]
     pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(u32, &mut Origin)> {
         let slot = self.find(id, boot)?;
         Some((slot, self.get_mut(slot)))

@@ -22,11 +22,6 @@ impl PeerLoops {
         Self { most: 1, peers: [(BootId::from_u64(0), 1); PEERS] }
     }
 
-    /// Whether no peer has ever had more than one event loop.
-    pub const fn all_have_one(&self) -> bool {
-        self.most <= 1
-    }
-
     /// Notes how many event loops an instance of a peer has.
     pub fn note(&mut self, boot: BootId, loops: u8) {
         self.most = self.most.max(loops);

@@ -11,7 +11,6 @@ use super::batch_head::BatchHead;
 use super::ranks::DEGREE_MAX;
 use super::stream_links::LINKS_MAX;
 use crate::bounded::boxed_slice;
-use crate::hint::cold_path;
 use crate::time::Instant;
 
 /// The maximum number of peers that get one batch.
@@ -83,10 +82,8 @@ impl PushQueue {
 
     /// Adds a rumor, given by its index in the store. Returns `false` if there is no room.
     #[must_use]
-    #[inline(always)]
     pub fn push(&mut self, rumor: u32) -> bool {
         if self.end - self.begin == self.rumors.len() / 2 {
-            cold_path();
             return false;
         }
         if self.end == self.rumors.len() {
@@ -100,7 +97,6 @@ impl PushQueue {
 
     /// Adds the rumors with these indexes. Returns `false`, and adds none, if there is no room for all.
     #[must_use]
-    #[inline(always)]
     pub fn push_all(&mut self, rumors: Range<u32>) -> bool {
         let count = rumors.len();
         if self.end - self.begin + count > self.rumors.len() / 2 {
@@ -118,7 +114,6 @@ impl PushQueue {
 
     /// Moves the queue to the start of the array. At least half of the array is free afterwards, so this is seldom
     /// necessary.
-    #[cold]
     fn move_to_start(&mut self) {
         self.rumors.copy_within(self.begin..self.end, 0);
         (self.begin, self.end) = (0, self.end - self.begin);
@@ -128,12 +123,6 @@ impl PushQueue {
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.begin == self.end
-    }
-
-    /// Returns the rumor in the queue, if there is exactly one.
-    #[must_use]
-    pub fn lone(&self) -> Option<u32> {
-        (self.end - self.begin == 1).then(|| self.rumors[self.begin])
     }
 
     /// Whether a batch is being forwarded now.
@@ -153,7 +142,6 @@ impl PushQueue {
     }
 
     /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to `bridges` (members of other zones).
-    #[inline(always)]
     pub fn begin_batch(&mut self, peers: &[u32], bridges: &[u32]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
@@ -233,12 +221,6 @@ impl PushQueue {
         self.peers.get(self.current_peer).and_then(|peer| peer.event_loop)
     }
 
-    /// Returns the slot of the current peer, unless the batch is divided among its event loops.
-    #[must_use]
-    pub fn peer_with_one_loop(&self) -> Option<u32> {
-        self.peers.get(self.current_peer).filter(|peer| peer.event_loop.is_none()).map(|peer| peer.slot)
-    }
-
     /// Returns the number of peers and event loops that have got the current batch already.
     #[must_use]
     pub const fn turn(&self) -> usize {
@@ -247,7 +229,6 @@ impl PushQueue {
 
     /// Notes that the next `count` rumors were sent to the current peer or skipped for it. After the last rumor of the
     /// batch, the next peer follows. After the last peer, the batch ends.
-    #[inline(always)]
     pub fn advance(&mut self, count: usize) {
         self.handled += count;
         debug_assert!(self.handled <= self.batch_len);

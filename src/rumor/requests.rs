@@ -52,7 +52,6 @@ pub struct RumorRequests {
 impl RumorRequests {
     /// Whether there was no request since the first missing rumor last changed.
     #[must_use]
-    #[inline(always)]
     pub const fn is_empty(&self) -> bool {
         self.unanswered == 0 && self.refusals == 0
     }

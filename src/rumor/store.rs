@@ -11,12 +11,9 @@
 //!   longer retained. The number alone shows this, because rumors are removed in the order of their numbers. So cells
 //!   never have to be cleared.
 
-use prefetch_index::prefetch_index;
-
 use super::rule::SendRecord;
 use crate::bounded::{NONE, boxed_slice};
 use crate::class::Class;
-use crate::hint::cold_path;
 use crate::id::Topic;
 use crate::time::{Instant, Span};
 
@@ -59,7 +56,6 @@ pub struct RetainedRumor {
 const _: () = assert!(size_of::<RetainedRumor>() <= 64);
 
 impl RetainedRumor {
-    #[inline(always)]
     fn new(draft: &NewRumor<'_>, offset: u32, next_older: u32) -> Self {
         Self {
             sequence: draft.sequence,
@@ -127,9 +123,6 @@ const CELLS_PER_RUMOR: usize = 2;
 
 /// The number of entries that are made usable together. They fill about one page of memory.
 const ENTRIES_AT_ONCE: usize = 64;
-
-/// The length of a line of the processor's cache, in bytes.
-const CACHE_LINE: usize = 64;
 
 /// The retained rumors, in the order of their arrival.
 #[derive(Debug)]
@@ -217,7 +210,6 @@ impl RumorStore {
 
     /// Returns the payload of the rumor at an index. The index must hold a rumor.
     #[must_use]
-    #[inline(always)]
     pub fn payload(&self, index: u32) -> &[u8] {
         debug_assert!(self.holds(index), "the bytes of a removed rumor may belong to another one");
         let entry = &self.entries[index as usize];
@@ -279,7 +271,6 @@ impl RumorStore {
 
     /// Returns the room for a payload of `len` bytes, or `None` if a rumor must be removed first.
     #[must_use]
-    #[inline(always)]
     pub fn room_for(&self, len: usize) -> Option<Room> {
         self.room_for_run(1, len.max(1))
     }
@@ -300,7 +291,6 @@ impl RumorStore {
 
     /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed first.
     #[must_use]
-    #[inline(always)]
     pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
         if self.len + count <= self.capacity {
             self.room_at(bytes)
@@ -312,7 +302,6 @@ impl RumorStore {
 
     /// Removes the oldest rumors until there are free entries for `count` more, or until `removes` returns `false` for
     /// the index and the entry of a rumor.
-    #[inline(always)]
     pub fn pop_for(&mut self, count: usize, mut removes: impl FnMut(u32, &RetainedRumor) -> bool) {
         let (oldest, excess) = (self.oldest, (self.len + count).saturating_sub(self.capacity));
         let entries = &self.entries[oldest..self.entries.len().min(oldest + excess.min(self.len))];
@@ -322,7 +311,6 @@ impl RumorStore {
 
     /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
     /// oldest begins, because a full ring would then look like an empty one.
-    #[inline(always)]
     fn room_at(&self, len: usize) -> Option<usize> {
         if self.len == 0 {
             return (len <= self.bytes.len()).then_some(0);
@@ -338,7 +326,6 @@ impl RumorStore {
     }
 
     /// Removes the oldest rumor, if there is one.
-    #[inline]
     pub fn pop(&mut self) {
         if self.len > 0 {
             self.oldest = self.wrapped(self.oldest + 1);
@@ -346,25 +333,8 @@ impl RumorStore {
         }
     }
 
-    /// Prefetches the memory that the next two rumors need. The rings are too large to stay in the processor's cache.
-    #[inline(always)]
-    pub fn prefetch_next(&self) {
-        if self.len > 0 {
-            (0..3).for_each(|nth| self.prefetch(nth));
-        }
-    }
-
-    /// Prefetches the entry that comes `nth` after the oldest one, and the `nth` cache line after the newest payload. In a
-    /// full store, new rumors overwrite these. The positions do not wrap around: a prefetch past the end is harmless.
-    #[inline(always)]
-    pub fn prefetch(&self, nth: usize) {
-        prefetch_index(&self.entries, self.oldest + nth);
-        prefetch_index(&self.bytes, self.head + nth * CACHE_LINE);
-    }
-
     /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
     /// Returns its index.
-    #[inline(always)]
     pub fn push_into(&mut self, room: Room, draft: &NewRumor<'_>) -> u32 {
         debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
         let (index, offset, number) = (room.index as usize, room.offset as usize, self.next_number);
@@ -381,7 +351,6 @@ impl RumorStore {
 
     /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
     /// first one. The others get the following indexes. No payload may be empty.
-    #[inline(always)]
     pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>>) -> u32 {
         let (first, count) = (room.index as usize, run.len());
         debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");
@@ -393,7 +362,7 @@ impl RumorStore {
             debug_assert!(!draft.payload.is_empty(), "an empty payload would take a byte");
             let cell = &mut cells[cell_of(draft.origin, draft.sequence, cells.len())];
             *entry = RetainedRumor::new(&draft, offset as u32, core::mem::replace(cell, number));
-            copy(draft.payload, &mut self.bytes[offset..offset + draft.payload.len()]);
+            self.bytes[offset..offset + draft.payload.len()].copy_from_slice(draft.payload);
             (offset, number) = (offset + draft.payload.len(), number.wrapping_add(1));
         }
         self.note_pushed(count, offset);
@@ -401,7 +370,6 @@ impl RumorStore {
     }
 
     /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
-    #[inline(always)]
     fn note_pushed(&mut self, count: usize, head: usize) {
         (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
         debug_assert!(
@@ -411,7 +379,6 @@ impl RumorStore {
     }
 
     /// Makes at least the first `len` entries usable. Their memory was allocated at the start.
-    #[cold]
     fn use_entries(&mut self, len: usize) {
         let blank = NewRumor {
             sequence: 0,
@@ -426,29 +393,6 @@ impl RumorStore {
         };
         self.entries.resize(len.next_multiple_of(ENTRIES_AT_ONCE).min(self.capacity), RetainedRumor::new(&blank, 0, 0));
     }
-}
-
-/// Copies a payload into a slice of the same length. Payloads of 16 to 128 bytes are copied inline, which is faster than
-/// calling `memcpy`.
-#[inline(always)]
-fn copy(from: &[u8], to: &mut [u8]) {
-    match from.len() {
-        32..=64 => copy_both_ends::<32>(from, to),
-        16..32 => copy_both_ends::<16>(from, to),
-        65..=128 => copy_both_ends::<64>(from, to),
-        _ => {
-            cold_path();
-            to.copy_from_slice(from);
-        }
-    }
-}
-
-/// Copies the first and the last `N` bytes, which may overlap.
-#[inline(always)]
-fn copy_both_ends<const N: usize>(from: &[u8], to: &mut [u8]) {
-    let last = from.len() - N;
-    to[..N].copy_from_slice(&from[..N]);
-    to[last..].copy_from_slice(&from[last..]);
 }
 
 #[cfg(test)]
@@ -518,16 +462,6 @@ mod tests {
         // The store numbers its rumors. In this test the numbers wrap around, so one rumor gets the number 0, which
         // empty hash cells hold too.
         agrees_with_a_queue(store, 32, 3, 7, 8);
-    }
-
-    #[test]
-    fn payloads_of_every_length_are_copied() {
-        let bytes: Vec<u8> = (1..=u8::MAX).collect();
-        for len in 0..=bytes.len() {
-            let mut copied = vec![0; len];
-            copy(&bytes[..len], &mut copied);
-            assert_eq!(copied, bytes[..len]);
-        }
     }
 
     #[test]

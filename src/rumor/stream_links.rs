@@ -96,14 +96,12 @@ impl StreamLinks {
     }
 
     /// Forgets the links and the parent, because the origin has paused for too long to count as a steady publisher.
-    #[inline(always)]
     pub fn end_stream(&mut self) {
         *self = Self { version: self.version, ..Self::default() };
     }
 
     /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that the
     /// rumor took to this node.
-    #[inline(always)]
     pub fn note_rumor(&mut self, now: Instant, from: Option<(u32, u8)>) {
         if !self.is_stream() {
             self.in_succession += 1;
@@ -157,7 +155,6 @@ impl StreamLinks {
     /// Updates the links when the membership has changed or the stream begins. Links to peers that are down are
     /// removed. `default_peers` are the peers to which this node forwards the rumors of all other origins. This node
     /// also pushes the stream to them (eager links), until there are as many links as default peers.
-    #[inline(never)]
     pub fn update(&mut self, version: u32, default_peers: &[u32], is_up: impl Fn(u32) -> bool) {
         self.version = version;
         let old = core::mem::take(&mut self.list);
@@ -227,7 +224,6 @@ impl StreamLinks {
 
     /// Whether this node pushes the stream to no other peers than `sender` and the peer for which `is_origin` holds.
     #[must_use]
-    #[inline(always)]
     pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
         if self.branches() {
@@ -249,7 +245,6 @@ impl StreamLinks {
 
     /// Whether this node pushes the stream to a peer.
     #[must_use]
-    #[inline(always)]
     pub fn is_eager(&self, slot: u32) -> bool {
         // Without an early exit, the search takes two vector instructions. It runs for each copy of a rumor.
         self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))

@@ -56,7 +56,6 @@ impl Subscriptions {
     /// Returns the order in which the rumors of a topic are delivered, or `None` if the program has not subscribed to
     /// the topic.
     #[must_use]
-    #[inline(always)]
     pub fn order(&self, topic: Topic) -> Option<Order> {
         match self.list[..self.len] {
             [] => self.all,

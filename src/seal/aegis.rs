@@ -51,7 +51,6 @@ impl Aegis {
 
     /// Returns the nonce of the cipher.
     #[cfg(target_arch = "x86_64")]
-    #[inline]
     fn bytes_of(nonce: &Nonce) -> [u8; 16] {
         // The cipher reads all 16 bytes at once, immediately after they are written. If they were written as two halves, the
         // processor would first have to wait until both are in the cache, for about 10 ns. `black_box` makes the compiler
@@ -66,12 +65,10 @@ impl Aegis {
         (u128::from(nonce.counter) << 64 | u128::from(nonce.boot)).to_le_bytes()
     }
 
-    #[inline]
     pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
         Aegis128L::<TAG_LEN>::new(&self.0, &Self::bytes_of(nonce)).encrypt_in_place(text, context)
     }
 
-    #[inline]
     pub fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
         Aegis128L::<TAG_LEN>::new(&self.0, &Self::bytes_of(nonce)).decrypt_in_place(text, tag, context).is_ok()
     }

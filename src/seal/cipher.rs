@@ -49,7 +49,6 @@ pub enum Secret {
 impl Secret {
     /// Encrypts `text` in place. Returns the tag that authenticates it together with `context`, which is not encrypted.
     /// No two calls with one key may have the same nonce.
-    #[inline]
     pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
         match *self {
             #[cfg(feature = "seal")]
@@ -60,7 +59,6 @@ impl Secret {
     }
 
     /// Checks the tag and decrypts `text` in place. If the tag is wrong, returns `false`, and `text` is erased.
-    #[inline]
     #[must_use]
     pub fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
         match *self {

@@ -82,13 +82,11 @@ impl Key {
     }
 
     /// Encrypts `text` in place. Returns the tag that authenticates it together with `context`, which is not encrypted.
-    #[inline]
     pub(crate) fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
         self.secret.seal(nonce, context, text)
     }
 
     /// Decrypts `text` in place. Returns `false` if the tag is wrong; `text` is erased then.
-    #[inline]
     pub(crate) fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
         self.secret.open(nonce, context, text, tag)
     }
@@ -195,7 +193,6 @@ mod text {
     }
 
     /// Returns the key for AEGIS-128L. Leaves copies of it on the stack, below the frame of the caller.
-    #[inline(never)]
     fn derive_aegis(bytes: &[u8; KEY_LEN]) -> Key {
         let mut secret = Arc::new(Secret::Aegis(Aegis::default()));
         if let Some(Secret::Aegis(key)) = Arc::get_mut(&mut secret) {
@@ -206,7 +203,6 @@ mod text {
 
     /// Returns the key for AES-256-GCM. Leaves copies of it on the stack, below the frame of the caller.
     #[cfg(feature = "aes")]
-    #[inline(never)]
     fn expand_aes(bytes: &[u8; KEY_LEN]) -> Key {
         let key = Aes::new(bytes);
         Key { id: KeyId::of(key.id_byte()), secret: Arc::new(Secret::Aes(key)) }
@@ -214,7 +210,6 @@ mod text {
 
     /// Overwrites the stack that the last call has used. A later value with unused bytes could otherwise carry a copy of
     /// a key from there into the heap, where it would outlast the key.
-    #[inline(never)]
     fn wipe_stack() {
         const WORDS: usize = 4_096;
         zeroize::Zeroize::zeroize(&mut [0_u64; WORDS][..]);

@@ -128,7 +128,6 @@ impl Windows {
 
     /// Notes an authentic datagram, and returns whether it has arrived before.
     #[must_use]
-    #[inline]
     pub fn accept(&mut self, arrival: &Arrival) -> Verdict {
         match self.member(arrival).filter(|_| arrival.is_present) {
             Some(slot) if self.members[slot].accept(arrival.counter) => Verdict::New,
@@ -144,7 +143,6 @@ impl Windows {
     }
 
     /// Handles any datagram. `is_fresh` is set if it was written after all that this node has forgotten.
-    #[cold]
     fn accept_other(&mut self, arrival: &Arrival, is_fresh: bool) -> Verdict {
         let Arrival { boot, counter, is_present, .. } = *arrival;
         let held = self.member(arrival).map(|slot| core::mem::replace(&mut self.members[slot], BLANK));
@@ -191,7 +189,6 @@ impl Windows {
     }
 
     /// Returns the slot whose window belongs to the sender.
-    #[inline]
     fn member(&self, arrival: &Arrival) -> Option<usize> {
         arrival.slot.map(|slot| slot as usize).filter(|slot| self.members[*slot].boot == Some(arrival.boot))
     }

@@ -1,5 +1,5 @@
 //! Stores the keys and values of all members. `logs` finds and manages the logs, `order` links the entries of a log,
-//! and `sums` maintains the fingerprint over settled entries. `prefetch` loads memory into the processor's cache.
+//! and `sums` maintains the fingerprint over settled entries.
 //! `tracking` records changes for snapshots.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
@@ -12,7 +12,6 @@
 
 mod logs;
 mod order;
-mod prefetch;
 mod sums;
 mod tracking;
 

@@ -24,12 +24,11 @@ use core::mem::{offset_of, size_of};
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use super::checksum::checksum;
 use super::section::{self, CheckExtension, Sections};
 use crate::error::DropReason;
-use crate::hint::cold_path;
 use crate::id::{BootId, ClusterKey, NodeId};
 use crate::seal::{KeyId, TAG_LEN};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The first byte of every datagram.
 pub const MAGIC: u8 = 0xb7;
@@ -65,7 +64,6 @@ struct RawHeader {
 
 impl RawHeader {
     /// Returns the fields. `is_bound` is the flag [`FLAG_BOUND`], and `intro` is the extension of the header.
-    #[inline(always)]
     fn get(&self, is_bound: bool, intro: Option<(u32, u32)>) -> Header {
         Header {
             cluster: self.cluster.get(),
@@ -102,13 +100,6 @@ pub const OVERHEAD_INTRO: usize = HEADER + INTRO + CHECK;
 /// The number of bytes by which a datagram is longer if it is sealed: the tag is longer than the checksum.
 pub const OVERHEAD_SEALED: usize = TAG_LEN - CHECK;
 
-/// The length in bytes of an unsealed datagram that holds only a ping, or only its ack, and does not introduce its sender.
-pub(crate) const LONE_PING_LEN: usize = OVERHEAD + section::SECTION_HEADER + 4;
-
-/// The first bytes of the usual datagram between two members. It is not sealed, does not introduce its sender, and is
-/// bound to one instance of the receiver.
-const USUAL_START: [u8; 5] = [MAGIC, VERSION, SUITE_PLAIN, 0, FLAG_BOUND];
-
 const _: () = {
     assert!(HEADER == 36 && INTRO == 8 && align_of::<RawHeader>() == 1);
     assert!(offset_of!(RawHeader, suite) == 2 && offset_of!(RawHeader, flags) == 4);
@@ -119,7 +110,7 @@ const _: () = {
     assert!(offset_of!(RawIntro, counter_high) == 4 && CHECK == size_of::<u64>());
     assert!(FLAG_INTRO & FLAG_BOUND == 0);
     // A ping and its ack take at most 104 bytes together, if no updates are piggybacked.
-    assert!(2 * LONE_PING_LEN <= 104);
+    assert!(2 * (OVERHEAD + section::SECTION_HEADER + 4) <= 104);
 };
 
 /// The header fields, which come before the sections of a datagram.
@@ -212,13 +203,11 @@ impl<'a> Datagram<'a> {
     ///
     /// # Errors
     /// Returns the reason to drop the datagram.
-    #[inline]
     pub fn parse(bytes: &'a [u8]) -> Result<Self, DropReason> {
         Self::parse_for(bytes, 1)
     }
 
     /// Does the same as [`Datagram::parse`] at a node with `loops` event loops. The datagram may be for any of them.
-    #[inline(always)]
     pub(crate) fn parse_for(bytes: &'a [u8], loops: u8) -> Result<Self, DropReason> {
         let (raw, rest) = RawHeader::ref_from_prefix(bytes).map_err(|_| DropReason::Short)?;
         // Unsealed datagrams of this version all begin with the same four bytes, so one comparison is enough for them.
@@ -229,12 +218,10 @@ impl<'a> Datagram<'a> {
             [magic, version, _] => return Err(reason_to_refuse(magic, version)),
         };
         if raw.flags & !(FLAG_INTRO | FLAG_BOUND) != 0 || raw.event_loop >= loops {
-            cold_path();
             return Err(DropReason::ReservedBits);
         }
         let bound = raw.flags & FLAG_BOUND != 0;
         if !bound && raw.receiver.get() != 0 {
-            cold_path();
             return Err(DropReason::ReservedBits);
         }
         let intro = if raw.flags & FLAG_INTRO == 0 {
@@ -245,38 +232,9 @@ impl<'a> Datagram<'a> {
         };
         let body_at = if intro.is_some() { HEADER + INTRO } else { HEADER };
         if bytes.len() < body_at + check {
-            cold_path();
             return Err(DropReason::Short);
         }
         Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
-    }
-
-    /// Returns the two bytes after the fixed header, unchecked. In a [usual](Self::parse_usual) datagram, they are the code
-    /// of the first section's kind, and its number of records.
-    #[inline(always)]
-    pub(crate) fn first_section_if_usual(bytes: &[u8]) -> Option<[u8; 2]> {
-        bytes.first_chunk::<{ HEADER + 2 }>()?.last_chunk().copied()
-    }
-
-    /// Does the same as [`Datagram::parse`] for the usual datagram between two members ([`USUAL_START`]), if it names this
-    /// cluster, this receiver and this event loop. Returns `None` for any other.
-    #[inline(always)]
-    pub(crate) fn parse_usual(bytes: &'a [u8], cluster: ClusterKey, receiver: BootId, event_loop: u8) -> Option<Self> {
-        let (raw, _) = RawHeader::ref_from_prefix(bytes).ok()?;
-        let is_usual = bytes.len() >= OVERHEAD
-            && bytes.starts_with(&USUAL_START)
-            && raw.event_loop == event_loop
-            && raw.receiver.get() == receiver.short()
-            && raw.cluster.get() == cluster.tag();
-        is_usual.then(|| Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop })
-    }
-
-    /// Reads a datagram again that [`Datagram::parse_usual`] has accepted.
-    #[inline(always)]
-    pub(crate) fn parse_again(bytes: &'a [u8]) -> Option<Self> {
-        let (raw, _) = RawHeader::ref_from_prefix(bytes).ok().filter(|_| bytes.len() >= OVERHEAD)?;
-        debug_assert!(bytes.starts_with(&USUAL_START));
-        Some(Self { header: raw.get(true, None), bytes, body_at: HEADER, sealed_by: None, event_loop: raw.event_loop })
     }
 
     /// Returns the length of the whole datagram in bytes.
@@ -308,7 +266,6 @@ impl<'a> Datagram<'a> {
     /// verify the checksum because they do not know the boot ids. Everything but an analyzer should use
     /// [`Datagram::open`]. If the datagram is sealed, the bytes are encrypted.
     #[must_use]
-    #[inline]
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[self.body_at..self.bytes.len() - check_len(self.sealed_by)]
     }
@@ -318,7 +275,6 @@ impl<'a> Datagram<'a> {
     ///
     /// # Errors
     /// Returns [`DropReason::Corrupt`], [`DropReason::BadSection`] or [`DropReason::BadRecord`].
-    #[inline]
     pub fn open(&self, binding: &Binding) -> Result<Sections<'a>, DropReason> {
         self.open_all(binding, |_| Ok(()))
     }
@@ -330,28 +286,19 @@ impl<'a> Datagram<'a> {
         check_extension: impl CheckExtension,
     ) -> Result<Sections<'a>, DropReason> {
         if !self.has_right_checksum(binding) {
-            cold_path();
             return Err(DropReason::Corrupt);
         }
         Sections::check_all(self.body(), check_extension)
     }
 
     /// Whether the datagram is not sealed, and its checksum is right.
-    #[inline(always)]
-    pub(crate) fn has_right_checksum(&self, binding: &Binding) -> bool {
+    fn has_right_checksum(&self, binding: &Binding) -> bool {
         match self.bytes.split_last_chunk::<CHECK>() {
             Some((covered, check)) if self.sealed_by.is_none() => {
-                checksum(covered, binding.seed()) == u64::from_le_bytes(*check)
+                xxh3_64_with_seed(covered, binding.seed()) == u64::from_le_bytes(*check)
             }
             _ => false,
         }
-    }
-
-    /// Returns the sections without checking them or the checksum. Nothing in them may take effect before both are
-    /// checked.
-    #[inline(always)]
-    pub(crate) fn unverified_sections(&self) -> Sections<'a> {
-        Sections::unchecked(self.body())
     }
 }
 
@@ -367,7 +314,6 @@ pub(super) fn sender_and_counter(bytes: &[u8]) -> (NodeId, u32) {
 }
 
 /// Returns why a datagram is dropped that begins with these bytes, and with a suite that this build does not know.
-#[cold]
 const fn reason_to_refuse(magic: u8, version: u8) -> DropReason {
     match (magic, version) {
         (MAGIC, VERSION) => DropReason::UnknownSuite,
@@ -377,7 +323,6 @@ const fn reason_to_refuse(magic: u8, version: u8) -> DropReason {
 }
 
 /// Changes a header that [`write`] has written: the datagram will be sealed with the key that has this id.
-#[cold]
 pub(super) fn name_key(key: KeyId, buf: &mut [u8]) {
     buf[offset_of!(RawHeader, suite)] = SUITE_SEALED;
     buf[offset_of!(RawHeader, key_id)] = key.get();
@@ -418,11 +363,8 @@ pub(super) fn write(header: &Header, buf: &mut [u8]) -> usize {
 }
 
 /// Appends the checksum to the datagram `buf[..len]` and returns the total length. `seed` is [`Binding::seed`].
-#[inline(always)]
 pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
-    // The compiler removes most branches of the checksum if the length is a constant.
-    const OF_PING: usize = LONE_PING_LEN - CHECK;
-    let check = if len == OF_PING { checksum(&buf[..OF_PING], seed) } else { checksum(&buf[..len], seed) };
+    let check = xxh3_64_with_seed(&buf[..len], seed);
     buf[len..len + CHECK].copy_from_slice(&check.to_le_bytes());
     len + CHECK
 }

@@ -25,7 +25,6 @@ mod ack;
 mod addr;
 mod averages;
 mod body;
-mod checksum;
 mod claims;
 mod cookie;
 mod entry;
@@ -69,7 +68,6 @@ pub use entry::{Draft, KEY_MAX, Nature};
 pub(crate) use entry::{TTL_LEN, key_hash, shared_hash};
 #[cfg(feature = "net")]
 pub(crate) use header::EVENT_LOOP_AT;
-pub(crate) use header::LONE_PING_LEN;
 pub use header::{
     Binding, Datagram, FLAG_BOUND, FLAG_INTRO, Header, MAGIC, OVERHEAD, OVERHEAD_INTRO, OVERHEAD_SEALED, SUITE_PLAIN,
     SUITE_SEALED, VERSION,

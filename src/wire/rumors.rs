@@ -72,20 +72,12 @@ impl Rumor<'_> {
         writer.push_with(Kind::Rumors, &self.fixed_part(), self.payload)
     }
 
-    /// Adds the rumor to an empty datagram, into which it must fit.
-    #[inline(always)]
-    pub(crate) fn write_first(&self, writer: &mut Writer<'_>) {
-        writer.push_first_with(Kind::Rumors, &self.fixed_part(), self.payload);
-    }
-
     /// Does the same as [`Rumor::write`] for one of many rumors.
     #[must_use]
-    #[inline(always)]
     pub(crate) fn add_to(&self, records: &mut Records<'_>) -> bool {
         records.push(&self.fixed_part(), self.payload)
     }
 
-    #[inline(always)]
     fn fixed_part(&self) -> RawRumor {
         RawRumor {
             origin: self.id.origin.as_u64().into(),
@@ -126,7 +118,6 @@ pub(crate) struct RumorView {
 
 impl RumorView {
     /// Returns [`Rumor::id`].
-    #[inline(always)]
     pub fn id(&self) -> RumorId {
         let (origin, boot) = (NodeId::from_u64(self.raw.origin.get()), self.raw.boot.get());
         // Reading the sequence number together with the length after it takes one load instead of two.
@@ -169,7 +160,6 @@ impl RumorView {
     }
 
     /// Returns all fields.
-    #[inline]
     pub fn get(&self) -> Rumor<'_> {
         let (id, topic, class) = (self.id(), self.topic(), self.class());
         Rumor { id, topic, class, age_us: self.age_us(), hops: self.hops(), asks: self.asks(), payload: &self.payload }
@@ -205,7 +195,6 @@ impl<'a> Body<'a> for Rumors<'a> {
     }
 
     /// Returns whether the body consists of exactly `count` valid rumors.
-    #[inline]
     fn check(&self) -> bool {
         let mut rest = self.rest;
         for _ in 0..self.count {
@@ -219,12 +208,6 @@ impl<'a> Body<'a> for Rumors<'a> {
 }
 
 impl<'a> Rumors<'a> {
-    /// Whether the section consists of as many valid rumors as its header says.
-    #[inline(always)]
-    pub(crate) fn is_valid(&self) -> bool {
-        self.check()
-    }
-
     /// Whether no rumor is left.
     pub(crate) const fn is_empty(&self) -> bool {
         self.rest.is_empty()
@@ -245,14 +228,7 @@ impl<'a> Rumors<'a> {
         split(self.rest).map(|(rumor, _)| rumor)
     }
 
-    /// Returns the rumor if exactly one is left. If the section has not been checked, the rumor may be invalid.
-    #[inline(always)]
-    pub(crate) fn lone(&self) -> Option<&'a RumorView> {
-        split(self.rest).filter(|(_, after)| after.is_empty()).map(|(rumor, _)| rumor)
-    }
-
     /// Whether the next `count` rumors have the same origin. The section must have been checked.
-    #[inline(always)]
     pub(crate) fn begins_with_one_origin(&self, count: usize) -> bool {
         let Some((first, mut rest)) = split(self.rest) else { return false };
         (1..count).all(|_| match split(rest) {
@@ -266,7 +242,6 @@ impl<'a> Rumors<'a> {
 
     /// Passes rumors to `takes` until it returns `false`, and removes those that it has taken. If the section has not
     /// been checked, the rumors may be invalid.
-    #[inline(always)]
     pub(crate) fn take_leading(&mut self, mut takes: impl FnMut(&'a RumorView) -> bool) {
         let mut rest = self.rest;
         while let Some((rumor, after)) = split(rest) {
@@ -282,7 +257,6 @@ impl<'a> Rumors<'a> {
 impl<'a> Iterator for Rumors<'a> {
     type Item = Rumor<'a>;
 
-    #[inline]
     fn next(&mut self) -> Option<Rumor<'a>> {
         let (rumor, rest) = read(self.rest)?;
         self.rest = rest;
@@ -291,14 +265,12 @@ impl<'a> Iterator for Rumors<'a> {
 }
 
 /// Splits `bytes` into a rumor and the bytes after it.
-#[inline]
 fn split(bytes: &[u8]) -> Option<(&RumorView, &[u8])> {
     let (raw, _) = RawRumor::ref_from_prefix(bytes).ok()?;
     RumorView::ref_from_prefix_with_elems(bytes, usize::from(raw.len.get())).ok()
 }
 
 /// Reads the rumor at the beginning of `bytes`. Returns it and the bytes after it, or `None` if it is not valid.
-#[inline]
 fn read(bytes: &[u8]) -> Option<(Rumor<'_>, &[u8])> {
     let (view, rest) = split(bytes).filter(|(view, _)| view.is_valid())?;
     Some((view.get(), rest))

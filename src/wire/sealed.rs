@@ -41,7 +41,6 @@ struct Context {
 const _: () = assert!(size_of::<Context>() == 64);
 
 /// Returns the inputs of the cipher besides the key and the sections. `header` must be whole.
-#[inline]
 fn inputs(header: &[u8], binding: &Binding) -> (Nonce, Context) {
     let (sender, counter) = sender_and_counter(header);
     let nonce = Nonce {
@@ -62,7 +61,6 @@ fn inputs(header: &[u8], binding: &Binding) -> (Nonce, Context) {
 
 /// Encrypts the sections of the datagram `buf[..len]`, which begin after `header` bytes, and appends the tag. Returns
 /// the total length.
-#[inline]
 pub(super) fn seal(buf: &mut [u8], (header, len): (usize, usize), binding: &Binding, key: &Key) -> usize {
     let (header, rest) = buf.split_at_mut(header);
     let (sections, rest) = rest.split_at_mut(len - header.len());
@@ -78,8 +76,6 @@ impl Datagram<'_> {
     ///
     /// # Panics
     /// If `room` is shorter than the datagram.
-    // Inlined, so that the nonce need not wait until `binding` is in memory.
-    #[inline(always)]
     #[must_use]
     pub fn unseal<'r>(&self, binding: &Binding, key: &Key, room: &'r mut [u8]) -> Option<&'r [u8]> {
         let (covered, tag) = self.bytes.split_last_chunk::<TAG_LEN>()?;

@@ -229,60 +229,25 @@ impl<'a> Sections<'a> {
     ///
     /// # Errors
     /// Returns [`DropReason::BadSection`] or [`DropReason::BadRecord`]. The datagram is then dropped as a whole.
-    #[inline]
     pub fn check(body: &'a [u8]) -> Result<Self, DropReason> {
         Self::check_all(body, |_| Ok(()))
     }
 
-    /// Returns the sections in `body` without checking them.
-    pub(super) const fn unchecked(body: &'a [u8]) -> Self {
-        Self { rest: body }
-    }
-
     /// Does the same as [`Sections::check`], and checks sections of kinds above 30 as well.
-    #[inline(always)]
     pub(crate) fn check_all(body: &'a [u8], check_extension: impl CheckExtension) -> Result<Self, DropReason> {
-        let all = Self { rest: body };
-        // A lone ping has no value that could be invalid, and a lone section of rumors is checked directly.
-        if all.lone_ping().is_none() && !all.lone_rumors().is_some_and(|rumors| rumors.check()) {
-            Self::check_each(body, check_extension)?;
-        }
-        Ok(all)
-    }
-
-    #[inline(never)]
-    fn check_each(body: &[u8], check_extension: impl CheckExtension) -> Result<(), DropReason> {
         let mut rest = body;
         while !rest.is_empty() {
             let (kind, count, section, after) = split(rest).ok_or(DropReason::BadSection)?;
             Section::check(kind, count, section, check_extension)?;
             rest = after;
         }
-        Ok(())
+        Ok(Self { rest: body })
     }
 
     /// Returns whether the first section is of this kind.
     #[must_use]
     pub(crate) fn begin_with(&self, kind: Kind) -> bool {
         self.rest.first() == Some(&kind.code())
-    }
-
-    /// Returns the nonce of the ping if there is no other section.
-    #[must_use]
-    #[inline]
-    pub(crate) fn lone_ping(&self) -> Option<u32> {
-        const HEADER: [u8; SECTION_HEADER] = [Kind::Ping.code(), 1, size_of::<RawPing>() as u8, 0];
-        let (header, nonce) = self.rest.split_first_chunk::<SECTION_HEADER>()?;
-        let nonce = nonce.try_into().ok()?;
-        (*header == HEADER).then_some(u32::from_le_bytes(nonce))
-    }
-
-    /// Returns the rumors if there is no other section.
-    #[must_use]
-    #[inline]
-    pub(crate) fn lone_rumors(&self) -> Option<Rumors<'a>> {
-        let (kind, count, body, after) = split(self.rest)?;
-        if kind == Kind::Rumors.code() && after.is_empty() { Rumors::read(count, body) } else { None }
     }
 
     /// Returns the sections whose kind is not from 1 to 30.
@@ -300,7 +265,6 @@ impl<'a> Sections<'a> {
 impl<'a> Iterator for Sections<'a> {
     type Item = Section<'a>;
 
-    #[inline]
     fn next(&mut self) -> Option<Section<'a>> {
         let (kind, count, body, rest) = split(self.rest)?;
         self.rest = rest;

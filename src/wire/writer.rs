@@ -56,7 +56,6 @@ impl Records<'_> {
     /// Adds a record that consists of a fixed part and a part of variable length. Returns `false`, and changes nothing,
     /// if it does not fit.
     #[must_use]
-    #[inline(always)]
     pub(crate) fn push<T: IntoBytes + Immutable>(&mut self, fixed: &T, tail: &[u8]) -> bool {
         let len = size_of::<T>() + tail.len();
         if self.left == 0 || len > self.rest.len() {
@@ -73,7 +72,6 @@ impl Records<'_> {
     /// Adds `count` records that are in their wire form already. Returns `false`, and changes nothing, if they do not all
     /// fit.
     #[must_use]
-    #[inline]
     pub(crate) fn push_written(&mut self, count: u8, records: &[u8]) -> bool {
         if count > self.left || records.len() > self.rest.len() {
             return false;
@@ -95,8 +93,6 @@ impl<'b> Writer<'b> {
 
     /// Like [`Writer::new`], but with room for the tag of an encrypted datagram if there is a `key`. In this case, end
     /// the datagram with [`Writer::seal`].
-    // Inlined, so that the compiler need not copy the writer.
-    #[inline]
     #[must_use]
     pub fn sealed_by(key: Option<KeyId>, buf: &'b mut [u8], max: usize, header: &Header) -> Option<Self> {
         if buf.len() < max || max < super::MIN_MAX_DATAGRAM {
@@ -180,25 +176,6 @@ impl<'b> Writer<'b> {
         self.push_with(kind, record, &[])
     }
 
-    /// Adds the first record of the datagram, which always fits. It takes less time than [`Writer::push`], because there
-    /// is no section that the record could join.
-    #[inline]
-    pub(crate) fn push_first<T: IntoBytes + Immutable>(&mut self, kind: Kind, record: &T) {
-        debug_assert!(self.open.is_none() && SECTION_HEADER + size_of::<T>() <= self.remaining());
-        self.open = Some(OpenSection { at: self.len, kind: kind.code(), count: 1 });
-        let begin = self.len + SECTION_HEADER;
-        self.len = begin + size_of::<T>();
-        self.buf[begin..self.len].copy_from_slice(record.as_bytes());
-    }
-
-    /// Does the same as [`Writer::push_first`] for a record that consists of a fixed part and a part of variable
-    /// length. The caller must make sure that it fits.
-    #[inline(always)]
-    pub(super) fn push_first_with<T: IntoBytes + Immutable>(&mut self, kind: Kind, fixed: &T, tail: &[u8]) {
-        self.push_first(kind, fixed);
-        self.append(tail);
-    }
-
     /// Adds one record that consists of a fixed part and a part of variable length. Returns `false`, and changes
     /// nothing, if it does not fit.
     #[must_use]
@@ -213,7 +190,6 @@ impl<'b> Writer<'b> {
     /// Lets `write` add records to one section of `kind`, and returns their number. This is faster than
     /// [`Writer::push`] for each of them, because the state of the writer changes only once. A section holds at most
     /// 255 records, so further ones are refused even if there is room.
-    #[inline(always)]
     pub(crate) fn push_records(&mut self, kind: Kind, write: impl FnOnce(&mut Records<'_>)) -> u8 {
         debug_assert!(kind.holds_many());
         let held = self.open.as_ref().filter(|_| self.can_grow(kind)).map(|open| open.count);
@@ -254,8 +230,6 @@ impl<'b> Writer<'b> {
     }
 
     /// Adds one record of `len` bytes, for the caller to fill. Returns `None`, and changes nothing, if it does not fit.
-    // Inlined, because it runs for each record. Most records join the section of the record before them.
-    #[inline]
     fn make_room(&mut self, kind: Kind, len: usize) -> Option<&mut [u8]> {
         if !self.can_join(kind) && !self.begin_section_for(kind, len) || len > self.remaining() {
             return None;
@@ -267,7 +241,6 @@ impl<'b> Writer<'b> {
     }
 
     /// Begins a new section if its header and a record of `len` bytes fit. Returns whether they do.
-    #[inline(never)]
     fn begin_section_for(&mut self, kind: Kind, len: usize) -> bool {
         let fits = SECTION_HEADER + len <= self.remaining();
         if fits {
@@ -374,8 +347,6 @@ impl<'b> Writer<'b> {
     }
 
     /// Writes the checksum and returns the length of the datagram.
-    // Inlined, so that the compiler need not copy the writer.
-    #[inline(always)]
     #[must_use]
     pub fn finish(mut self, binding: &Binding) -> usize {
         debug_assert!(self.len <= self.max);
@@ -384,8 +355,6 @@ impl<'b> Writer<'b> {
     }
 
     /// Encrypts the sections and writes the tag. Returns the length of the datagram.
-    // Inlined, so that the compiler need not copy the writer.
-    #[inline]
     #[must_use]
     pub fn seal(mut self, binding: &Binding, key: &Key) -> usize {
         debug_assert!(self.len <= self.max && self.check == check_len(Some(key.id())));
@@ -412,7 +381,6 @@ impl<'b> Writer<'b> {
     }
 
     /// Appends bytes to the last section.
-    #[inline(always)]
     fn append(&mut self, bytes: &[u8]) {
         debug_assert!(self.len + bytes.len() <= self.max, "the checksum keeps its room");
         self.buf[self.len..][..bytes.len()].copy_from_slice(bytes);

@@ -9,6 +9,7 @@ mod commands;
 #[path = "../../fuzz/body/decode.rs"]
 mod decode;
 mod drops;
+mod duplicates;
 #[path = "../common/envelope.rs"]
 mod envelope;
 mod fold_scripts;
@@ -33,7 +34,6 @@ mod rumor_letters;
 #[path = "../common/seal_bytes.rs"]
 mod seal_bytes;
 mod shares;
-mod short_path;
 mod strangers;
 mod wire_golden;
 mod wire_roundtrip;

@@ -41,7 +41,6 @@ impl Reader {
     }
 
     /// Returns the next delivery. Waits up to `timeout` for it. The payload takes the memory of `spare`.
-    #[inline]
     pub(in crate::net) fn next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
         if timeout == Duration::ZERO {
             return self.try_read(spare).ok();
@@ -68,7 +67,6 @@ impl Reader {
 
     /// Returns the next delivery if one waits. The error is [`TryRecvError::Disconnected`] if the event loops have ended
     /// and everything is read. The payload takes the memory of `spare`.
-    #[inline]
     pub(in crate::net) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
         let record = match self.pop(spare) {
             Some(record) => record,
@@ -99,7 +97,6 @@ impl Reader {
 
     /// Whether the reader has to wake the event loops now. This is the case if one of them has paused a reread,
     /// and the reader has read enough for it to go on.
-    #[inline]
     pub(in crate::net) fn lets_reread(&self) -> bool {
         let lets =
             |queue: &Queue| queue.held_up.load(SeqCst) && queue.is_half_empty() && queue.held_up.swap(false, SeqCst);
@@ -114,7 +111,6 @@ impl Reader {
         self.queues.iter().all(|queue| queue.is_closed.load(Acquire))
     }
 
-    #[inline]
     fn pop(&self, payload: &mut Vec<u8>) -> Option<Record> {
         match &*self.queues {
             [only] => only.ring.pop(payload),

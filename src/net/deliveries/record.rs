@@ -42,7 +42,6 @@ impl Marker {
 }
 
 /// Returns the record of a rumor.
-#[inline]
 pub(super) const fn of_rumor(rumor: &RumorRef) -> Record {
     let first = first_word(RUMOR, rumor.id.boot) | (rumor.class as u64) << 8 | (rumor.hops as u64) << 16;
     [first, rumor.id.origin.as_u64(), rumor.id.sequence, rumor.topic.as_u64(), rumor.age.as_nanos()]
@@ -62,7 +61,6 @@ const fn first_word(kind: u8, boot: u32) -> u64 {
 }
 
 /// Returns the delivery of a record. If it is a rumor, it takes `payload`, and leaves it empty.
-#[inline]
 pub(super) fn delivery(record: Record, payload: &mut Vec<u8>) -> Delivery {
     let [kind, class, hops, ..] = record[0].to_le_bytes();
     let (origin, boot) = (NodeId::from_u64(record[1]), (record[0] >> 32) as u32);

@@ -96,7 +96,6 @@ impl Ring {
     }
 
     /// Adds an item. Returns `false` if the ring is full. Only one thread may call this.
-    #[inline]
     pub(super) fn push(&self, known_head: &mut KnownHead, record: Record, payload: &[u8]) -> bool {
         let tail = self.tail.0.load(Relaxed);
         if tail == known_head.0 + self.lap {
@@ -120,7 +119,6 @@ impl Ring {
     }
 
     /// Removes the oldest item. Returns its record, and replaces the content of `payload` with its payload.
-    #[inline]
     pub(super) fn pop(&self, payload: &mut Vec<u8>) -> Option<Record> {
         loop {
             let head = self.oldest()?;
@@ -140,24 +138,20 @@ impl Ring {
     }
 
     /// Returns the position of the oldest item, or `None` if there is no item.
-    #[inline]
     fn oldest(&self) -> Option<u64> {
         let head = self.head.0.load(Acquire);
         // The stamp is even higher if the slot has been read and written again meanwhile. Then the claim of it fails.
         (self.slot(head)[0].load(Acquire) > head).then_some(head)
     }
 
-    #[inline]
     const fn index(&self, position: u64) -> usize {
         (position & (self.lap - 1)) as usize
     }
 
-    #[inline]
     const fn after(&self, position: u64) -> u64 {
         if self.index(position) + 1 < self.capacity { position + 1 } else { (position | (self.lap - 1)) + 1 }
     }
 
-    #[inline]
     fn slot(&self, position: u64) -> &[AtomicU64; SLOT_WORDS] {
         let from_slot = &self.slots[self.first_word + self.index(position) * SLOT_WORDS..];
         from_slot.first_chunk().expect("the ring has one slot more than its capacity")

@@ -56,7 +56,6 @@ impl Deliveries {
 
     /// Delivers a rumor. A rumor that is no longer retained has no payload and is lost. Returns the number of
     /// deliveries lost.
-    #[inline]
     pub(in crate::net) fn rumor(&mut self, rumor: &RumorRef, payload: Option<&[u8]>) -> u64 {
         let is_queued =
             self.report_lost_items() && payload.is_some_and(|payload| self.push(record::of_rumor(rumor), payload));
@@ -74,7 +73,6 @@ impl Deliveries {
 
     /// Queues a marker with the number of lost deliveries, if there were any. Returns `false` if the queue has no room
     /// for the marker yet.
-    #[inline]
     pub(in crate::net) fn report_lost_items(&mut self) -> bool {
         if self.lost > 0 && self.push(record::of_marker(Marker::Resync { lost: self.lost }), &[]) {
             self.lost = 0;
@@ -83,7 +81,6 @@ impl Deliveries {
     }
 
     /// Wakes the readers that sleep, if anything was delivered since the last call.
-    #[inline]
     pub(in crate::net) fn wake_readers(&mut self) {
         if core::mem::take(&mut self.since_wake) > 0 {
             self.doorbells.iter().for_each(Doorbell::notify);
@@ -103,7 +100,6 @@ impl Deliveries {
         }
     }
 
-    #[inline]
     fn push(&mut self, record: Record, payload: &[u8]) -> bool {
         let is_queued = self.queue.ring.push(&mut self.known_head, record, payload);
         self.since_wake += usize::from(is_queued);

@@ -116,7 +116,6 @@ impl Averaging {
     }
 
     /// Sets or withdraws the number that this node contributes to an average.
-    #[inline(never)]
     pub(in crate::node) fn on_contribute(
         &mut self,
         cx: &mut Context,
@@ -324,7 +323,6 @@ impl Averaging {
 
     /// For each number that the members average, writes this node's share of the total, and the amount that this node
     /// has given to the receiver so far. Writes nothing if the receiver is no neighbour any more.
-    #[inline(never)]
     pub(in crate::node) fn write_averages(
         &mut self,
         cx: &mut Context,
@@ -351,7 +349,6 @@ impl Averaging {
     }
 
     /// Processes a message of a member about averages: a notice, a request, an answer or a refusal.
-    #[inline(never)]
     pub(in crate::node) fn on_averages(
         &mut self,
         cx: &mut Context,

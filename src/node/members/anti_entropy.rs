@@ -154,7 +154,6 @@ impl Members {
     /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
     /// fingerprint has been stable for the settle time, in which an update reaches all members, and has differed from
     /// those of peers for as long.
-    #[inline(always)]
     pub(in crate::node) fn compare_members(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let now = cx.now;
         if cx.phase != Phase::Joined {
@@ -180,7 +179,6 @@ impl Members {
         is_witness.then(|| &mut self.repair.witness_differs_since[usize::from(is_far)])
     }
 
-    #[cold]
     fn forget_difference_of_witness(&mut self, slot: u32) {
         if let Some(since) = self.witness_differs_since(slot) {
             *since = None;
@@ -188,7 +186,6 @@ impl Members {
     }
 
     /// Does the work of [`Self::compare_members`] if the fingerprints differ.
-    #[inline(never)]
     fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let (now, peer, settle) = (cx.now, self.peer_at(slot), self.settle_time());
         // If members change all the time, the fingerprint is never stable. So compare anyway if the last peer with the
@@ -269,7 +266,6 @@ impl Members {
 
     /// Handles the fingerprints of all ranges of ids (buckets) in a peer's member table. Answers with listings of the
     /// buckets whose fingerprints differ from this node's.
-    #[inline(never)]
     pub(in crate::node) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
         let Some(slot) = sender.slot.filter(|_| cx.phase == Phase::Joined) else { return };
         let room = listing_room(self.datagram_max(cx, slot) - cx.seal_len());
@@ -314,7 +310,6 @@ impl Members {
     ///
     /// Most members receive a profile by gossip. Only those that the first few transmissions have missed need to ask
     /// for it.
-    #[inline]
     pub(in crate::node) fn ask_for_unknown(&mut self, cx: &mut Context, sender: Sender) {
         if core::mem::take(&mut self.repair.lacks_subject) {
             self.request_profiles(cx, sender);
@@ -375,7 +370,6 @@ impl Members {
 impl Node {
     /// Applies a peer's listing, which contains a claim about each member in a range of ids. Requests the profiles that
     /// this node lacks, and sends those that the peer lacks.
-    #[inline(never)]
     pub(in crate::node) fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
         let Some(slot) = sender.slot.filter(|_| self.cx.phase == Phase::Joined) else { return };
         self.cx.counters.listings_received += 1;

@@ -14,7 +14,6 @@ const WAIT_MAX: Span = Span::secs(4);
 impl Members {
     /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
     /// round trip to its zone has been measured.
-    #[inline]
     pub(in crate::node) fn far_timeout(&self, slot: u32) -> Span {
         if self.is_far(slot) { self.timeout_of_zone(slot) } else { Span::ZERO }
     }
@@ -27,7 +26,6 @@ impl Members {
     }
 
     /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
-    #[inline]
     pub(super) fn note_far_round_trip(&mut self, slot: u32, rtt: Span) {
         if !self.is_far(slot) {
             return;
@@ -39,7 +37,6 @@ impl Members {
 
     /// Handles an ack that belongs to no probe in flight. If this node has just given up a ping to this far member, the
     /// wait was too short.
-    #[cold]
     pub(super) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
         cx.counters.late_answers += 1;
         let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now.since(pinged_at));

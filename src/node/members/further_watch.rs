@@ -29,7 +29,6 @@ impl Members {
     }
 
     /// Returns the members that this node watches in one direction, besides `first`, its neighbour there.
-    #[inline]
     pub(super) fn further_watched(&self, cx: &Context, first: Option<u32>, direction: Direction) -> Watched {
         let mut watched = Watched::new();
         if self.has_own_ring(cx) || first.is_some_and(|slot| self.is_older(slot)) {

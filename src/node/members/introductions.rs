@@ -52,7 +52,6 @@ impl Members {
     ///
     /// This request is not longer than that datagram, unless only the request is encrypted. A datagram that names no
     /// receiver causes no request, because it may be such a request itself.
-    #[cold]
     pub(in crate::node) fn send_whois(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         const WHOIS: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let askable = datagram.header.receiver.is_some() && datagram.unsealed_len() >= WHOIS;
@@ -80,7 +79,6 @@ impl Members {
 
     /// Introduces this node to a member: the pings to the member contain this node's whole profile, until it acks one.
     /// If no probe of the member is in flight, one begins now.
-    #[cold]
     pub(in crate::node) fn introduce_to(&mut self, cx: &mut Context, slot: u32) {
         self.table.get_mut(slot).note_whois();
         self.probe(cx, slot);
@@ -96,7 +94,6 @@ impl Members {
     /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
     /// begins a higher generation, so that this node can accept it. Otherwise this node would ignore it until the two
     /// talk to each other, which members of different zones may never do.
-    #[cold]
     pub(in crate::node) fn send_held_profile_to_namesake(&self, cx: &mut Context, slot: u32, namesake: &Profile<'_>) {
         if cx.phase == Phase::Joined && cx.budgets.repair.spend(cx.now, 1) {
             let receiver = Receiver::Stranger(Some(namesake.boot));
@@ -112,7 +109,6 @@ impl Members {
     /// If it knows the sender's name, or the datagram is for a predecessor of this node, it sends an introduction, provided
     /// that this is not longer than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
     /// asked who it is, which makes it look for its member if that has this node's name.
-    #[cold]
     pub(in crate::node) fn answer_for_other_instance(
         &mut self,
         cx: &mut Context,

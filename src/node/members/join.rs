@@ -130,7 +130,6 @@ impl Members {
     /// If its sender wants to join, this node answers with the label of its own cluster. The sender cannot decode the
     /// answer. But it sees that a node of another cluster has answered at this address, and reports that its own label
     /// is probably wrong.
-    #[cold]
     pub(in crate::node) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         const ANSWER: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let header = &datagram.header;
@@ -267,7 +266,6 @@ impl Members {
     /// Handles a datagram of this node that has come back to it. The nonce of a hello shows which seed leads back to
     /// this node. If the datagram comes from another address than the seed's, a NAT or a load balancer translates the
     /// seed's address.
-    #[cold]
     pub(in crate::node) fn on_own_datagram(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let now = cx.now;
         let Some((_, counter_high)) = datagram.header.intro else { return };
@@ -323,7 +321,6 @@ impl Members {
 
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
-    #[inline(never)]
     pub(in crate::node) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
         let now = self.cx.now;
         match self.cx.phase {

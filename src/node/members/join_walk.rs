@@ -191,14 +191,12 @@ impl Node {
     /// Ends the walk if the last page of the member list was applied. A joining node then copies the replicated state
     /// of the others, or becomes a member. A node that was a member already has merged the other half of the cluster by
     /// then.
-    #[inline]
     pub(in crate::node) fn finish_walk(&mut self) {
         if let Some(walk) = self.members.join.walk().filter(|walk| walk.is_done()) {
             self.end_walk(*walk);
         }
     }
 
-    #[cold]
     fn end_walk(&mut self, walk: MemberListWalk) {
         let now = self.cx.now;
         self.members.join.step = JoinStep::HELLOS;

@@ -91,13 +91,11 @@ impl Members {
 
     /// Handles an ack. Returns whether it belongs to this node's farewell.
     pub(in crate::node) fn on_leave_ack(&mut self, cx: &mut Context, slot: u32, nonce: u32) -> bool {
-        // Check the phase first, so that only a leaving node loads the data about its farewell into the cache.
         cx.phase == Phase::Leaving && self.note_farewell_ack(cx, slot, nonce)
     }
 
     /// Notes an ack of this node's farewell, and stops if there are enough. Returns `false` if the ack belongs to
     /// another message.
-    #[cold]
     fn note_farewell_ack(&mut self, cx: &mut Context, slot: u32, nonce: u32) -> bool {
         let is_own = nonce == self.farewell.nonce;
         if is_own && !self.farewell.acked.contains(&slot) && !self.farewell.acked.is_full() {

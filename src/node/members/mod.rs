@@ -85,7 +85,6 @@ pub(in crate::node) use anti_entropy::{Repair, listing_room};
 #[cfg(feature = "sim")]
 pub(crate) use further_watch::OLDER_PASSED_MAX;
 pub(in crate::node) use join_walk::SHOWS_STATE_VERSION;
-pub(in crate::node) use path_mtu::EMPTY_PART;
 pub(in crate::node) use recall::{Known, KnownCursor, Presence};
 #[cfg(feature = "plan")]
 pub(crate) use ring_watch::RANDOM_ONE_IN;

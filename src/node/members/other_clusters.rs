@@ -60,7 +60,6 @@ impl Members {
     /// Whether a datagram must be dropped, because it answers one that was meant for a lost member, and nothing shows
     /// yet that its sender belongs to this cluster. The table does not hold this instance of the sender. `is_bound` says
     /// whether the datagram names this node as its receiver.
-    #[cold]
     pub(in crate::node) fn may_be_of_other_cluster(
         &mut self,
         cx: &mut Context,

@@ -29,8 +29,6 @@ impl Members {
     /// Takes the next step to find out whether datagrams of `bytes` bytes reach a member. This is called when a
     /// datagram to the member was full, or when something did not fit into one. If it is known that such datagrams do
     /// not arrive, counts and reports this.
-    #[cold]
-    #[inline(never)]
     pub(in crate::node) fn request_longer_datagrams(&mut self, cx: &mut Context, slot: u32, bytes: usize) {
         let now = cx.now;
         let peer = self.path_peer(cx, slot);
@@ -49,8 +47,6 @@ impl Members {
     pub(in crate::node) fn datagram_room(&self, cx: &Context, slot: Option<u32>, message: Message) -> usize {
         match (message, slot) {
             (Message::PaddedPing { ping }, _) => usize::from(ping.len),
-            // It is short enough for every path, and nothing is added to it.
-            (Message::LoneRumor { .. }, _) => MIN_MAX_DATAGRAM,
             (message, Some(slot)) if !message.is_immediate() => self.datagram_max(cx, slot),
             (_, Some(_) | None) => MIN_MAX_DATAGRAM,
         }
@@ -80,8 +76,6 @@ impl Members {
     }
 
     /// Notes that a padded ping is not sent, because a budget does not permit it.
-    #[cold]
-    #[inline(never)]
     pub(in crate::node) fn withdraw_padded_ping(&mut self, outgoing: &Outgoing) {
         if let (Message::PaddedPing { .. }, (Some(slot), Some(boot))) =
             (outgoing.message, self.resolve(outgoing.receiver))

@@ -222,7 +222,6 @@ impl Members {
     }
 
     /// Answers a ping.
-    #[inline(always)]
     pub(in crate::node) fn on_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> Result<(), DropReason> {
         if cx.phase == Phase::Joining && self.admission.gave_up() {
             // This node has left because there was no slot for it, but the sender has not received its farewell. If
@@ -374,7 +373,6 @@ impl Members {
 
     /// Ends the probe in flight to a member, because an authentic datagram from the member has arrived. If the member
     /// has never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
-    #[inline(always)]
     pub(in crate::node) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
         let needs_ack = self.probes.get(index).is_some_and(|probe| probe.needs_ack);

@@ -29,7 +29,6 @@ impl Members {
     }
 
     /// Begins to greet the address of a member that is up, because another instance with its name has sent a datagram.
-    #[cold]
     pub(in crate::node) fn greet_successor(&mut self, cx: &mut Context, slot: u32) {
         if self.roster.is_up(slot) && self.greetings.at(self.table.addr(slot)).is_none() {
             self.begin_greeting(cx, slot, false);

@@ -124,7 +124,6 @@ impl Members {
     }
 
     /// Notes the time of a ping if the member in this slot is the predecessor.
-    #[inline]
     pub(super) fn note_ping(&mut self, cx: &Context, slot: u32) {
         if self.probe_phase.is_predecessor(slot) {
             self.probe_phase.note_ping(cx.now);
@@ -176,7 +175,6 @@ impl Members {
     }
 
     /// Returns this node's neighbour in its ring: that of its zone, or that of all near members.
-    #[inline]
     fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<u32> {
         let has_own_ring = self.has_own_ring(cx);
         let is_in_ring = |slot: u32| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };

@@ -77,7 +77,6 @@ impl Members {
     ///
     /// A member answers the hello of a joining node, so that this node learns that the cluster exists. The answer is not
     /// longer than the hello, and contains no introduction, so it is never answered itself.
-    #[cold]
     pub(in crate::node) fn on_unopened(
         &mut self,
         cx: &mut Context,

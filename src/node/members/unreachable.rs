@@ -25,7 +25,6 @@ const DEATHS_APART: Span = Span::millis(100);
 
 impl Members {
     /// Whether a member is up according to the table, but was reported as failed because its zone cannot be reached.
-    #[inline]
     pub(in crate::node) fn is_unreachable(&self, slot: u32) -> bool {
         self.zones.is_unreachable(slot)
     }

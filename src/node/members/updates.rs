@@ -73,7 +73,6 @@ impl Members {
 
 impl Members {
     /// Applies a member's profile. `sender` is the node that has sent it.
-    #[inline(never)]
     pub(in crate::node) fn apply_profile(
         &mut self,
         cx: &mut Context,
@@ -129,10 +128,6 @@ impl Members {
     }
 
     /// Applies a claim about a member whose profile should be known.
-    ///
-    /// The claim is passed by reference for speed, as in all functions that handle received claims. The claim was
-    /// written field by field just before. A copy would read several fields at once, and the processor would have to
-    /// wait until all of them have reached the cache.
     pub(in crate::node) fn apply_claim(&mut self, cx: &mut Context, claim: &Claim, source: UpdateSource) {
         match self.table.find(claim.subject) {
             Some(LOCAL_SLOT) => self.on_claim_about_self(cx, claim, None),

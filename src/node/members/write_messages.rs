@@ -113,7 +113,6 @@ impl Members {
 
     /// Writes the claims about all members whose ids are in a range. If they do not fit into one datagram, another
     /// message with the upper part of the range is queued, if the repair budget permits it.
-    #[inline(never)]
     pub(in crate::node) fn write_listing(
         &mut self,
         cx: &mut Context,

@@ -242,14 +242,12 @@ impl Members {
 
     /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the sender,
     /// which is known to be alive.
-    #[inline]
     pub(in crate::node) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
         if self.zones.note_received(cx.now, slot, len) {
             self.contact_sender(cx, slot);
         }
     }
 
-    #[cold]
     fn contact_sender(&mut self, cx: &mut Context, slot: u32) {
         let may_ping = cx.phase == Phase::Joined && self.zones.takes_part(slot);
         let Some(at) = self.zones.position(slot).filter(|_| may_ping) else { return };
@@ -262,7 +260,6 @@ impl Members {
     }
 
     /// Notes an ack from a member. It proves that datagrams travel to the member's zone and back.
-    #[inline]
     pub(super) fn note_answer_from(&mut self, cx: &mut Context, slot: u32) {
         if self.zones.is_any_known() && self.zones.takes_part(slot) {
             self.reset_route(cx, slot);
@@ -290,7 +287,6 @@ impl Members {
     }
 
     /// Reports that the route to a zone has changed. The timer then reports the members of the zone.
-    #[cold]
     fn report_route(&mut self, cx: &mut Context, at: usize, before: Route) {
         cx.arm_earlier(Timer::Zones, cx.now);
         if let Route::Unreachable { since } = before {

@@ -41,7 +41,6 @@ fn clock_error(cx: &Context, joined_at: Instant) -> Span {
 impl Rumors {
     /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
     /// after this node joined. Must be called before a gap opens.
-    #[inline]
     pub(super) fn note_if_start_is_past(&mut self, origin: u32) {
         let record = self.origins.get(origin);
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
@@ -73,7 +72,6 @@ impl Rumors {
 
     /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
     /// the rumor must be left for a later request, because it would push missing rumors out of the window too early.
-    #[cold]
     pub(super) fn admits_before_start_is_known(
         &mut self,
         cx: &mut Context,
@@ -106,7 +104,6 @@ impl Rumors {
 
     /// Whether a rumor was published before this node joined. The time of a publication is an estimate, so a rumor from
     /// the last gossip interval before the join counts as later. That does less harm than missing one from after it.
-    #[inline(always)]
     pub(super) fn is_before_join(&self, cx: &Context, published_at: Instant) -> bool {
         let latest = published_at + cx.params.gossip_interval;
         self.joined_at.is_none_or(|joined_at| latest < joined_at && latest + clock_error(cx, joined_at) < joined_at)

@@ -1,7 +1,6 @@
 //! Delivers rumors to the embedder.
 
 use crate::RumorStart;
-use crate::hint::cold_path;
 use crate::id::RumorId;
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -10,7 +9,6 @@ use crate::rumor::{NewRumor, Order, RumorRef};
 use crate::time::{Instant, Span};
 
 /// Emits the event that delivers a rumor.
-#[inline(always)]
 pub(super) fn emit_rumor(cx: &mut Context, rumor: RumorRef) {
     cx.counters.rumors_delivered += 1;
     cx.events.emit_rumor(rumor, &mut cx.counters);
@@ -20,7 +18,6 @@ impl Rumors {
     /// Delivers a new rumor to the embedder, if it has subscribed to the topic. With [`Order::Origin`], the rumor is
     /// held as long as an earlier one is missing. A rumor from before this node joined is not delivered, unless
     /// [`RumorStart::Retained`] is set.
-    #[inline(always)]
     pub(super) fn deliver_rumor(
         &mut self,
         cx: &mut Context,
@@ -34,7 +31,6 @@ impl Rumors {
         let is_too_early = cx.params.rumor_start == RumorStart::Now && self.is_before_join(cx, entry.published_at);
         match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
             Some(Order::Origin) if sequence > complete => {
-                cold_path();
                 self.store.get_mut(index).held = true;
                 let record = self.origins.get_mut(origin);
                 record.held += 1;
@@ -44,13 +40,11 @@ impl Rumors {
             None => {}
         }
         if is_too_early {
-            cold_path();
             // All earlier rumors of this origin were published before this node joined, too.
             self.skip_earlier_rumors(cx, origin, sequence);
             self.note_origin_change(cx, members, origin);
         }
         if sequence < complete && self.origins.get(origin).held > 0 {
-            cold_path();
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
             self.deliver_held(cx, origin, sequence, complete);
         }
@@ -60,7 +54,6 @@ impl Rumors {
 
     /// Returns a reference to a rumor that has just been stored at `index`. Builds it from `rumor`, because reading the
     /// new entry back would wait for memory.
-    #[inline(always)]
     fn new_rumor_ref(&self, index: u32, rumor: &NewRumor<'_>, age: Span) -> RumorRef {
         let (&NewRumor { sequence, topic, class, hops, .. }, origin) = (rumor, self.origins.get(rumor.origin));
         let id = RumorId { origin: origin.id, boot: origin.boot, sequence };
@@ -69,7 +62,6 @@ impl Rumors {
 
     /// Delivers the rumors of an origin that had to wait for an earlier one: those after the sequence number `after`
     /// and up to `to`.
-    #[inline(never)]
     pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: u32, after: u64, to: u64) {
         let now = cx.now;
         // No rumor is held beyond the window of sequence numbers that this node tracks, so the loop ends there.

@@ -46,7 +46,6 @@ impl Rumors {
     }
 
     /// Writes the digest of this node's own rumors, if it has published any.
-    #[inline(never)]
     pub(in crate::node) fn write_own_digest(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         if let Some(origin) = self.origins.find(cx.me.id, cx.me.boot.tag()) {
             let digest = RawDigest::new(&self.digest_of(cx, origin));
@@ -92,7 +91,6 @@ fn is_in_digests(cx: &Context, members: &Members, record: &Origin) -> bool {
 
 /// Computes the digest of an origin, and keeps it for later datagrams. Returns `None` if this node no longer sends
 /// digests of the origin.
-#[cold]
 fn renew_digest(
     cx: &Context,
     members: &Members,
@@ -119,7 +117,6 @@ fn renew_digest(
 /// is the slot of `record`.
 ///
 /// Returns the publication time of the first rumor that can be supplied, if there is one.
-#[inline]
 fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: &RumorStore) -> Option<Instant> {
     // Sequence numbers can jump ahead by billions, for which the loop below would take too long. So the loop looks only
     // at the last `reach` numbers. Rumors from before such a jump are then no longer supplied.
@@ -137,7 +134,6 @@ fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: 
 
 /// Returns a digest which says that this node misses no rumor of an origin up to `complete`. Each of them must have
 /// arrived or have been given up.
-#[inline]
 fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
     let record = origins.get(origin);
     debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
@@ -152,7 +148,6 @@ fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
 /// learn of it. There is one exception. If the rumor with this number may be from before this node joined, the digest
 /// only shows rumors that have arrived. Otherwise members that joined later would take the missing ones for new, and
 /// report them as lost.
-#[inline(never)]
 fn beyond(origins: &Origins, origin: u32, complete: u64) -> (u16, u64) {
     let record = origins.get(origin);
     let seen = record.window.arrived_after(origins.bits(origin), complete);

@@ -8,7 +8,7 @@ use crate::membership::LOCAL_SLOT;
 use crate::node::context::Context;
 use crate::node::members::{Bridges, Members};
 use crate::node::messages::Message;
-use crate::node::outbox::Receiver;
+use crate::node::outbox::{Outgoing, Receiver};
 use crate::node::rumors::Rumors;
 use crate::node::rumors::spread::has_fixed_links;
 use crate::node::timers::Timer;
@@ -106,7 +106,6 @@ impl Rumors {
     }
 
     /// Returns what decides which rumors of the batch a peer gets.
-    #[inline(always)]
     fn push_peer(&self, cx: &Context, members: &Members, slot: u32) -> PushPeer {
         let (member, is_far) = (members.table.get(slot), members.is_far(slot));
         let part = self.push_queue.event_loop().map(|event_loop| {
@@ -118,13 +117,11 @@ impl Rumors {
     }
 
     /// Returns the event loop of the present receiver that gets the rumors that are being forwarded.
-    #[inline]
     pub(in crate::node) fn receiving_loop(&self) -> u8 {
         self.push_queue.event_loop().unwrap_or(0)
     }
 
     /// Whether no rumor has to be forwarded yet: there is none, or the next gossip round forwards them all.
-    #[inline]
     pub(in crate::node) fn collects(&self) -> bool {
         let queue = &self.push_queue;
         queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
@@ -144,7 +141,6 @@ impl Rumors {
     }
 
     /// Whether a peer needs a rumor of the batch, which contains the new rumors that are being forwarded.
-    #[inline(always)]
     fn needs(&self, cx: &Context, index: u32, peer: &PushPeer) -> bool {
         if peer.needs_all {
             return true;
@@ -163,7 +159,6 @@ impl Rumors {
 
     /// Whether the rumor at `index` is pushed to a member that is not far. `is_eager` returns whether
     /// the member is a peer for eager push.
-    #[inline(always)]
     pub(super) fn is_for_near_peer(
         &self,
         cx: &Context,
@@ -194,7 +189,6 @@ impl Rumors {
 
     /// Takes one datagram from the budget for rumors. Returns `false` if this budget, or one of the hard limits on all
     /// traffic, does not permit it.
-    #[inline(always)]
     pub(super) fn spend_on_push(&mut self, cx: &mut Context) -> bool {
         let now = cx.now;
         let most = cx.params.max_datagram as u32;
@@ -258,7 +252,6 @@ impl Rumors {
 
     /// Copies the first rumors of `batch` as they were written for an earlier peer, if the receiver needs all of them.
     /// Returns their number.
-    #[inline(always)]
     fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
         let Some((count, written)) = self.push_queue.written_rumors(cx.now) else { return 0 };
         let needs_them = || batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver));
@@ -271,7 +264,6 @@ impl Rumors {
     }
 
     /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
-    #[inline(always)]
     pub(super) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
@@ -289,7 +281,6 @@ impl Rumors {
 
 impl Node {
     /// Writes the next datagram with new rumors. Returns `None` if none is left to forward, or if a budget is used up.
-    #[inline]
     pub(in crate::node) fn push_rumors(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         // A node that has left sends nothing, not even rumors that a budget has delayed.
         if self.rumors.collects() || !self.cx.is_member() {
@@ -299,7 +290,6 @@ impl Node {
     }
 
     /// Does the work of [`Self::push_rumors`] if rumors wait.
-    #[inline(never)]
     fn push_batch(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         let now = self.cx.now;
         loop {
@@ -337,7 +327,8 @@ impl Node {
             let receiver = Receiver::Member(peer, self.members.table.get(peer).boot);
             let before = self.rumors.push_queue.next().map(|(peer, batch)| (peer, batch.len()));
             let to = self.members.table.addr(peer);
-            if let Some(transmit) = self.write_rumor_datagram(to, receiver, Message::Rumors, buf) {
+            if let Some(transmit) = self.write_datagram(&Outgoing { to, receiver, message: Message::Rumors }, buf) {
+                self.cx.budgets.rumor_bytes.take(now, transmit.len as u32);
                 if is_far {
                     self.members.check_bridge(&mut self.cx, peer);
                 }

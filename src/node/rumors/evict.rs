@@ -1,6 +1,5 @@
 //! Evicts the oldest rumors from the store when new ones need room.
 
-use crate::hint::cold_path;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
@@ -8,7 +7,6 @@ use crate::rumor::Room;
 
 impl Rumors {
     /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
-    #[inline(always)]
     pub(super) fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         match self.room_after_quick_eviction(len) {
             Some(room) => room,
@@ -17,7 +15,6 @@ impl Rumors {
     }
 
     /// Does the work of [`Self::evict_for`] if several rumors must be evicted, or one that is still in use.
-    #[cold]
     fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         loop {
             match self.store.room_for(len) {
@@ -29,7 +26,6 @@ impl Rumors {
 
     /// Returns the room for a payload of `len` bytes, if there is room after at most one eviction. Evicts only a rumor that
     /// is neither held nor queued, which needs no other changes.
-    #[inline(always)]
     pub(super) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
         if let Some(room) = self.store.room_for(len) {
             return Some(room);
@@ -38,7 +34,6 @@ impl Rumors {
         let is_queued = !self.gossip_queue.is_empty() && self.gossip_queue.status(index).is_some()
             || !self.push_queue.is_empty() && self.push_queue.oldest() == Some(index);
         if entry.held || is_queued {
-            cold_path();
             return None;
         }
         self.origins.get_mut(entry.origin).note_eviction(entry.sequence);
@@ -49,7 +44,6 @@ impl Rumors {
     /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as
     /// lost, together with all missing ones before it. The held rumor must not be delivered before the missing ones,
     /// and after its removal it cannot be delivered any more.
-    #[inline(always)]
     pub(super) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
         let Some((index, entry)) = self.store.oldest() else { return };
         let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
@@ -57,12 +51,10 @@ impl Rumors {
             self.give_up_held(cx, members, index);
         }
         if self.gossip_queue.status(index).is_some() {
-            cold_path();
             self.gossip_queue.remove(index);
             cx.counters.rumors_evicted_early += 1;
         }
         if self.push_queue.oldest() == Some(index) {
-            cold_path();
             self.push_queue.remove_oldest();
             cx.counters.rumors_evicted_early += 1;
         }
@@ -71,7 +63,6 @@ impl Rumors {
     }
 
     /// Reports a held rumor as lost, together with all missing ones before it.
-    #[cold]
     fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
         let entry = self.store.get_mut(index);
         entry.held = false;

@@ -42,7 +42,6 @@ impl Rumors {
     }
 
     /// Begins a burst: one datagram, or several in succession to the same peer. No rumor or digest is in a burst twice.
-    #[inline]
     pub(in crate::node) fn begin_rumor_burst(&mut self) {
         self.gossip_queue.begin_burst();
         self.digest_queue.begin_burst();
@@ -149,14 +148,12 @@ impl Rumors {
 
     /// Notes that another member has sent this node a rumor that it had already. If this is an urgent rumor that waits
     /// for gossip rounds, the copy counts as one of this node's own transmissions.
-    #[inline]
     pub(super) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, sequence: u64, class: Class) {
         if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
             self.count_as_sent(cx, origin, sequence);
         }
     }
 
-    #[inline(never)]
     fn count_as_sent(&mut self, cx: &Context, origin: u32, sequence: u64) {
         let class = Class::Urgent as usize;
         let Some(index) = self.store.find(origin, sequence) else { return };

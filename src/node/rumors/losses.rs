@@ -41,7 +41,6 @@ fn random_witness(cx: &mut Context, members: &Members) -> Option<u32> {
 
 impl Rumors {
     /// Gives up the missing rumors of an origin up to a sequence number. Reports them as lost, now or later.
-    #[cold]
     pub(super) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
         self.note_if_replaced(cx, members, origin, to);
         let record = self.origins.get(origin);

@@ -30,7 +30,6 @@ mod eager_push;
 mod ends;
 mod evict;
 mod gossip;
-mod lone;
 mod losses;
 mod publish;
 mod receive;
@@ -42,8 +41,6 @@ mod spread;
 mod start;
 mod supply;
 mod sync;
-
-pub(in crate::node) use lone::Lone;
 
 use crate::bounded::{Deadlines, Ring, TransmitQueue};
 use crate::class::Class;

@@ -2,7 +2,6 @@
 
 use crate::class::Class;
 use crate::error::Refusal;
-use crate::hint::cold_path;
 use crate::id::{RumorId, Topic};
 use crate::limits::Limits;
 use crate::node::context::Context;
@@ -20,14 +19,12 @@ pub(super) fn payload_max(limits: &Limits) -> usize {
 }
 
 /// Returns why a node cannot publish in a phase other than [`Phase::Joined`].
-#[cold]
 const fn refusal_in(phase: Phase) -> Refusal {
     if matches!(phase, Phase::Idle | Phase::Joining) { Refusal::NotJoined } else { Refusal::NotRunning }
 }
 
 impl Rumors {
     /// Publishes a rumor of this node. Refuses it if the payload is too long, or if there is no room for it.
-    #[inline(never)]
     pub(in crate::node) fn on_publish(
         &mut self,
         cx: &mut Context,
@@ -41,7 +38,6 @@ impl Rumors {
         }
         let (got, max) = (publication.payload.len(), payload_max(&cx.params.limits));
         if got > max {
-            cold_path();
             return Err(Refusal::PayloadTooLong { got, max });
         }
         let origin = match self.origins.find(cx.me.id, cx.me.boot.tag()) {
@@ -51,7 +47,6 @@ impl Rumors {
         let sequence = self.origins.get(origin).window.complete() + 1;
         // Sequence numbers have 48 bits. Once they are used up, this instance of the node cannot publish any more.
         if sequence > RawSequence::MAX {
-            cold_path();
             return Err(Refusal::NotRunning);
         }
         let room = self.make_room(cx, members, got, publication.class)?;
@@ -85,7 +80,6 @@ impl Rumors {
     }
 
     /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
-    #[cold]
     fn add_own_origin(&mut self, cx: &Context) -> Result<u32, Refusal> {
         // If this node had to give up its name, it may have removed its own entry from the table of origins. Its
         // sequence numbers continue all the same.
@@ -99,7 +93,6 @@ impl Rumors {
     /// Fails if this would evict a rumor that was sent to fewer members than one gossip round reaches. If only one
     /// other member had received it, the rumor could be lost with that member. A bulk rumor does not evict any rumor
     /// that is still being sent. If no other member is up, no rumor waits for anybody.
-    #[inline(always)]
     fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
         match self.room_after_quick_eviction(len) {
             Some(room) => Ok(room),
@@ -108,7 +101,6 @@ impl Rumors {
     }
 
     /// Does the work of [`Self::make_room`] if several rumors must be evicted, or one that is still in use.
-    #[cold]
     fn make_room_slowly(
         &mut self,
         cx: &mut Context,
@@ -131,7 +123,6 @@ impl Rumors {
     }
 
     /// Returns how often a rumor must have been sent in gossip rounds before a publication may evict it.
-    #[inline(never)]
     fn enough_sends(&self, cx: &Context, members: &Members) -> u32 {
         let peers = (cx.params.fanout as u32).min(members.roster.up_len());
         peers.min(self.rumor_sends(cx, members)).max(1)
@@ -185,7 +176,6 @@ impl Node {
 
     /// Returns the payload of a rumor, as long as this node retains it.
     #[must_use]
-    #[inline]
     pub fn rumor(&self, rumor: &RumorRef) -> Option<&[u8]> {
         let store = &self.rumors.store;
         let entry = store.holds(rumor.index).then(|| store.get(rumor.index))?;

@@ -3,7 +3,6 @@
 use arrayvec::ArrayVec;
 
 use crate::class::Class;
-use crate::hint::cold_path;
 use crate::id::{NodeId, RumorId};
 use crate::node::context::Context;
 use crate::node::members::Members;
@@ -11,7 +10,6 @@ use crate::node::messages::Message;
 use crate::node::outbox::Outgoing;
 use crate::node::receive::Sender;
 use crate::node::rumors::Rumors;
-use crate::node::rumors::lone::Lone;
 use crate::node::rumors::losses::report_lost;
 use crate::node::rumors::publish::payload_max;
 use crate::node::rumors::spread::has_fixed_links;
@@ -53,7 +51,6 @@ pub(super) fn stream_pause_max(cx: &Context) -> Span {
 impl Members {
     /// Estimates the time that a datagram of a member takes to this node, as half of the round-trip time. The ages of
     /// the rumors in the datagram do not include this time. Returns `None` if the round-trip time is not known.
-    #[inline(always)]
     pub(in crate::node) fn travel_time(&self, slot: u32) -> Option<Span> {
         self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
     }
@@ -61,7 +58,6 @@ impl Members {
 
 impl Rumors {
     /// Processes the rumors in a received datagram.
-    #[inline(always)]
     pub(in crate::node) fn on_rumors(
         &mut self,
         cx: &mut Context,
@@ -72,41 +68,22 @@ impl Rumors {
         if !cx.is_member() {
             return;
         }
-        let travel_time = sender.slot.and_then(|slot| members.travel_time(slot));
-        let duplicates = self.skip_leading_duplicates(cx, &mut rumors, travel_time.unwrap_or_default());
-        self.on_rumors_after(cx, members, sender, (duplicates, rumors), travel_time);
-    }
-
-    /// Processes the rumors that [`Self::skip_leading_duplicates`] has left, and counts the `duplicates` that it has
-    /// skipped. `travel_time` is that of [`Members::travel_time`].
-    #[inline(always)]
-    pub(in crate::node) fn on_rumors_after(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: &Sender,
-        (duplicates, mut rumors): (u64, RumorSection<'_>),
-        travel_time: Option<Span>,
-    ) {
         debug_assert!(self.next_checks.first().is_none() || cx.is_armed(Timer::Rumors), "no deadline is missed");
-        cx.counters.rumors_known += duplicates;
+        let travel_time = sender.slot.and_then(|slot| members.travel_time(slot));
         if travel_time.is_none() {
             cx.unmeasured = sender.slot;
         }
         let travel_time = travel_time.unwrap_or_default();
-        let lone = rumors.lone().map(|rumor| (rumor, self.classify_lone_rumor(cx, rumor, travel_time)));
-        match (lone, sender.slot) {
-            (Some((rumor, Lone::Next { origin, age })), Some(slot)) => {
-                self.on_next_rumor(cx, members, (slot, origin), rumor, age)
-            }
-            _ if rumors.is_empty() => {}
-            _ => self.on_each_rumor(cx, members, sender, &mut rumors, travel_time),
+        cx.counters.rumors_known += self.skip_leading_duplicates(cx, &mut rumors, travel_time);
+        if rumors.is_empty() {
+            cx.counters.duplicates_discarded += 1;
+        } else {
+            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
         }
     }
 
     /// Processes the rumors in runs where that is possible, and the others one by one. Queues the feedback for their
     /// sender.
-    #[inline(never)]
     fn on_each_rumor(
         &mut self,
         cx: &mut Context,
@@ -144,17 +121,11 @@ impl Rumors {
     }
 
     /// Removes the duplicates at the start of a section that need no feedback and no change to a queue, and returns their
-    /// number. The section need not have been checked.
+    /// number.
     ///
     /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
     /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
-    #[inline(never)]
-    pub(in crate::node) fn skip_leading_duplicates(
-        &self,
-        cx: &Context,
-        rumors: &mut RumorSection<'_>,
-        travel_time: Span,
-    ) -> u64 {
+    fn skip_leading_duplicates(&self, cx: &Context, rumors: &mut RumorSection<'_>, travel_time: Span) -> u64 {
         if !self.ignores_duplicates() {
             return 0;
         }
@@ -174,13 +145,11 @@ impl Rumors {
 
     /// Whether duplicates only have to be counted. This is not so while the node learns where each origin was when it
     /// joined, or while an urgent rumor waits for gossip rounds.
-    #[inline(always)]
     pub(super) fn ignores_duplicates(&self) -> bool {
         !self.starting && self.gossip_queue.waiting(Class::Urgent as usize) == 0
     }
 
     /// Processes one rumor that is not in a run.
-    #[inline(never)]
     fn on_rumor(
         &mut self,
         cx: &mut Context,
@@ -287,7 +256,6 @@ impl Rumors {
 
     /// Returns the slot of a rumor's origin. Adds the origin if it is new. Returns `None` if there is no room for it,
     /// or if this node had the rumor before it forgot the origin.
-    #[inline(always)]
     fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<u32> {
         match self.origins.find(id.origin, id.boot) {
             Some(slot) if !self.starting => Some(slot),
@@ -296,7 +264,6 @@ impl Rumors {
     }
 
     /// Does the work of [`Self::origin_of`] if the origin is new, or if this node has just joined.
-    #[cold]
     fn add_or_start_origin(
         &mut self,
         cx: &mut Context,
@@ -344,7 +311,6 @@ impl Rumors {
     }
 
     /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
-    #[inline(always)]
     fn retain_rumor(
         &mut self,
         cx: &mut Context,
@@ -377,7 +343,6 @@ impl Rumors {
 
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
     /// round follows.
-    #[inline(always)]
     fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now, rumor.origin);
         let pause_cutoff = now - stream_pause_max(cx);
@@ -387,7 +352,6 @@ impl Rumors {
         let amount = self.fresh_origins.add(origin, record);
         self.subtract_from_fingerprint(now, amount);
         if !lacks_none {
-            cold_path();
             self.note_origin_change(cx, members, origin);
         }
     }
@@ -398,7 +362,6 @@ impl Rumors {
     /// Several members may send this node the same rumor at the same time. All copies but the first are useless, but
     /// their senders could not know that, so they get no feedback. Rumors for certain peers are an exception: they are
     /// pushed along fixed links, and a link on which the rumor arrives second is not needed.
-    #[inline(never)]
     fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
         let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now;
         has_fixed_links(cx, class, self.origins.get(origin).links.is_stream())
@@ -408,7 +371,6 @@ impl Rumors {
     /// Adds a known rumor to the feedback for its sender. The sender may then stop sending this rumor, or stop pushing
     /// the rumors of its origin to this node. A sender gets no feedback if it should go on sending the rumors of this
     /// origin to this node.
-    #[inline(never)]
     fn add_feedback(
         &self,
         cx: &Context,

@@ -274,7 +274,6 @@ impl Rumors {
 
     /// Updates everything that depends on the rumors of an origin that have arrived: its share in the fingerprint, its
     /// first gap, and the time of its next check. Must be called after every change to these rumors.
-    #[inline(never)]
     pub(super) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
         let now = cx.now;
         let settle = members.settle_time();
@@ -435,7 +434,6 @@ fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> O
 }
 
 /// Whether the member `id` is up, and the lower half of its boot id is `boot`.
-#[inline(never)]
 pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
     if id == cx.me.id {
         return boot == cx.me.boot.tag() && cx.phase == Phase::Joined;

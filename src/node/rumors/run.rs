@@ -50,7 +50,6 @@ pub(super) struct Conditions {
 
 impl Conditions {
     /// Returns the conditions for rumors of a class that are younger than `age_max`. Their datagram took `travel_time`.
-    #[inline(always)]
     pub(super) fn new(cx: &Context, class: Class, travel_time: Span, age_max: Span) -> Self {
         Self {
             class,
@@ -65,7 +64,6 @@ impl Conditions {
     /// is the slot of the origin.
     ///
     /// An empty payload is excluded: it takes one byte in the store, which the run would not count.
-    #[inline(always)]
     fn mark_if_usual<'a>(
         &self,
         rumor: &'a RumorView,
@@ -99,13 +97,11 @@ pub(super) struct Run<'a> {
 
 impl<'a> Run<'a> {
     /// Creates an empty run for rumors from the member at the slot `sender`.
-    #[inline(always)]
     pub(super) const fn new(class: Class, sender: u32, travel_time: Span) -> Self {
         Self { rumors: ArrayVec::new_const(), class, sender, travel_time, has_one_origin: false }
     }
 
     /// Moves rumors into the run until one needs special handling, and marks them as received.
-    #[inline(always)]
     pub(super) fn accept(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
         self.has_one_origin = rumors.begins_with_one_origin(ONE_ORIGIN_MIN);
         if self.has_one_origin {
@@ -115,7 +111,6 @@ impl<'a> Run<'a> {
         }
     }
 
-    #[inline(never)]
     fn accept_of_any_origin(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
         self.fill(rumors, |rumor| {
             let id = rumor.id();
@@ -125,7 +120,6 @@ impl<'a> Run<'a> {
     }
 
     /// Accepts only rumors of the same origin as the first one, which is looked up only once.
-    #[inline(never)]
     fn accept_of_one_origin(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
         let Some(first) = rumors.first().map(RumorView::id).filter(|id| id.origin != conditions.own_id) else { return };
         let Some((slot, origin)) = origins.find_mut(first.origin, first.boot) else { return };
@@ -138,7 +132,6 @@ impl<'a> Run<'a> {
     }
 
     /// Empties the run. Then moves rumors into it until it is full, or until `accept` refuses one.
-    #[inline(always)]
     fn fill(&mut self, rumors: &mut RumorSection<'a>, mut accept: impl FnMut(&'a RumorView) -> Option<Accepted<'a>>) {
         self.rumors.clear();
         rumors.take_leading(|rumor| {

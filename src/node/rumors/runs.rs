@@ -1,8 +1,7 @@
 //! Processes [runs](super::run) of new rumors, which is faster than processing each rumor by itself.
 //!
 //! A run changes the same tables as `receive` does for a single rumor. But each table is changed for the whole run
-//! in a loop of its own, so that its bounds and the settings are read only once. The functions with these loops are not
-//! inlined, because together they would need more registers than the processor has.
+//! in a loop of its own, so that its bounds and the settings are read only once.
 
 use crate::RumorStart;
 use crate::bounded::NONE;
@@ -18,9 +17,6 @@ use crate::rumor::{NewRumor, Origin, Room, RumorRef};
 use crate::time::{Instant, Span};
 use crate::wire::{RawRumor, Rumors as RumorSection};
 
-/// How far ahead a run prefetches the store, in entries and in cache lines of payload.
-const PREFETCH_AHEAD: usize = 16;
-
 /// The state of the origins that decides how the rumors of a run are forwarded.
 #[derive(Clone, Copy, Default)]
 struct RouteHints {
@@ -34,7 +30,6 @@ const _: () = assert!(RUN_MAX <= u64::BITS as usize, "`RouteHints` has a bit for
 
 impl RouteHints {
     /// Adds the rumor at position `nth` of the run, which `origin` has just noted. `version` is the membership version.
-    #[inline(always)]
     fn add(&mut self, nth: usize, origin: &Origin, version: u32) {
         debug_assert!(origin.links.is_stream() || !origin.links.branches(), "only a stream has links");
         if !origin.links.branches() {
@@ -47,7 +42,6 @@ impl RouteHints {
 impl Rumors {
     /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the
     /// first rumor needs special handling. `sender` is the slot of the member that has sent the rumors.
-    #[inline(always)]
     pub(super) fn on_run(
         &mut self,
         cx: &mut Context,
@@ -81,7 +75,6 @@ impl Rumors {
     }
 
     /// Returns the age below which a rumor is neither too old, nor from before this node joined.
-    #[inline(always)]
     pub(super) fn age_max(&self, cx: &Context) -> Span {
         let since_join = match (cx.params.rumor_start, self.joined_at) {
             (RumorStart::Retained, _) => cx.params.rumor_retention,
@@ -92,14 +85,12 @@ impl Rumors {
     }
 
     /// Whether a run of these rumors would stop short of the ends of both rings in the store.
-    #[inline(always)]
     fn has_room_for_run(&self, rumors: &RumorSection<'_>) -> bool {
         let (count_max, bytes_max) = self.store.run_max();
         rumors.len_max().min(RUN_MAX) <= count_max && rumors.bytes() <= bytes_max
     }
 
-    /// Notes the rumors in the records of their origins. Also prefetches the memory in the store for later rumors.
-    #[inline(never)]
+    /// Notes the rumors in the records of their origins.
     fn update_origins(&mut self, cx: &Context, run: &Run<'_>) -> RouteHints {
         let (now, pause_cutoff, version) = (cx.now, cx.now - stream_pause_max(cx), cx.eager.version());
         let (mut routes, mut to_subtract) = (RouteHints::default(), 0_u64);
@@ -108,13 +99,11 @@ impl Rumors {
             let origin = self.origins.get_mut(slot);
             to_subtract = self.fresh_origins.add(slot, origin);
             for (nth, new) in run.rumors.iter().enumerate() {
-                self.store.prefetch(PREFETCH_AHEAD + nth);
                 origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
                 routes.add(nth, origin, version);
             }
         } else {
             for (nth, new) in run.rumors.iter().enumerate() {
-                self.store.prefetch(PREFETCH_AHEAD + nth);
                 let origin = self.origins.get_mut(new.origin);
                 origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
                 routes.add(nth, origin, version);
@@ -130,7 +119,6 @@ impl Rumors {
     }
 
     /// Evicts the oldest rumors until there is room for `count` more with payloads of `bytes` bytes, and returns this room.
-    #[inline(never)]
     fn evict_for_run(&mut self, cx: &mut Context, members: &Members, count: usize, bytes: usize) -> Room {
         let (next_pushed, is_gossiping) = (self.push_queue.oldest().unwrap_or(NONE), !self.gossip_queue.is_empty());
         self.store.pop_for(count, |index, entry| {
@@ -150,7 +138,6 @@ impl Rumors {
 
     /// Delivers the rumors to whose topics the embedder has subscribed. `first` is the index of the first rumor in the
     /// store.
-    #[inline(never)]
     fn deliver_run(&self, cx: &mut Context, first: u32, run: &Run<'_>) {
         let rumors = run.rumors.iter().enumerate().map(|(nth, new)| RumorRef {
             id: new.rumor.id(),
@@ -173,7 +160,6 @@ impl Rumors {
     }
 
     /// Queues each rumor for its route. `first` is the index of the first rumor in the store.
-    #[inline(always)]
     fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: RouteHints) {
         let indexes = first..first + run.rumors.len() as u32;
         let are_all_pushed = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
@@ -196,7 +182,6 @@ impl Rumors {
     }
 
     /// Retains the rumors.
-    #[inline(never)]
     fn store_run(&mut self, room: Room, now: Instant, run: &Run<'_>) {
         let drafts = run.rumors.iter().map(|new| NewRumor {
             sequence: new.rumor.id().sequence,
@@ -215,7 +200,6 @@ impl Rumors {
 
 /// Counts the rumors and their ages. Rumors that were published together have the same age, so they share one update of
 /// the histogram.
-#[inline(always)]
 fn count_run(cx: &mut Context, run: &Run<'_>) {
     cx.counters.rumors_new += run.rumors.len() as u64;
     let (ages, mut rest) = (&mut cx.histograms.rumor_age[run.class as usize], &run.rumors[..]);

@@ -106,7 +106,6 @@ impl Rumors {
     }
 
     /// Subtracts an amount that [`FreshOrigins::add`](crate::rumor::FreshOrigins::add) has returned from the fingerprint.
-    #[inline(always)]
     pub(super) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
         if amount != 0 {
             (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);

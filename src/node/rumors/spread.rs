@@ -1,7 +1,6 @@
 //! Starts the dissemination of new rumors: chooses their route, queues them, and schedules a gossip round.
 
 use crate::class::Class;
-use crate::hint::cold_path;
 use crate::node::context::Context;
 use crate::node::members::Members;
 use crate::node::rumors::Rumors;
@@ -18,12 +17,10 @@ const EARLY_ROUND_PART: u32 = 4;
 /// If an origin publishes steadily (a stream), its normal rumors are forwarded like urgent ones, so that few copies are
 /// sent. But the origin collects them for a gossip interval. This is not done if the configuration has a rule for
 /// rumors in gossip rounds that depends on feedback.
-#[inline]
 pub(super) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
     if class == Class::Urgent {
         return true;
     }
-    cold_path();
     class == Class::Normal && is_stream && !cx.params.rumor_rule.feedback
 }
 
@@ -40,7 +37,6 @@ pub(super) enum Route {
 
 impl Route {
     /// Returns the route of a new rumor of `origin`. `sender` is the slot of the member that sent it.
-    #[inline(always)]
     pub(super) fn of(cx: &Context, members: &Members, origin: &Origin, class: Class, sender: Option<u32>) -> Self {
         let links = &origin.links;
         let is_origin = |slot: u32| members.table.get(slot).id == origin.id;
@@ -59,10 +55,8 @@ impl Route {
 
 impl Context {
     /// Makes sure that the next gossip round is scheduled, because there is something to send.
-    #[inline(always)]
     pub(in crate::node) fn arm_gossip_round(&mut self) {
         if !self.is_armed(Timer::Gossip) {
-            cold_path();
             self.arm(Timer::Gossip, self.next_round());
         }
         let due = || self.timers.get(self.timer_keys.key(Timer::Gossip));
@@ -74,7 +68,6 @@ impl Context {
     /// A member that the push has missed learns of the rumor only from a digest. It should not have to wait for a whole
     /// gossip interval. The round comes at a random time, so that not all nodes send at once, unless all rounds of this
     /// node have a fixed phase.
-    #[cold]
     fn arm_early_round(&mut self) {
         let mut at = self.next_round();
         if self.params.gossip_phase.is_none() {
@@ -89,7 +82,6 @@ impl Rumors {
     /// Starts the dissemination of a rumor that is new to this node. Queues it for certain peers if it is urgent or
     /// belongs to a stream, and otherwise for random ones in gossip rounds. Returns whether it is queued for certain
     /// peers.
-    #[inline(always)]
     pub(super) fn spread_rumor(
         &mut self,
         cx: &mut Context,
@@ -103,7 +95,6 @@ impl Rumors {
 
     /// Marks the next rumor of an origin without gaps as received, updates the origin, and does the same as
     /// [`Self::spread_rumor`]. `index` is the index at which the caller stores the rumor.
-    #[inline(always)]
     pub(super) fn spread_next_rumor(
         &mut self,
         cx: &mut Context,
@@ -124,7 +115,6 @@ impl Rumors {
 
     /// Queues a new rumor for its route, and [hurries](Self::hurry) if it is urgent. Returns `false` if it waits for gossip
     /// rounds.
-    #[inline(always)]
     fn spread_on(&mut self, cx: &mut Context, route: Route, index: u32, class: Class) -> bool {
         let is_pushed = self.queue_rumor(index, class, route);
         if class == Class::Urgent {
@@ -134,7 +124,6 @@ impl Rumors {
     }
 
     /// Queues a new rumor for its route. Returns `false` if it waits for gossip rounds.
-    #[inline(always)]
     pub(super) fn queue_rumor(&mut self, index: u32, class: Class, route: Route) -> bool {
         debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
         let is_pushed = match route {
@@ -149,7 +138,6 @@ impl Rumors {
     }
 
     /// Requests an immediate push of an urgent rumor. Also schedules an early gossip round if none is scheduled.
-    #[inline(always)]
     pub(super) fn hurry(&mut self, cx: &mut Context) {
         self.push_now = true;
         if !cx.is_armed(Timer::Gossip) {

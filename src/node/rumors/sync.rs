@@ -114,7 +114,6 @@ impl WalkPace {
 impl Rumors {
     /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
     /// moment, begins to request the peer's digests.
-    #[inline(always)]
     pub(in crate::node) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: u32, header: &Header) {
         if cx.phase != Phase::Joined || !cx.params.rumor_digests {
             return;
@@ -132,7 +131,6 @@ impl Rumors {
     }
 
     /// Does the work of [`Self::compare_rumors`] if the fingerprints differ. `theirs` and `counter` are from the header.
-    #[inline(never)]
     fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: u32, (theirs, counter): (u16, u32)) {
         let (now, peer, settle) = (cx.now, members.peer_at(slot), members.settle_time());
         let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (self.origins.len() / ORIGINS_PER_INTERVAL);
@@ -260,7 +258,6 @@ impl Rumors {
 
     /// Writes a page: the digests of the origins with ids from `from` on, as many as fit into one datagram. The page
     /// also names the last id that it covers.
-    #[inline(never)]
     pub(in crate::node) fn write_rumor_page(
         &mut self,
         cx: &mut Context,
@@ -290,7 +287,6 @@ impl Rumors {
     }
 
     /// Processes the digests of a page, and requests the next page.
-    #[inline(never)]
     pub(in crate::node) fn on_rumor_page(
         &mut self,
         cx: &mut Context,

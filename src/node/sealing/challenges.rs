@@ -78,7 +78,6 @@ impl Context {
 impl Node {
     /// Checks that an authentic datagram has not arrived before. Returns `false` if it is a challenge or the answer to
     /// one, which this function handles itself.
-    #[inline]
     pub(super) fn check_freshness(
         &mut self,
         datagram: &Datagram<'_>,
@@ -102,7 +101,6 @@ impl Node {
 
     /// Notes a datagram in the replay windows, unless it was addressed to another event loop, which has done so. A
     /// datagram that is passed on may wait behind many later ones, and would seem too old here.
-    #[inline]
     fn consult_windows(&mut self, datagram: &Datagram<'_>, arrival: &Arrival) -> Verdict {
         match &mut self.cx.sealer {
             Some(sealer) if datagram.event_loop() == self.cx.division.part.index() => sealer.windows.accept(arrival),
@@ -110,7 +108,6 @@ impl Node {
         }
     }
 
-    #[inline]
     fn heed(&mut self, verdict: Verdict, datagram: &Datagram<'_>, sender: &Sender) -> Result<(), Dropped> {
         match verdict {
             Verdict::New => return Ok(()),
@@ -121,7 +118,6 @@ impl Node {
     }
 
     /// Does the work of [`Self::check_freshness`] for a datagram that introduces its sender.
-    #[cold]
     fn check_introduced(
         &mut self,
         datagram: &Datagram<'_>,
@@ -187,7 +183,6 @@ impl Node {
         Some(self.members.table.addr(slot))
     }
 
-    #[cold]
     fn challenge_sender(&mut self, datagram: &Datagram<'_>, sender: &Sender) {
         let Some(to) = self.address_to_challenge(datagram, sender) else { return };
         // Members have the budget of acks, so that a flood of hellos does not keep them waiting.

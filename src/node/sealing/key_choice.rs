@@ -68,14 +68,12 @@ impl KeyChoice {
     }
 
     /// Notes the key of an authentic datagram.
-    #[inline]
     pub(super) fn note_key(&mut self, sender: &Sender, key: Option<KeyId>) {
         if self.former.is_some() && sender.slot.is_some() {
             self.note_heard(sender.id, key);
         }
     }
 
-    #[cold]
     fn note_heard(&mut self, id: NodeId, key: Option<KeyId>) {
         self.heard.retain(|(other, _)| *other != id);
         if self.heard.is_full() {
@@ -154,7 +152,6 @@ impl Node {
 
     /// Asks the sender of an authentic datagram with another key whether it accepts this node's key. It does during an
     /// orderly change of keys. Returns an error if the datagram must get no other answer.
-    #[cold]
     pub(super) fn on_other_key(
         &mut self,
         sender: &Sender,
@@ -196,7 +193,6 @@ impl Node {
 
     /// Notes the key of a whois, if the whois may answer a hello of this node. Only its header is known, so it may be
     /// forged.
-    #[cold]
     pub(super) fn on_hello_refused(&mut self, from: SocketAddr, datagram: &Datagram<'_>) {
         let (now, chooses) = (self.cx.now, self.chooses_key());
         let (Some(key), Some(sealer), true) = (datagram.sealed_by(), &mut self.cx.sealer, chooses) else { return };
@@ -216,7 +212,6 @@ impl Node {
 
     /// Tries the key of the last refusal. This is called in each probe interval and with each round of hellos, so forged
     /// refusals cause little traffic.
-    #[inline]
     pub(in crate::node) fn try_other_key(&mut self) {
         let Some(sealer) = &mut self.cx.sealer else { return };
         if let Some((key, to)) = sealer.choice.untried.take() {

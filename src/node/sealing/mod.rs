@@ -71,7 +71,6 @@ impl Sealer {
     }
 
     /// Checks the authentication tag of a datagram, and decrypts the sections into `room`.
-    #[inline(always)]
     fn unseal<'r>(&self, datagram: &Datagram<'_>, binding: &Binding, room: &'r mut [u8]) -> Result<&'r [u8], SealDrop> {
         let key = datagram.sealed_by().and_then(|id| self.settings.keys().get(id)).ok_or(SealDrop::UnknownKey)?;
         datagram.unseal(binding, key, room).ok_or(SealDrop::Forged)
@@ -80,7 +79,6 @@ impl Sealer {
 
 impl Context {
     /// Returns the key with which this node seals, or `None` if it sends its datagrams unsealed.
-    #[inline]
     pub(super) fn sender_key(&self) -> Option<&Key> {
         let sealer = self.sealer.as_ref()?;
         let adopted = sealer.choice.adopted.and_then(|id| sealer.settings.keys().get(id));
@@ -88,7 +86,6 @@ impl Context {
     }
 
     /// Returns the key with which a message is sealed, or `None` if it is sent unsealed.
-    #[inline(always)]
     pub(super) fn key_for(&self, message: Message) -> Option<&Key> {
         if let (Message::Challenge { key: Some(id), .. }, Some(sealer)) = (message, &self.sealer) {
             return sealer.settings.keys().get(id).or_else(|| self.sender_key());
@@ -129,7 +126,6 @@ impl Context {
     }
 
     /// Returns the id of the key with which this node seals.
-    #[inline]
     pub(super) fn sender_key_id(&self) -> Option<KeyId> {
         self.sender_key().map(Key::id)
     }
@@ -147,7 +143,6 @@ impl Context {
 
     /// Returns the reason to drop a datagram if this node lacks the key with which it is sealed, or if it is not sealed
     /// although this node demands that. Otherwise returns `None`.
-    #[inline]
     pub(super) fn refuses_seal(&self, datagram: &Datagram<'_>) -> Option<SealDrop> {
         match (datagram.sealed_by(), &self.sealer) {
             (None, None) => None,
@@ -197,7 +192,6 @@ impl Node {
     }
 
     /// Opens a sealed datagram, and checks that it has not arrived before. Returns `None` if nothing is left to do.
-    #[inline]
     pub(super) fn unseal<'r>(
         &mut self,
         datagram: &Datagram<'_>,

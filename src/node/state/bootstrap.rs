@@ -126,7 +126,6 @@ impl States {
         cx.arm(Timer::StateWalk, now + wait);
     }
 
-    #[inline(never)]
     pub(in crate::node) fn write_state_walk(
         &mut self,
         cx: &mut Context,
@@ -212,7 +211,6 @@ impl States {
 
     /// Handles the head of a datagram with copied state. The head says which part of the state the pages after it
     /// cover.
-    #[inline(never)]
     pub(in crate::node) fn on_state_span(&mut self, cx: &mut Context, sender: Sender, span: &RawStateSpan) {
         let now = cx.now;
         let longest = cx.params.ack_prior;
@@ -248,7 +246,6 @@ impl States {
     }
 
     /// Handles the request of a joining node for a part of the state.
-    #[inline(never)]
     pub(in crate::node) fn on_state_walk(
         &mut self,
         cx: &mut Context,
@@ -272,7 +269,6 @@ impl States {
 
     /// Writes one datagram of the state that another node copies: all entries from a point on, as many as fit. Then
     /// queues the next datagram of the answer, which has at most `parts` datagrams.
-    #[inline(never)]
     pub(in crate::node) fn write_state_span(
         &mut self,
         cx: &mut Context,

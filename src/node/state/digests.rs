@@ -133,7 +133,6 @@ impl States {
     /// Writes a listing of the logs in the buckets (ranges of owner ids) in which the two nodes differ, from the owner
     /// id `first` on. If not all of them fit into the datagram, queues another listing for the rest. `back` says that
     /// this answers a listing of the receiver.
-    #[inline(never)]
     pub(in crate::node) fn write_state_listing(
         &mut self,
         cx: &mut Context,
@@ -215,7 +214,6 @@ impl States {
 
     /// Compares a peer's listing with the logs that are held here. Requests the entries that are missing here, and
     /// sends those that the peer lacks, unless one of the nodes is configured only to push or only to pull.
-    #[inline(never)]
     pub(in crate::node) fn on_state_listing(
         &mut self,
         cx: &mut Context,
@@ -232,7 +230,6 @@ impl States {
         let directions = Directions::between(cx.params.state_mode, listing.head.mode());
         let mut response = ListingResponse::new(directions, self.take_log_marks());
         let theirs: Digests = listing.logs().collect();
-        self.store.load_logs(theirs.iter().map(|log| log.owner));
         // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
         // generation, so it may match several logs. The fewer logs are left, the rarer this is.
         let differing =

@@ -194,15 +194,12 @@ impl States {
     /// Takes the next step after a datagram was read. If the datagram was part of an answer, waits for the rest of the
     /// answer, or sends the next request. If there is no request, sends one for the versions that the datagram has
     /// shown to be missing.
-    #[inline]
     pub(in crate::node) fn continue_fetching(&mut self, cx: &mut Context, members: &Members) {
         if self.fetching.request.is_some() || !self.fetching.gaps.is_empty() {
             self.take_next_step(cx, members);
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn take_next_step(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now;
         let fetching = &mut self.fetching;
@@ -377,7 +374,6 @@ impl States {
     }
 
     /// Writes the request for the missing versions that the receiver should have.
-    #[inline(never)]
     pub(in crate::node) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
         let fetching = &mut self.fetching;
         let Some(Request { supplier, nonce, requested, .. }) = fetching.request else { return };

@@ -91,7 +91,6 @@ impl States {
     }
 
     /// Begins a burst: one datagram, or several in succession to the same peer.
-    #[inline]
     pub(in crate::node) fn begin_state_burst(&mut self) {
         self.gossip_queue.begin_burst();
         self.burst = self.burst.wrapping_add(1);
@@ -397,7 +396,6 @@ impl States {
     }
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
-    #[inline]
     pub(in crate::node) const fn has_state_to_push(&self) -> bool {
         self.urgent_push.is_some() || self.serving.is_any_open() || !self.own_writes.unsent.is_empty()
     }
@@ -446,7 +444,6 @@ impl States {
     }
 
     /// Writes the changes of the logs in the urgent class, and nothing else.
-    #[inline(never)]
     pub(in crate::node) fn write_urgent_state(
         &mut self,
         cx: &mut Context,

@@ -111,7 +111,6 @@ impl States {
 
     /// Takes a piece of a long page. When all pieces have arrived, applies the page. Otherwise requests the missing
     /// pieces.
-    #[inline(never)]
     pub(in crate::node) fn on_state_piece(
         &mut self,
         cx: &mut Context,

@@ -23,7 +23,7 @@ use crate::node::state::fetch::MAYBE_REMOVED;
 use crate::node::timers::Timer;
 use crate::state::{Born, Contribution, Log, LogId, LogKind, SENDS_DONE, Stamp};
 use crate::time::Span;
-use crate::wire::{Checks, Section, Sections, StateEntry, StatePage, WholePage};
+use crate::wire::{Checks, StateEntry, StatePage, WholePage};
 use crate::wire::{Draft, RawSequence};
 
 /// The number of times that this node forwards an entry that arrives so late that all members should already hold it.
@@ -81,23 +81,8 @@ pub(super) enum EntryResult {
 }
 
 impl States {
-    /// Loads those parts of the store into the processor's cache that the pages of a datagram need.
-    pub(in crate::node) fn load_for_pages(&self, sections: Sections<'_>) {
-        let store = &self.store;
-        let pages = sections.filter_map(Section::state_page);
-        let logs = store.load_logs(pages.clone().map(|page| page.head().owner));
-        if logs.is_empty() {
-            return;
-        }
-        store.load_newest(&logs);
-        for page in pages {
-            page.drafts().for_each(|draft| store.load_key(page.head().owner, &draft));
-        }
-    }
-
     /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
     /// `docs/rules.md`).
-    #[inline(never)]
     pub(in crate::node) fn on_state_page(
         &mut self,
         cx: &mut Context,

@@ -243,7 +243,6 @@ impl States {
     }
 
     /// Takes the answer of a member to this node's survey of logs.
-    #[inline(never)]
     pub(in crate::node) fn on_logs_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawLogsSurveyed) {
         let request = self.survey.request.filter(|request| request.nonce == raw.surveyed().nonce());
         let (Some(request), Some(slot), Some(status)) = (request, sender.slot, raw.status()) else {
@@ -278,7 +277,6 @@ impl States {
         self.survey.answers.remove(slot);
     }
 
-    #[inline(never)]
     pub(in crate::node) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
         let request = self.survey.request.filter(|request| request.nonce == nonce);
         let question = request.map(|request| RawSurvey::new(nonce, request.owner, request.life));
@@ -288,7 +286,6 @@ impl States {
     }
 
     /// Answers the survey of another member.
-    #[inline(never)]
     pub(in crate::node) fn on_survey_request(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurvey) {
         if sender.slot.is_none() || cx.phase != Phase::Joined {
             return;
@@ -320,7 +317,6 @@ impl States {
     }
 
     /// Takes the answer of a member to this node's survey.
-    #[inline(never)]
     pub(in crate::node) fn on_surveyed(
         &mut self,
         cx: &mut Context,

@@ -24,7 +24,6 @@ const RESET_TTL: Span = Span::secs(30);
 
 impl States {
     /// Resets the state of the whole cluster, by command of the embedder.
-    #[inline(never)]
     pub(in crate::node) fn on_reset_command(&mut self, cx: &mut Context, members: &Members) -> Result<(), Refusal> {
         let now = cx.now;
         let nature = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };

@@ -48,7 +48,6 @@ impl States {
     /// Writes the entries of a log that a peer lacks. If the next messages in the outbox send entries of other logs to
     /// the same peer, writes these entries into the same datagram. If the entries of a log do not fit into one
     /// datagram, the peer gets only the latest ones. It then requests the earlier ones as fast as it can receive them.
-    #[inline(never)]
     pub(in crate::node) fn write_state_reply(
         &mut self,
         cx: &mut Context,

@@ -165,7 +165,6 @@ impl Transfer {
 impl States {
     /// Handles a request for versions of some logs. A member repeats its request when nothing arrives for a while. If
     /// several copies of a request are read at nearly the same time, only one of them is answered.
-    #[inline(never)]
     pub(in crate::node) fn on_state_fetch(
         &mut self,
         cx: &mut Context,
@@ -218,7 +217,6 @@ impl States {
 
     /// Handles requests for everything after a version. Earlier builds send only such requests, and then send another
     /// one that begins where the answer ended. The present build sends them if it knows only a part of the owner's id.
-    #[inline(never)]
     pub(in crate::node) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
         let now = cx.now;
         let Some(slot) = sender.slot.filter(|_| cx.phase == Phase::Joined) else { return };
@@ -308,7 +306,6 @@ impl States {
     }
 
     /// Writes the next datagram of the transfer at the index `place`: pages from as many ranges as fit.
-    #[inline(never)]
     pub(in crate::node) fn write_state_part(
         &mut self,
         cx: &mut Context,

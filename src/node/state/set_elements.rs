@@ -90,7 +90,6 @@ impl States {
 
     /// Returns one bit for each of the next additions from `first` on, which says whether a removal names it. To search
     /// the removals for each addition would take long in a set with many writers.
-    #[inline(never)]
     fn removed_in_batch(&self, key: &[u8], first: usize) -> BatchBits {
         let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
         batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));

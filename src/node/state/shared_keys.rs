@@ -68,7 +68,6 @@ struct Encoded {
 }
 
 impl States {
-    #[inline(never)]
     pub(in crate::node) fn on_write_shared(
         &mut self,
         cx: &mut Context,

@@ -163,7 +163,6 @@ impl States {
 
     /// Returns for the next contributions from `first` on whether another one names them, and whether an unset names an
     /// earlier write to their account.
-    #[inline(never)]
     fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
         let mut batch = ArrayVec::<(LogId, u32, u16), BATCH>::new();
         batch.extend(

@@ -36,7 +36,6 @@ fn send(cx: &mut Context, to: Sender, answer: Answer) {
 
 impl States {
     /// Answers the survey of another member.
-    #[inline(never)]
     pub(in crate::node) fn on_survey_of_logs(&mut self, cx: &mut Context, sender: Sender, survey: &SurveyOfLogs<'_>) {
         if sender.slot.is_none() || cx.phase != Phase::Joined {
             return;

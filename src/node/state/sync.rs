@@ -88,7 +88,6 @@ impl States {
     /// members), this node begins a comparison.
     ///
     /// An ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
-    #[inline(always)]
     pub(in crate::node) fn compare_state(
         &mut self,
         cx: &mut Context,
@@ -120,7 +119,6 @@ impl States {
     }
 
     /// Does the work of [`Self::compare_state`] if the fingerprints differ. `theirs` and `counter` are from the header.
-    #[inline(never)]
     fn on_other_fingerprint(
         &mut self,
         cx: &mut Context,
@@ -195,7 +193,6 @@ impl States {
 
     /// Answers a peer that has sent the sums of all its buckets. The answer lists this node's logs in those buckets
     /// whose sums differ.
-    #[inline(never)]
     pub(in crate::node) fn on_state_sums(
         &mut self,
         cx: &mut Context,

@@ -257,7 +257,6 @@ impl States {
 
     /// Ends the comparison with a peer, because both nodes have the same fingerprint. If this node has just joined, it
     /// does not compare its state with any further members.
-    #[inline(always)]
     pub(super) fn on_equal_fingerprint(&mut self, cx: &mut Context, peer: u32) {
         let caught_up = core::mem::take(&mut self.catch_up_left) > 0;
         let compared = self.comparison.is_some_and(|comparison| comparison.peer == peer);

@@ -69,7 +69,6 @@ pub(super) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
 }
 
 impl States {
-    #[inline(never)]
     pub(in crate::node) fn on_write(
         &mut self,
         cx: &mut Context,
@@ -82,7 +81,6 @@ impl States {
         self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)
     }
 
-    #[inline(never)]
     pub(in crate::node) fn on_watch(&mut self, cx: &mut Context, prefix: &[u8]) -> Result<(), Refusal> {
         let (got, max) = (prefix.len(), KEY_MAX);
         if got > max {

@@ -124,7 +124,6 @@ impl Store {
     }
 
     /// Notes that the watermark, the floor or the flags of a log may change.
-    #[inline]
     pub(super) fn track_log(&mut self, log: u32) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.touched.push(log);
@@ -132,7 +131,6 @@ impl Store {
     }
 
     /// Notes that an entry was stored.
-    #[inline]
     pub(super) fn track_stored(&mut self, slot: u32) {
         let Some(tracker) = &mut self.tracker else { return };
         let entry = &self.records.entries[slot as usize];
@@ -148,7 +146,6 @@ impl Store {
     }
 
     /// Notes that an entry is about to be removed or replaced.
-    #[inline]
     pub(super) fn track_removed(&mut self, slot: u32) {
         let Some(tracker) = &mut self.tracker else { return };
         let entry = &self.records.entries[slot as usize];

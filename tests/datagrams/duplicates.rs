@@ -1,11 +1,10 @@
-//! Tests the short path, on which a node receives lone pings and lone sections of rumors.
+//! Tests how a node receives rumors that it already has, and datagrams that another event loop has passed on.
 
 use std::sync::Arc;
 
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{
-    Class, Config, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, Profile, Rng, RumorId,
-    Span, Topic,
+    Class, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, Rng, RumorId, Span, Topic,
 };
 
 use crate::anna;
@@ -103,49 +102,45 @@ fn rumors(sequences: impl IntoIterator<Item = u64>) -> Vec<Record> {
 }
 
 /// Gives two nodes the same drawn datagrams, and compares what they do. The second node gets them as if another event loop
-/// had passed them on, so they never take the short path. Returns the counters of the first node.
-fn compare_paths(seed: u64) -> Counters {
+/// had passed them on. Returns the counters of the first node.
+fn compare_with_passed(seed: u64) -> Counters {
     let mut rng = Rng::from_seed(seed);
-    let [mut short, mut long] = [(); 2].map(|()| Pair::new());
+    let [mut direct, mut passed] = [(); 2].map(|()| Pair::new());
     for step in 0..40 {
-        let next = short.node.counters().rumors_new + 1;
+        let next = direct.node.counters().rumors_new + 1;
         let first = next.saturating_sub(u64::from(rng.below(3))).max(1);
         let records = match rng.below(6) {
             0..3 => vec![Record::Ping { nonce: step }],
             3 => rumors([first]),
             _ => rumors(first..=next + u64::from(rng.below(5))),
         };
-        let mut bytes = short.write(&records);
-        long.counter = short.counter;
+        let mut bytes = direct.write(&records);
+        passed.counter = direct.counter;
         // Half of the datagrams are damaged, and half of these have a right checksum all the same.
         if rng.below(2) == 0 {
             let at = rng.below(bytes.len() as u32) as usize;
             bytes[at] ^= 1 << rng.below(8);
             if rng.below(2) == 0 {
-                reseal(&mut bytes, &short.envelope());
+                reseal(&mut bytes, &direct.envelope());
             }
         }
-        let discarded = short.discarded();
-        short.receive_bytes(&bytes);
-        if short.discarded() == discarded {
-            long.node.on_passed_datagram(long.now, CAST[1].addr, &bytes);
-        }
-        // The reference does not get a discarded datagram, so this also shows that such a datagram changes nothing.
-        assert_eq!(short.outcome(), long.outcome(), "seed {seed}, step {step}");
+        direct.receive_bytes(&bytes);
+        passed.node.on_passed_datagram(passed.now, CAST[1].addr, &bytes);
+        assert_eq!(direct.outcome(), passed.outcome(), "seed {seed}, step {step}");
         let drops =
             |pair: &Pair| Vec::from_iter(DropReason::ALL.iter().map(|reason| pair.node.counters().dropped(*reason)));
-        assert_eq!(drops(&short), drops(&long), "seed {seed}, step {step}");
+        assert_eq!(drops(&direct), drops(&passed), "seed {seed}, step {step}");
         let pause = Span::millis(u64::from(rng.below(40)));
-        assert_eq!(short.pass(pause), long.pass(pause), "seed {seed}, step {step}");
+        assert_eq!(direct.pass(pause), passed.pass(pause), "seed {seed}, step {step}");
     }
-    short.node.counters().clone()
+    direct.node.counters().clone()
 }
 
 #[test]
-fn both_paths_have_the_same_effect() {
+fn passed_datagrams_have_the_same_effect() {
     let mut counters = Counters::default();
     for seed in 0..100 {
-        counters += &compare_paths(seed);
+        counters += &compare_with_passed(seed);
     }
     assert!(counters.duplicates_discarded > 10, "{counters:?}");
     assert!(counters.rumors_new > 1_000 && counters.sent(Kind::Ack) > 1_000, "{counters:?}");
@@ -167,12 +162,12 @@ fn second_event_loop() -> Pair {
 }
 
 #[test]
-fn both_paths_have_the_same_effect_on_a_second_event_loop() {
+fn passed_datagrams_have_the_same_effect_on_a_second_event_loop() {
     const EVENT_LOOP_AT: usize = 5;
     // The second event loop handles the half of the ids that is further from the node's own.
     let origin = NodeId::from_u64(CAST[0].id().as_u64().wrapping_sub(1));
     let rumor = |sequence| Record::Rumor(Heard { id: RumorId { origin, boot: 1, sequence }, ..heard(sequence) });
-    let [mut short, mut long] = [(); 2].map(|()| second_event_loop());
+    let [mut direct, mut passed] = [(); 2].map(|()| second_event_loop());
     let cases = [
         ("a new origin", vec![rumor(1), rumor(2)]),
         ("one new rumor", vec![rumor(3)]),
@@ -181,15 +176,15 @@ fn both_paths_have_the_same_effect_on_a_second_event_loop() {
         ("duplicates", vec![rumor(4), rumor(5)]),
     ];
     for (case, records) in cases {
-        let mut bytes = short.write(&records);
+        let mut bytes = direct.write(&records);
         bytes[EVENT_LOOP_AT] = 1;
-        reseal(&mut bytes, &short.envelope());
-        short.receive_bytes(&bytes);
-        long.node.on_passed_datagram(long.now, CAST[1].addr, &bytes);
-        assert_eq!(short.outcome(), long.outcome(), "{case}");
+        reseal(&mut bytes, &direct.envelope());
+        direct.receive_bytes(&bytes);
+        passed.node.on_passed_datagram(passed.now, CAST[1].addr, &bytes);
+        assert_eq!(direct.outcome(), passed.outcome(), "{case}");
     }
-    assert_eq!((short.discarded(), long.discarded()), (1, 0));
-    for counters in [short.node.counters(), long.node.counters()] {
+    assert_eq!((direct.discarded(), passed.discarded()), (1, 1));
+    for counters in [direct.node.counters(), passed.node.counters()] {
         assert_eq!((counters.rumors_delivered, counters.rumors_known), (5, 3));
         assert_eq!((counters.received(Kind::Rumors), counters.sent(Kind::Ack)), (4, 0));
     }
@@ -215,7 +210,6 @@ fn only_useless_datagrams_are_discarded() {
         ("one rumor is new", rumors(2..=4)),
         ("the sender asks for feedback", vec![Record::Rumor(heard(1)), asking.clone()]),
         ("the sender of a lone rumor asks for feedback", vec![asking]),
-        ("there is another section", vec![Record::Rumor(heard(1)), Record::Ping { nonce: 1 }]),
     ];
     for (reason, records) in cases {
         let mut pair = Pair::new();
@@ -223,27 +217,6 @@ fn only_useless_datagrams_are_discarded() {
         pair.receive(&records);
         assert_eq!(pair.discarded(), 0, "{reason}");
     }
-}
-
-/// So the member is still heard, its fingerprints are still compared, and a link that damages datagrams still shows.
-#[test]
-fn a_member_that_sends_only_duplicates_is_verified_once_a_gossip_interval() {
-    let mut pair = Pair::new();
-    pair.receive(&rumors(1..=3));
-    let mut damaged = pair.write(&rumors(1..=3));
-    *damaged.last_mut().expect("a checksum") ^= 1;
-    let corrupt = |pair: &Pair| pair.node.counters().dropped(DropReason::Corrupt);
-
-    pair.now += Span::from(Config::new(Profile::Local).gossip_interval).saturating_sub(Span::nanos(1));
-    pair.receive_bytes(&damaged);
-    assert_eq!((pair.discarded(), corrupt(&pair)), (1, 0));
-    pair.now += Span::nanos(1);
-    pair.receive_bytes(&damaged);
-    assert_eq!((pair.discarded(), corrupt(&pair)), (1, 1));
-    pair.receive(&rumors(1..=3));
-    assert_eq!(pair.discarded(), 1, "a damaged datagram does not begin a new interval");
-    pair.receive(&rumors(1..=3));
-    assert_eq!(pair.discarded(), 2);
 }
 
 #[test]
@@ -259,11 +232,10 @@ fn no_damaged_bit_of_a_duplicate_has_an_effect() {
     for bit in 8 * COUNTER_AT..8 * duplicates.len() {
         let mut damaged = duplicates.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
-        let before = pair.discarded() + pair.node.counters().dropped(DropReason::Corrupt);
+        let before = pair.node.counters().dropped(DropReason::Corrupt);
         pair.receive_bytes(&damaged);
-        assert_eq!(pair.discarded() + pair.node.counters().dropped(DropReason::Corrupt), before + 1, "bit {bit}");
+        assert_eq!(pair.node.counters().dropped(DropReason::Corrupt), before + 1, "bit {bit}");
     }
-    assert!(pair.discarded() > 0);
     let [with_damage, without] = [&mut pair, &mut reference].map(|pair| {
         pair.receive(&rumors(4..=5));
         (pair.outcome(), pair.pass(Span::secs(5)))
