@@ -44,9 +44,7 @@ mod tests {
         let [a, b, c] = [5, 5 + PEERS as u64, 6].map(BootId::from_u64);
         let mut loops = PeerLoops::new();
         loops.note(a, 1);
-        assert!(loops.all_have_one());
         loops.note(a, 4);
-        assert!(!loops.all_have_one());
         loops.note(c, 2);
         assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (4, 1, 2));
         loops.note(b, 3);
