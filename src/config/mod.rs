@@ -94,6 +94,11 @@ impl RumorStart {
 
 /// All parameters of the protocol.
 ///
+/// You may want to change five of them: [`probe_interval`](Self::probe_interval) and
+/// [`pause_to_forgive`](Self::pause_to_forgive) for the time in which a failure is detected,
+/// [`rumor_retention`](Self::rumor_retention) and [`down_retention`](Self::down_retention) for the time that a member
+/// may be away, and [`bytes_per_second`](Self::bytes_per_second) for the traffic. The rest mainly serves experiments.
+///
 /// Some defaults depend on the [`Profile`]: LAN, WAN or local. All other defaults are the same in the three profiles.
 ///
 /// Nodes of one cluster may have different parameters, with three exceptions. `gossip_interval`, `fanout` and
