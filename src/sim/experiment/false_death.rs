@@ -3,10 +3,6 @@
 //! No node crashes, joins or pauses, so every declared death is wrong. By the formula of the SWIM paper (Das, Gupta,
 //! Motivala 2002, §3), at 20 % loss a detector with one ping and 3 helpers suspects 74 of 1,000 living members per
 //! period.
-//!
-//! Other libraries were measured for 120 s at 20 % loss. With foca, members declared living ones dead 395 times in a
-//! cluster of 100, and 15,469 times in a cluster of 1,000. With Kinship this never happened, at a cost of 3.6 kB per
-//! node and second.
 
 use super::runs::{Progress, Runs, trace_of};
 use super::{Base, Distribution, Memory, SetupError, check_capacities, check_watch};

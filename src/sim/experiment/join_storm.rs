@@ -3,11 +3,7 @@
 //! One node founds the cluster. All others start at the same moment and know only its address. When all nodes know each
 //! other, the cluster runs for some more time. Then one more node joins through a random member.
 //!
-//! For comparison, Akka published a time of 255 s for 1,000 nodes (2013). Other libraries were measured:
-//!
-//! - Memberlist takes 2.7 s for 100 nodes, and never finishes with 200.
-//! - Kinship takes 19.8 s for 1,000 nodes, and sends 508 kB per node.
-//! - foca takes over 300 s for 1,000 nodes. A node that joins them later needs 944 s until it knows all of them.
+//! For comparison, Akka published a time of 255 s for 1,000 nodes (2013).
 
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
