@@ -53,7 +53,8 @@ fn links_lead_somewhere() {
     // The published crate lacks the other packages.
     let is_published = root.join("Cargo.toml.orig").exists();
     let others = ["c/", "contrib/", "examples/consensus", "fuzz/", "models/", "tokio/", "tools/"];
-    let is_left_out = |link: &str| is_published && others.iter().any(|to| link.trim_start_matches("../").starts_with(to));
+    let is_left_out =
+        |link: &str| is_published && others.iter().any(|to| link.trim_start_matches("../").starts_with(to));
     let (mut checked, mut broken) = (0, Vec::new());
     for path in &pages {
         for link in links(&fs::read_to_string(path).expect("UTF-8")) {
@@ -69,7 +70,8 @@ fn links_lead_somewhere() {
 
 #[test]
 fn broken_links_are_found() {
-    let page = "# A `b`, c\n```sh\n# code [x](y)\n```\n## A b c\n[one](a.md#b), ![two](c.svg), [far](https://a.example)";
+    let page =
+        "# A `b`, c\n```sh\n# code [x](y)\n```\n## A b c\n[one](a.md#b), ![two](c.svg), [far](https://a.example)";
     assert_eq!(Vec::from_iter(anchors(page)), ["a-b-c", "a-b-c-1"]);
     assert_eq!(links(page), ["a.md#b", "c.svg"]);
     let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
