@@ -5,14 +5,13 @@ use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 use std::path::PathBuf;
 
-use super::address::{default_bind, source_towards};
-use super::error::StartError;
-use super::event_loop::fresh_boot;
-use super::handle::Handle;
-use super::loops::{Loops, start_with, start_with_data_dir};
-use super::options::Options;
 use crate::config::{Config, Params, Profile};
 use crate::id::Name;
+use crate::net::error::StartError;
+use crate::net::event_loop::{Loops, fresh_boot, start_with, start_with_data_dir};
+use crate::net::handle::Handle;
+use crate::net::options::Options;
+use crate::net::system::address::{default_bind, source_towards};
 use crate::node::Identity;
 use crate::text::NameError;
 

@@ -5,6 +5,8 @@ use core::net::SocketAddr;
 use std::io;
 
 use crate::error::{ConfigError, Refusal};
+use crate::membership::TagsError;
+use crate::voters::VotersError;
 
 /// The reason why a node did not start. The failed start leaves no socket and no thread behind.
 #[derive(Debug)]
@@ -120,3 +122,86 @@ impl fmt::Display for SetSealingError {
 }
 
 impl core::error::Error for SetSealingError {}
+
+/// The reason why a node did not change the address that it advertises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum SetAddrError {
+    /// Other nodes cannot send to this address: the address or the port is unspecified, or it is a multicast or
+    /// broadcast address.
+    Unusable(SocketAddr),
+    /// Datagrams to the new address cannot arrive at the socket: one is IPv4, the other IPv6.
+    FamiliesDiffer {
+        /// The bound address.
+        bind: SocketAddr,
+        /// The address that was to be advertised.
+        advertised: SocketAddr,
+    },
+    /// The event loop of the node did not accept or answer the request.
+    Command(CommandError),
+}
+
+impl fmt::Display for SetAddrError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unusable(addr) => {
+                write!(f, "other nodes cannot send to {addr}; advertise the address and port of one host")
+            }
+            Self::FamiliesDiffer { bind, advertised } => write!(
+                f,
+                "datagrams to {advertised} cannot arrive at {bind}; bind [::], or advertise an address of the same \
+                 family"
+            ),
+            Self::Command(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for SetAddrError {}
+
+/// The reason why a node did not change its tags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum SetTagsError {
+    /// The node has refused the tags, and has kept the former ones.
+    Tags(TagsError),
+    /// The event loop of the node did not accept or answer the request.
+    Command(CommandError),
+}
+
+impl fmt::Display for SetTagsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tags(error) => error.fmt(f),
+            Self::Command(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for SetTagsError {}
+
+/// The reason why a node did not take other voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum SetVotersError {
+    /// The node has refused the voters, and has kept the former ones.
+    Voters(VotersError),
+    /// The event loop of the node did not accept or answer the request.
+    Command(CommandError),
+}
+
+impl fmt::Display for SetVotersError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Voters(error) => error.fmt(f),
+            Self::Command(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for SetVotersError {}
+
+/// Returns a [`StartError`] for an error of the operating system. `doing` names the step that failed.
+pub(crate) fn os(doing: &'static str) -> impl FnOnce(io::Error) -> StartError {
+    move |error| StartError::Os { doing, error }
+}

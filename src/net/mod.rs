@@ -24,82 +24,43 @@
 //! An application that has its own event loop can drive the [`Node`](crate::Node) itself; `examples/own_loop.rs` shows
 //! how.
 
-mod address;
-mod advertised;
-mod backlog;
-mod batch;
-mod buffers;
+// Each part uses only those in the lines below it:
+//
+//   builder      starts a node with defaults
+//   event_loop   drives the nodes
+//   handle       the calls of a program;  data_dir: the thread that writes snapshots;  socket: batches of datagrams
+//   channels     queues and memory that threads share
+//   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
+//   lock_free    seqlock and ring;  system: system calls;  error;  options
 mod builder;
-mod counter_lead;
-mod counters;
+mod channels;
 mod data_dir;
-mod deliveries;
-mod ending;
-mod endpoint;
 mod error;
 mod event_loop;
-mod fence;
 mod handle;
-mod incoming;
-mod last_heard;
-mod leaving;
-mod loop_group;
-mod loops;
+mod lock_free;
 #[cfg(all(test, unix))]
 #[path = "../../tests/common/not_run.rs"]
 mod not_run;
 mod options;
-mod payloads;
-mod publications;
-mod ranges_board;
-#[cfg(unix)]
-mod readiness;
-#[cfg(not(unix))]
-#[path = "no_readiness.rs"]
-mod readiness;
-mod refresh;
-mod replay;
-mod round;
-mod seqlock;
-mod shared;
-mod snapshot;
 mod socket;
-mod state;
-mod stats;
-mod stats_board;
 mod system;
-mod tags;
-mod text;
-#[cfg(feature = "tracing")]
-mod traces;
-#[cfg(not(feature = "tracing"))]
-#[path = "no_traces.rs"]
-mod traces;
-mod voters;
-mod waiter;
-mod waiting;
-mod waker;
+mod values;
+mod wakeups;
 
-pub use address::{default_bind, reaches, source_towards};
-pub use advertised::SetAddrError;
 pub use builder::Builder;
-pub use data_dir::Storage;
-pub use deliveries::{Delivery, Rumor, RumorReader};
-pub use error::{CommandError, SetSealingError, StartError};
-pub use event_loop::{Loop, fresh_boot, start};
-pub use fence::Fence;
-pub use handle::Handle;
-pub use incoming::Incoming;
-pub use leaving::Shutdown;
-pub use loops::{Loops, start_with, start_with_data_dir};
+pub use channels::storage::Storage;
+pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
+pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
+pub use handle::{Handle, Incoming, RumorReader, Shutdown, Waiter};
 pub use options::{BATCH_MAX, Options};
+pub use system::address::{default_bind, reaches, source_towards};
+pub use values::delivery::{Delivery, Rumor};
+pub use values::fence::Fence;
+pub use values::keys::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
+pub use values::stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
 #[cfg(unix)]
-pub use readiness::Readiness;
-pub use state::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
-pub use stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
-pub use tags::SetTagsError;
-pub use voters::SetVotersError;
-pub use waiter::Waiter;
+pub use wakeups::readiness::Readiness;
 
 /// Does nothing.
 ///

@@ -1,4 +1,4 @@
-//! Runs the further event loops of a node that has several. They are connected as `src/net/loop_group.rs` connects
+//! Runs the further event loops of a node that has several. They are connected as `src/net/channels/loop_group.rs` connects
 //! them, but take turns instead of running in parallel, and pass datagrams on without delay or loss.
 
 use core::net::SocketAddr;

@@ -6,9 +6,9 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use crate::folder::{Disk, FILES, FolderError};
-use crate::net::ending;
-use crate::net::shared::wait;
+use crate::net::channels::ending;
 use crate::net::system::folders::{FolderLock, create_private_file, create_private_folder, sync_folder};
+use crate::net::wakeups::reader_backoff::poll_until;
 
 /// The time for which a start waits for a locked folder. A process that was just killed holds the lock for a moment, and
 /// so does a child process that has not executed its program yet.
@@ -43,7 +43,7 @@ impl RealDisk {
                 let take = || FolderLock::take(dir).transpose();
                 let taken = take().or_else(|| {
                     ending::wait_for_last_snapshots();
-                    wait(LOCK_WITHIN, take)
+                    poll_until(LOCK_WITHIN, take)
                 });
                 Some(taken.ok_or(FolderError::InUse)?.map_err(FolderError::Io)?)
             }

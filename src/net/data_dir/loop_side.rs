@@ -5,38 +5,40 @@ use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender};
 
+use super::wall_ms;
 use super::writer::{Finished, Job};
-use super::{Board, wall_ms};
+use crate::net::channels::storage::StorageStatus;
 use crate::node::Node;
 use crate::time::Instant;
 
-/// The maximum number of buffers on their way, unless a snapshot is behind. The memory of the others is not touched.
+/// The maximum number of buffers in flight, unless the snapshot lags behind the writes. The other buffers stay
+/// untouched, and so take no physical memory.
 pub(super) const IN_FLIGHT_MAX: usize = 4;
 
-/// The queues to the thread that writes, and the buffers that it does not have.
-pub(in crate::net) struct Keeper {
+/// The queues to the writer thread, and the pool of free buffers.
+pub(crate) struct SnapshotSender {
     pub(super) jobs: Sender<Job>,
     pub(super) finished: Receiver<Finished>,
     pub(super) ended_node: Sender<Node>,
-    /// The free buffers, the last used one last. All buffers together have room for a whole snapshot.
+    /// A stack of the free buffers. All buffers together have room for a whole snapshot.
     pub(super) free: Vec<Box<[u8]>>,
     pub(super) in_flight: usize,
     /// The number of failures so far.
     pub(super) attempt: u64,
     /// Whether the keys change faster than the thread writes. The rest of the snapshot is then taken in one round.
     pub(super) is_behind: bool,
-    pub(super) board: Arc<Board>,
+    pub(super) status: Arc<StorageStatus>,
 }
 
-impl Keeper {
+impl SnapshotSender {
     /// Returns the time at which the next part can be taken. The thread wakes the loop when it returns a buffer.
-    pub(in crate::net) fn due(&self, node: &Node) -> Option<Instant> {
+    pub(crate) fn due(&self, node: &Node) -> Option<Instant> {
         let has_buffers = if self.is_behind { self.in_flight == 0 } else { self.in_flight < IN_FLIGHT_MAX };
         if has_buffers { node.snapshot_due() } else { None }
     }
 
-    /// Tells the node what the thread has done. Returns whether a snapshot was stored or has failed.
-    pub(in crate::net) fn take_results(&mut self, now: Instant, node: &mut Node) -> bool {
+    /// Passes the results of the writer thread to the node. Returns whether a snapshot was stored or has failed.
+    pub(crate) fn take_results(&mut self, now: Instant, node: &mut Node) -> bool {
         let mut has_result = false;
         while let Ok((job, written)) = self.finished.try_recv() {
             self.free.push(job.buffer);
@@ -55,7 +57,7 @@ impl Keeper {
     }
 
     /// Passes the next part of a snapshot to the thread, if one is due.
-    pub(in crate::net) fn pass_part(&mut self, now: Instant, node: &mut Node) {
+    pub(crate) fn pass_part(&mut self, now: Instant, node: &mut Node) {
         if self.due(node).is_none_or(|at| at > now) {
             return;
         }
@@ -71,13 +73,13 @@ impl Keeper {
         }
     }
 
-    /// Shows the handles whether everything is stored.
-    pub(in crate::net) fn publish(&self, node: &Node) {
-        self.board.set_current(node.snapshot_status().is_some_and(|status| status.is_current));
+    /// Publishes for the handles whether everything is stored.
+    pub(crate) fn publish(&self, node: &Node) {
+        self.status.set_current(node.snapshot_status().is_some_and(|status| status.is_current));
     }
 
     /// Passes a node that has ended to the thread, which writes its last snapshot.
-    pub(in crate::net) fn finish(self, node: Node) {
+    pub(crate) fn finish(self, node: Node) {
         let _ = self.ended_node.try_send(node);
     }
 }

@@ -7,22 +7,23 @@ use std::time::SystemTime;
 use crossbeam_channel::{Receiver, Sender};
 
 use super::disk::RealDisk;
-use super::{BUFFER_LEN, Board, wall_ms};
+use super::{BUFFER_LEN, wall_ms};
 use crate::folder::{FILES, Folder};
-use crate::net::shared::Shared;
+use crate::net::channels::shared::Shared;
+use crate::net::channels::storage::StorageStatus;
 use crate::net::system::folders::survive_file_size_limit;
 use crate::node::{Node, SnapshotPart};
 
 /// A part of a snapshot on its way to the thread.
 #[derive(Debug)]
 pub(super) struct Job {
-    /// The number of failures that the event loop knew of. Results for an earlier number are outdated.
+    /// The number of failed snapshots when the job was made. Results for an earlier number are outdated.
     pub attempt: u64,
     pub part: SnapshotPart,
     pub buffer: Box<[u8]>,
 }
 
-/// A job on its way back, with the error code of the system if it has failed.
+/// A completed job, with the error code of the system if it has failed.
 pub(super) type Finished = (Job, Result<(), Option<i32>>);
 
 /// Everything that the thread owns.
@@ -30,17 +31,17 @@ pub(super) struct Writer {
     pub folder: Folder<RealDisk>,
     pub jobs: Receiver<Job>,
     pub finished: Sender<Finished>,
-    /// Brings the node, just before `jobs` is disconnected.
+    /// Receives the node when it ends, just before `jobs` is disconnected.
     pub ended_node: Receiver<Node>,
     pub shared: Arc<Shared>,
     /// This must stay after `folder`: fields are dropped in order, and the lock must be free before the end is reported.
-    pub board: Closing,
+    pub status: Closing,
     /// The number of bytes of the present snapshot that were written.
     pub len: u64,
 }
 
 /// Reports that the folder is closed when it is dropped.
-pub(super) struct Closing(pub Arc<Board>);
+pub(super) struct Closing(pub Arc<StorageStatus>);
 
 impl Drop for Closing {
     fn drop(&mut self) {
@@ -68,7 +69,7 @@ impl Writer {
         if let Ok(mut node) = self.ended_node.try_recv() {
             // Both files get the last snapshot, so that damage to one of them loses nothing.
             let is_stored = FILES.iter().all(|_| self.write_last(&mut node));
-            self.board.0.set_current(is_stored);
+            self.status.0.set_current(is_stored);
         }
     }
 
@@ -85,11 +86,11 @@ impl Writer {
         false
     }
 
-    /// Writes a part, and shows the result to the handles.
+    /// Writes a part, and publishes the result for the handles.
     fn write(&mut self, part: SnapshotPart, bytes: &[u8]) -> io::Result<()> {
         self.len = if part.is_first { 0 } else { self.len } + part.len as u64;
         let written = self.folder.write(part, bytes);
-        let mut storage = self.board.0.storage();
+        let mut storage = self.status.0.storage();
         match &written {
             Ok(()) if part.is_last => {
                 (storage.stored, storage.stored_at) = (storage.stored + 1, Some(SystemTime::now()));

@@ -15,7 +15,7 @@ const TOO_LONG: i32 = 10_040;
 
 /// The reason why a datagram was not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum SendError {
+pub(crate) enum SendError {
     /// The send buffer of the socket is full.
     SocketFull,
     /// The queue of the network device is full, and the device has dropped the datagram. Linux reports this only with
@@ -35,7 +35,7 @@ pub(in super::super) enum SendError {
 }
 
 impl SendError {
-    pub(in super::super) fn of(error: &io::Error) -> Self {
+    pub(crate) fn of(error: &io::Error) -> Self {
         match (error.kind(), error.raw_os_error()) {
             (io::ErrorKind::WouldBlock, _) => Self::SocketFull,
             (_, Some(NO_BUFFERS)) => Self::DeviceFull,
@@ -53,6 +53,6 @@ impl SendError {
 
 /// Whether the error can mean that the system does not permit calls that carry many datagrams. A firewall that forbids
 /// a destination causes the same error.
-pub(in super::super) fn refuses_calls(error: &io::Error) -> bool {
+pub(crate) fn refuses_calls(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported)
 }

@@ -7,12 +7,12 @@ use std::path::Path;
 
 /// The exclusive lock of a folder. The system releases it when the process ends.
 #[derive(Debug)]
-pub(in super::super) struct FolderLock(Option<File>);
+pub(crate) struct FolderLock(Option<File>);
 
 #[cfg(unix)]
 impl FolderLock {
     /// Locks the folder itself, which also works on a read-only disk. Returns `None` if it is locked already.
-    pub(in super::super) fn take(dir: &Path) -> io::Result<Option<Self>> {
+    pub(crate) fn take(dir: &Path) -> io::Result<Option<Self>> {
         use std::os::fd::AsRawFd;
 
         let folder = File::open(dir)?;
@@ -25,7 +25,7 @@ impl FolderLock {
     }
 
     /// Whether the locked folder still has this path.
-    pub(in super::super) fn is_at(&self, dir: &Path) -> bool {
+    pub(crate) fn is_at(&self, dir: &Path) -> bool {
         use std::os::unix::fs::MetadataExt;
 
         let both = self.0.as_ref().and_then(|folder| folder.metadata().ok()).zip(dir.metadata().ok());
@@ -37,7 +37,7 @@ impl FolderLock {
 impl FolderLock {
     /// Opens a file in the folder without sharing it. Returns `None` if it is open already. A folder in which the file
     /// cannot be created is not locked: no node can write there.
-    pub(in super::super) fn take(dir: &Path) -> io::Result<Option<Self>> {
+    pub(crate) fn take(dir: &Path) -> io::Result<Option<Self>> {
         use std::os::windows::fs::OpenOptionsExt;
         const ERROR_SHARING_VIOLATION: i32 = 32;
 
@@ -49,13 +49,13 @@ impl FolderLock {
     }
 
     /// Whether the locked folder still has this path. Windows does not rename or remove a folder with an open file.
-    pub(in super::super) fn is_at(&self, dir: &Path) -> bool {
+    pub(crate) fn is_at(&self, dir: &Path) -> bool {
         self.0.is_some() || dir.is_dir()
     }
 }
 
 /// Makes the names of the files in a folder survive a power cut, if its file system has a call for that.
-pub(in super::super) fn sync_folder(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync_folder(dir: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.read(true);
     #[cfg(windows)]
@@ -70,7 +70,7 @@ pub(in super::super) fn sync_folder(dir: &Path) -> io::Result<()> {
 }
 
 /// Creates a folder and its missing parents.
-pub(in super::super) fn create_private_folder(dir: &Path) -> io::Result<()> {
+pub(crate) fn create_private_folder(dir: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -78,7 +78,7 @@ pub(in super::super) fn create_private_folder(dir: &Path) -> io::Result<()> {
 }
 
 /// Creates a file that does not exist yet.
-pub(in super::super) fn create_private_file(path: &Path) -> io::Result<File> {
+pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
@@ -86,7 +86,7 @@ pub(in super::super) fn create_private_file(path: &Path) -> io::Result<File> {
 }
 
 /// Makes writes of this thread beyond the process's limit on file sizes fail. Otherwise a signal ends the process.
-pub(in super::super) fn survive_file_size_limit() {
+pub(crate) fn survive_file_size_limit() {
     #[cfg(unix)]
     {
         let mut signals = core::mem::MaybeUninit::<libc::sigset_t>::zeroed();

@@ -2,15 +2,19 @@
 //!
 //! | | Linux | other systems |
 //! |---|---|---|
-//! | a system call carries | many datagrams; successive ones to one peer travel as one message | one datagram |
+//! | a system call carries | many datagrams; successive ones to one peer are one message (GSO) | one datagram |
 //! | a peer's closed port | is reported with its address | is not reported |
-//! | a datagram that must stay whole | can be sent | cannot, so datagrams have at most 1,200 bytes |
+//! | a path MTU probe | can be sent | cannot, so datagrams have at most 1,200 bytes |
 //! | several event loops can share a port | yes | no |
 //!
-//! With [`Options::mmsg`](super::Options::mmsg) off, Linux sends and receives by the same code as the other systems.
+//! With [`Options::mmsg`](super::Options::mmsg) off, Linux sends and receives by the same code as the other systems, so
+//! that this code is tested.
 
+pub(crate) mod address;
+pub(crate) mod clock;
+pub(crate) mod counters;
 mod errors;
-pub(super) mod folders;
+pub(crate) mod folders;
 #[cfg(target_os = "linux")]
 mod linux;
 mod one_by_one;
@@ -19,25 +23,26 @@ mod other;
 
 use core::net::{IpAddr, SocketAddr};
 
-pub(super) use errors::{SendError, refuses_calls};
+pub(crate) use errors::{SendError, refuses_calls};
 #[cfg(all(test, target_os = "linux"))]
-pub(super) use linux::sandbox;
+pub(crate) use linux::sandbox;
 #[cfg(target_os = "linux")]
-pub(super) use linux::{
+pub(crate) use linux::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, pin, prepare, refuses_segments, share_port,
     since_boot,
 };
 #[cfg(not(target_os = "linux"))]
-pub(super) use other::{
+pub(crate) use other::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, pin, prepare, refuses_segments, share_port,
     since_boot,
 };
 
 /// How datagrams are handed to the operating system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Calls {
+pub(crate) enum Calls {
     /// Each system call carries many datagrams. Successive datagrams to one peer are segments of one message
-    /// (`UDP_SEGMENT`), so that they pass through the kernel together.
+    /// (`UDP_SEGMENT`), which the kernel splits as late as possible (GSO). That saves most of its work. If the queue of
+    /// the network device is too short for a whole message, the node falls back to [`Calls::Many`].
     Segments,
     /// Each system call carries many datagrams, and each datagram is a message of its own.
     Many,
@@ -50,7 +55,7 @@ pub(super) enum Calls {
 
 impl Calls {
     /// Whether one call carries many datagrams.
-    pub(super) const fn are_batched(self) -> bool {
+    pub(crate) const fn are_batched(self) -> bool {
         match self {
             Self::Segments | Self::Many => true,
             Self::One | Self::Portable => false,
@@ -58,9 +63,9 @@ impl Calls {
     }
 }
 
-/// A received message: one datagram, or several of one sender that the kernel has joined.
+/// A received message: one datagram, or several of one sender that the kernel has coalesced (GRO).
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Arrived {
+pub(crate) struct Arrived {
     /// The sender; `None` if its address cannot be read.
     pub from: Option<SocketAddr>,
     /// The length of the message in bytes. It is at most the length of the buffer.
@@ -72,12 +77,12 @@ pub(super) struct Arrived {
 }
 
 impl Arrived {
-    pub(super) const BLANK: Self = Self { from: None, len: 0, segment: None, drops: None };
+    pub(crate) const BLANK: Self = Self { from: None, len: 0, segment: None, drops: None };
 }
 
 /// A datagram to send, without its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Departing {
+pub(crate) struct Departing {
     /// The destination, in the address family of the socket.
     pub to: SocketAddr,
     /// The length of the payload in bytes.
@@ -90,7 +95,7 @@ pub(super) struct Departing {
 /// An error that the kernel reports about a sent datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "other systems report none with an address"))]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// A host reports that nobody listens at this address and port.
     NobodyListens(SocketAddr),
     /// A datagram to this address was too long. At most this many bytes of payload arrive there unfragmented.

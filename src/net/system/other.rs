@@ -7,27 +7,27 @@ use std::io;
 use mio::net::UdpSocket;
 use socket2::Socket;
 
-use super::super::address::Family;
-use super::super::counters::IoCounters;
+use super::address::Family;
+use super::counters::IoCounters;
 use super::{Arrived, Calls, Departing, Failure, one_by_one};
 
 /// Receives and sends one datagram with each call. Unlike on Linux, this needs no buffers.
-pub(in super::super) struct Messages;
+pub(crate) struct Messages;
 
 impl Messages {
-    pub(in super::super) const fn new(_batch: usize) -> Self {
+    pub(crate) const fn new(_batch: usize) -> Self {
         Self
     }
 
-    pub(in super::super) const fn memory_bytes(_batch: usize) -> usize {
+    pub(crate) const fn memory_bytes(_batch: usize) -> usize {
         0
     }
 
-    pub(in super::super) const fn many_permitted(&self, _socket: &UdpSocket) -> bool {
+    pub(crate) const fn many_permitted(&self, _socket: &UdpSocket) -> bool {
         false
     }
 
-    pub(in super::super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         socket: &UdpSocket,
         _calls: Calls,
@@ -38,7 +38,7 @@ impl Messages {
         one_by_one::receive(socket, arrived, bytes, stride)
     }
 
-    pub(in super::super) fn send(
+    pub(crate) fn send(
         &mut self,
         socket: &UdpSocket,
         _calls: Calls,
@@ -51,43 +51,43 @@ impl Messages {
 }
 
 /// An error queue that is always empty, since these systems do not report which datagram has failed.
-pub(in super::super) struct ErrorQueue;
+pub(crate) struct ErrorQueue;
 
 impl ErrorQueue {
-    pub(in super::super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self
     }
 
-    pub(in super::super) const fn next(&mut self, _socket: &UdpSocket, _io: &mut IoCounters) -> Option<Failure> {
+    pub(crate) const fn next(&mut self, _socket: &UdpSocket, _io: &mut IoCounters) -> Option<Failure> {
         None
     }
 }
 
 /// Sets no options: the event loop needs none here.
-pub(in super::super) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) -> io::Result<()> {
+pub(crate) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) -> io::Result<()> {
     Ok(())
 }
 
 /// Refuses to forbid fragments. The node then finds no length above 1,200 bytes that arrives in one piece.
-pub(in super::super) fn forbid_fragments(_socket: &UdpSocket, _family: Family, forbid: bool) -> io::Result<()> {
+pub(crate) fn forbid_fragments(_socket: &UdpSocket, _family: Family, forbid: bool) -> io::Result<()> {
     if forbid { Err(io::ErrorKind::Unsupported.into()) } else { Ok(()) }
 }
 
 /// Returns `false`: these systems cannot send several datagrams as one message (segmentation offload).
-pub(in super::super) const fn knows_segments(_socket: &UdpSocket) -> bool {
+pub(crate) const fn knows_segments(_socket: &UdpSocket) -> bool {
     false
 }
 
 /// Returns `false`: each datagram is sent by itself here, so no error can mean that a message of several datagrams was
 /// refused.
-pub(in super::super) const fn refuses_segments(_error: &io::Error) -> bool {
+pub(crate) const fn refuses_segments(_error: &io::Error) -> bool {
     false
 }
 
 /// Returns the time since a fixed moment. On macOS this includes the time for which the machine was suspended, during
 /// which the clock of the standard library stands still. Not every BSD includes it.
 #[cfg(unix)]
-pub(in super::super) fn since_boot() -> Duration {
+pub(crate) fn since_boot() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the pointer is to `time`, which lives until the call returns.
     let done = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
@@ -97,22 +97,22 @@ pub(in super::super) fn since_boot() -> Duration {
 
 /// Returns the time since the first call, including the time for which the machine was suspended.
 #[cfg(not(unix))]
-pub(in super::super) fn since_boot() -> Duration {
+pub(crate) fn since_boot() -> Duration {
     static FIRST: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
     FIRST.get_or_init(std::time::Instant::now).elapsed()
 }
 
 /// Refuses to let several event loops share a port.
-pub(in super::super) fn share_port<T>(_socket: &T) -> io::Result<()> {
+pub(crate) fn share_port<T>(_socket: &T) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Refuses to deliver datagrams by their content.
-pub(in super::super) fn deliver_by(_socket: &UdpSocket, _at: u32) -> io::Result<()> {
+pub(crate) fn deliver_by(_socket: &UdpSocket, _at: u32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Refuses to choose a processor core for this thread.
-pub(in super::super) fn pin(_core: usize) -> io::Result<()> {
+pub(crate) fn pin(_core: usize) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -12,21 +12,9 @@ use libc::{c_int, c_long, c_uint, c_void};
 use mio::net::UdpSocket;
 
 use super::super::one_by_one;
-use super::control::{self, SegmentLength};
+use super::control::{self, Control, ErrorControl, SegmentLength};
 use super::name::RawName;
 use super::{Arrived, Calls, Departing};
-
-/// The option `SO_RXQ_OVFL`, which `libc` does not name for Linux: with it, each received datagram reports how many the
-/// kernel dropped before it.
-pub(super) const SO_RXQ_OVFL: c_int = if cfg!(any(target_arch = "sparc", target_arch = "sparc64")) { 0x24 } else { 40 };
-
-/// The room for the ancillary data of a received message, in words of 64 bits: two words for a header and one for a
-/// value. There are two values: the number of dropped datagrams, and the length of the datagrams that the kernel has
-/// joined. Two words are spare.
-pub(super) type Control = [u64; 8];
-/// The room for the ancillary data of an error, in words of 64 bits. It holds a header, the description of the error
-/// and the address of the host that reported it. Some words are spare.
-pub(super) type ErrorControl = [u64; 32];
 
 /// The maximum number of datagrams that are sent as one message. Newer kernels accept more than this, older ones do
 /// not.
@@ -38,7 +26,7 @@ const MESSAGE_MAX: usize = 65_507;
 const SEGMENT_MAX: usize = 1_452;
 
 /// The headers that the kernel reads, one for each message of a batch. They are allocated once.
-pub(in super::super::super) struct Messages {
+pub(crate) struct Messages {
     headers: Box<[libc::mmsghdr]>,
     slices: Box<[libc::iovec]>,
     names: Box<[RawName]>,
@@ -54,7 +42,7 @@ pub(in super::super::super) struct Messages {
 unsafe impl Send for Messages {}
 
 impl Messages {
-    pub(in super::super::super) fn new(batch: usize) -> Self {
+    pub(crate) fn new(batch: usize) -> Self {
         // SAFETY: both are plain C structs of integers and pointers, for which all zero bytes are a valid value.
         let (header, slice) = unsafe { (mem::zeroed::<libc::mmsghdr>(), mem::zeroed::<libc::iovec>()) };
         Self {
@@ -66,7 +54,7 @@ impl Messages {
         }
     }
 
-    pub(in super::super::super) const fn memory_bytes(batch: usize) -> usize {
+    pub(crate) const fn memory_bytes(batch: usize) -> usize {
         batch
             * (size_of::<libc::mmsghdr>()
                 + size_of::<libc::iovec>()
@@ -77,7 +65,7 @@ impl Messages {
 
     /// Receives the messages that wait, at most one for each entry of `arrived`. `bytes` has one buffer of `stride`
     /// bytes for each. Returns the number of messages received. Never blocks.
-    pub(in super::super::super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         socket: &UdpSocket,
         calls: Calls,
@@ -132,7 +120,7 @@ impl Messages {
 
     /// Sends the datagrams in order. `bytes` has one buffer of `stride` bytes for each, which begins with its payload.
     /// Returns how many datagrams were sent. Returns an error only if the first one was not sent. Never blocks.
-    pub(in super::super::super) fn send(
+    pub(crate) fn send(
         &mut self,
         socket: &UdpSocket,
         calls: Calls,
@@ -194,7 +182,7 @@ impl Messages {
     /// Whether the kernel permits `sendmmsg` and `recvmmsg`, which take many datagrams in one call. It may be too old
     /// (ENOSYS), or a sandbox may forbid them (EPERM). This test sends no datagram, because a firewall that forbids the
     /// destination would also cause EPERM.
-    pub(in super::super::super) fn many_permitted(&mut self, socket: &UdpSocket) -> bool {
+    pub(crate) fn many_permitted(&mut self, socket: &UdpSocket) -> bool {
         // SAFETY: the kernel reads no header, because their number is 0.
         let sent = unsafe { sendmmsg(socket.as_fd(), self.headers.as_mut_ptr(), 0) };
         let sending = permitted(sent);
@@ -290,7 +278,7 @@ pub(super) fn receive_error(
 
 /// Returns the time since the machine was started, including the time for which it was suspended (`CLOCK_BOOTTIME`).
 /// The clock of the standard library stands still during a suspension.
-pub(in super::super::super) fn since_boot() -> Duration {
+pub(crate) fn since_boot() -> Duration {
     // SAFETY: a plain C struct of two integers, for which all zero bytes are a valid value.
     let mut time: libc::timespec = unsafe { mem::zeroed() };
     // SAFETY: the pointer is to `time`, which lives until the call returns.
@@ -316,7 +304,7 @@ pub(super) fn set_option(socket: BorrowedFd<'_>, level: c_int, option: c_int, va
 
 /// Makes the kernel choose among the sockets that share the port of `socket`: the byte at offset `at` of a datagram is
 /// the index of the socket that gets it (`SO_ATTACH_REUSEPORT_CBPF`). Shorter datagrams go to the first socket.
-pub(in super::super::super) fn deliver_by(socket: &UdpSocket, at: u32) -> io::Result<()> {
+pub(crate) fn deliver_by(socket: &UdpSocket, at: u32) -> io::Result<()> {
     use libc::{BPF_ABS, BPF_B, BPF_LD, BPF_RET};
     /// Returns the accumulator, into which the instruction before has loaded the byte.
     const BPF_A: u32 = 0x10;
@@ -339,7 +327,7 @@ pub(in super::super::super) fn deliver_by(socket: &UdpSocket, at: u32) -> io::Re
 
 /// Makes this thread run only on one of the processor cores that it may use. `nth` counts these, and begins again after
 /// the last.
-pub(in super::super::super) fn pin(nth: usize) -> io::Result<()> {
+pub(crate) fn pin(nth: usize) -> io::Result<()> {
     // SAFETY: a set of bits, for which all zero bytes are a valid value.
     let mut cores: libc::cpu_set_t = unsafe { mem::zeroed() };
     let len = size_of::<libc::cpu_set_t>();
@@ -361,7 +349,7 @@ pub(in super::super::super) fn pin(nth: usize) -> io::Result<()> {
 }
 
 #[cfg(test)]
-pub(in super::super::super) mod sandbox {
+pub(crate) mod sandbox {
     //! Restrictions for one thread of a test, so that the kernel refuses it some operations.
 
     use super::*;
@@ -369,7 +357,7 @@ pub(in super::super::super) mod sandbox {
 
     /// Makes this thread run as the user `nobody`, who may do nothing that needs root. A thread that is not root keeps
     /// its user.
-    pub(in super::super::super::super) fn become_nobody() {
+    pub(crate) fn become_nobody() {
         const NOBODY: c_long = 65_534;
         // SAFETY: neither call takes a pointer. This is the bare system call, because the function of the C library
         // changes all threads.
@@ -379,7 +367,7 @@ pub(in super::super::super) mod sandbox {
 
     /// Makes `sendmmsg` and `recvmmsg` fail with `errno` on this thread from now on. With `firewall`, calls without any
     /// datagram still work, as they do when a firewall forbids a destination.
-    pub(in super::super::super::super) fn forbid_batches(errno: c_int, firewall: bool) {
+    pub(crate) fn forbid_batches(errno: c_int, firewall: bool) {
         const NUMBER: u32 = 0;
         const THIRD_ARGUMENT: u32 = 32; // the low half of the argument, on a little-endian machine
         let load = |at| sock_filter { code: (BPF_LD | BPF_W | BPF_ABS) as u16, jt: 0, jf: 0, k: at };

@@ -7,11 +7,22 @@
 //! ```
 
 use core::mem::offset_of;
-use libc::{cmsghdr, sock_extended_err, sockaddr_in6};
+use libc::{c_int, cmsghdr, sock_extended_err, sockaddr_in6};
 
 use super::Failure;
-use super::calls::{Control, ErrorControl, SO_RXQ_OVFL};
 use super::name::RawName;
+
+/// The option `SO_RXQ_OVFL`, which `libc` does not name for Linux: with it, each received datagram reports how many the
+/// kernel dropped before it.
+pub(super) const SO_RXQ_OVFL: c_int = if cfg!(any(target_arch = "sparc", target_arch = "sparc64")) { 0x24 } else { 40 };
+
+/// The room for the ancillary data of a received message, in words of 64 bits: two words for a header and one for a
+/// value. There are two values: the number of dropped datagrams, and the length of the datagrams that the kernel has
+/// joined. Two words are spare.
+pub(super) type Control = [u64; 8];
+/// The room for the ancillary data of an error, in words of 64 bits. It holds a header, the description of the error
+/// and the address of the host that reported it. Some words are spare.
+pub(super) type ErrorControl = [u64; 32];
 
 const WORD: usize = size_of::<usize>();
 const HEADER: usize = WORD + 8;

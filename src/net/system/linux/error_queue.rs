@@ -5,25 +5,25 @@ use std::os::fd::AsFd;
 
 use mio::net::UdpSocket;
 
-use super::super::super::counters::IoCounters;
 use super::Failure;
-use super::calls::{self, ErrorControl};
-use super::control;
+use super::calls;
+use super::control::{self, ErrorControl};
 use super::name::RawName;
+use crate::net::system::counters::IoCounters;
 
 /// The buffers for one entry of the error queue.
-pub(in super::super::super) struct ErrorQueue {
+pub(crate) struct ErrorQueue {
     name: RawName,
     control: ErrorControl,
 }
 
 impl ErrorQueue {
-    pub(in super::super::super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self { name: RawName::BLANK, control: [0; 32] }
     }
 
     /// Takes one entry off the error queue of the socket. Returns `None` when the queue is empty.
-    pub(in super::super::super) fn next(&mut self, socket: &UdpSocket, io: &mut IoCounters) -> Option<Failure> {
+    pub(crate) fn next(&mut self, socket: &UdpSocket, io: &mut IoCounters) -> Option<Failure> {
         match calls::receive_error(socket.as_fd(), &mut self.name, &mut self.control) {
             Ok((name_len, control_len)) => {
                 let failure = control::failure(&self.name, name_len, &self.control, control_len);
@@ -45,11 +45,11 @@ impl ErrorQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::super::batch::Outbound;
-    use super::super::super::super::options::Options;
-    use super::super::super::super::socket::BoundSocket;
     use super::super::Calls;
     use super::*;
+    use crate::net::options::Options;
+    use crate::net::socket::BoundSocket;
+    use crate::net::socket::batch::Outbound;
     use core::net::SocketAddr;
 
     fn port(bind: &str) -> BoundSocket {

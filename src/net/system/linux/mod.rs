@@ -12,13 +12,13 @@ use std::os::fd::{AsFd, BorrowedFd};
 use mio::net::UdpSocket;
 use socket2::Socket;
 
-use super::super::address::Family;
 use super::{Arrived, Calls, Departing, Failure};
+use crate::net::system::address::Family;
 
 #[cfg(test)]
-pub(in super::super) use calls::sandbox;
-pub(in super::super) use calls::{Messages, deliver_by, pin, since_boot};
-pub(in super::super) use error_queue::ErrorQueue;
+pub(crate) use calls::sandbox;
+pub(crate) use calls::{Messages, deliver_by, pin, since_boot};
+pub(crate) use error_queue::ErrorQueue;
 
 /// Sets the options that the event loop relies on, before the socket is bound. `joins` says whether the kernel may join
 /// datagrams.
@@ -29,9 +29,9 @@ pub(in super::super) use error_queue::ErrorQueue;
 /// - `IP_RECVERR`: the kernel puts ICMP errors about sent datagrams on the error queue, with the destination of the
 ///   datagram. An IPv6 socket gets the option for both families, since errors about its datagrams to IPv4 addresses
 ///   come by the ICMP of IPv4.
-pub(in super::super) fn prepare(socket: &Socket, family: Family, joins: bool) -> io::Result<()> {
+pub(crate) fn prepare(socket: &Socket, family: Family, joins: bool) -> io::Result<()> {
     let socket = socket.as_fd();
-    calls::set_option(socket, libc::SOL_SOCKET, calls::SO_RXQ_OVFL, 1)?;
+    calls::set_option(socket, libc::SOL_SOCKET, control::SO_RXQ_OVFL, 1)?;
     if joins {
         let _is_known = calls::set_option(socket, libc::SOL_UDP, libc::UDP_GRO, 1);
     }
@@ -43,19 +43,19 @@ pub(in super::super) fn prepare(socket: &Socket, family: Family, joins: bool) ->
 }
 
 /// Lets several sockets of this user share the port of a socket (`SO_REUSEPORT`).
-pub(in super::super) fn share_port(socket: &impl AsFd) -> io::Result<()> {
+pub(crate) fn share_port(socket: &impl AsFd) -> io::Result<()> {
     calls::set_option(socket.as_fd(), libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)
 }
 
 /// Whether the kernel can divide a message into datagrams. Kernels before 4.18 cannot, and would send the whole message
 /// as one long datagram without an error.
-pub(in super::super) fn knows_segments(socket: &UdpSocket) -> bool {
+pub(crate) fn knows_segments(socket: &UdpSocket) -> bool {
     // Length 0 is the default: the kernel divides only the messages that contain a length of their own.
     calls::set_option(socket.as_fd(), libc::SOL_UDP, libc::UDP_SEGMENT, 0).is_ok()
 }
 
 /// Sets whether fragmentation is forbidden for the next datagrams. The kernel then refuses those that are too long.
-pub(in super::super) fn forbid_fragments(socket: &UdpSocket, family: Family, forbid: bool) -> io::Result<()> {
+pub(crate) fn forbid_fragments(socket: &UdpSocket, family: Family, forbid: bool) -> io::Result<()> {
     discover_mtu(socket.as_fd(), family, forbid)
 }
 
@@ -85,6 +85,6 @@ fn discover_mtu(socket: BorrowedFd<'_>, family: Family, forbid_fragments: bool) 
 
 /// Whether the error can mean that the kernel or the network device cannot divide a message into datagrams
 /// (`UDP_SEGMENT`).
-pub(in super::super) fn refuses_segments(error: &io::Error) -> bool {
+pub(crate) fn refuses_segments(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EIO | libc::EMSGSIZE | libc::EOPNOTSUPP))
 }

@@ -1,0 +1,137 @@
+//! The program's side of the queues of deliveries.
+
+use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
+use core::time::Duration;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crossbeam_channel::{Receiver, TryRecvError};
+
+use super::queue::Queue;
+use super::record;
+use crate::net::lock_free::atomic::AtomicUsize;
+use crate::net::lock_free::ring::Record;
+use crate::net::values::delivery::Delivery;
+use crate::net::wakeups::doorbell::Doorbell;
+use crate::net::wakeups::reader_backoff;
+
+/// A reader of several queues takes at most this many deliveries from one of them before it turns to the next.
+pub(super) const TURN_LEN: usize = 64;
+
+/// Reads the deliveries of one event loop or of several. Any number of threads may use it at the same time.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    queues: Box<[Arc<Queue>]>,
+    doorbell: Doorbell,
+    /// The index of the queue whose turn it is, times [`TURN_LEN`], plus the number of deliveries taken in this turn.
+    turn: AtomicUsize,
+    /// Whether the event loop spins. Then it competes with the reader for a core, and the two take turns by yielding.
+    pub loop_spins: bool,
+}
+
+impl Clone for Reader {
+    fn clone(&self) -> Self {
+        Self { loop_spins: self.loop_spins, ..Self::new(self.queues.clone(), self.doorbell.clone()) }
+    }
+}
+
+impl Reader {
+    pub(super) fn new(queues: Box<[Arc<Queue>]>, doorbell: Doorbell) -> Self {
+        Self { queues, doorbell, turn: AtomicUsize::new(0), loop_spins: false }
+    }
+
+    /// Returns the next delivery. Waits up to `timeout` for it. The payload takes the memory of `spare`.
+    pub(crate) fn next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
+        if timeout == Duration::ZERO {
+            return self.try_read(spare).ok();
+        }
+        let read = || self.try_read(spare);
+        match if self.loop_spins { reader_backoff::spin_and_always_yield(read) } else { reader_backoff::spin(read) } {
+            Ok(delivery) => Some(delivery),
+            Err(TryRecvError::Empty) => self.sleep_for_next(timeout, spare),
+            Err(TryRecvError::Disconnected) => None,
+        }
+    }
+
+    /// Like [`Reader::next`], but does not spin first.
+    pub(super) fn sleep_for_next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
+        let (began, mut left) = (Instant::now(), timeout);
+        loop {
+            reader_backoff::sleep_for(self.doorbell(), left).ok()?;
+            match self.answer_doorbell(spare) {
+                Err(TryRecvError::Empty) => left = timeout.saturating_sub(began.elapsed()),
+                read => return read.ok(),
+            }
+        }
+    }
+
+    /// Returns the next delivery if one waits. The error is [`TryRecvError::Disconnected`] if the event loops have ended
+    /// and everything is read. The payload takes the memory of `spare`.
+    pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
+        let record = match self.pop(spare) {
+            Some(record) => record,
+            // An event loop may have written its last deliveries just before it ended.
+            None if self.have_all_ended() => self.pop(spare).ok_or(TryRecvError::Disconnected)?,
+            None => return Err(TryRecvError::Empty),
+        };
+        Ok(record::delivery(record, spare))
+    }
+
+    /// Returns a channel on which a thread can sleep until a delivery may wait. A thread that takes the item out of this
+    /// channel must call [`Reader::answer_doorbell`].
+    pub(crate) const fn doorbell(&self) -> &Receiver<()> {
+        self.doorbell.receiver()
+    }
+
+    /// Like [`Reader::try_read`], but also wakes the next sleeping thread if there is more to read.
+    pub(crate) fn answer_doorbell(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
+        let read = self.try_read(spare);
+        self.doorbell.notify_again_if(|| self.is_ready());
+        read
+    }
+
+    /// Whether a delivery waits, or all event loops have ended. If not, clears the doorbell until that changes.
+    pub(crate) fn is_ready_else_clear_doorbell(&self) -> bool {
+        self.is_ready() || self.doorbell().try_recv().is_ok() && self.doorbell.notify_again_if(|| self.is_ready())
+    }
+
+    /// Whether the reader has to wake the event loops now. This is the case if one of them has paused a reread,
+    /// and the reader has read enough for it to go on.
+    pub(crate) fn lets_reread(&self) -> bool {
+        let lets = |queue: &Queue| {
+            queue.is_reread_paused.load(SeqCst) && queue.is_half_empty() && queue.is_reread_paused.swap(false, SeqCst)
+        };
+        self.queues.iter().any(|queue| lets(queue))
+    }
+
+    fn is_ready(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.ring.is_empty()) || self.have_all_ended()
+    }
+
+    fn have_all_ended(&self) -> bool {
+        self.queues.iter().all(|queue| queue.is_closed.load(Acquire))
+    }
+
+    fn pop(&self, payload: &mut Vec<u8>) -> Option<Record> {
+        match &*self.queues {
+            [only] => only.ring.pop(payload),
+            _ => self.pop_in_turn(payload),
+        }
+    }
+
+    /// Takes an item from the queue whose turn it is. If that queue is empty, the turn passes to the next one.
+    fn pop_in_turn(&self, payload: &mut Vec<u8>) -> Option<Record> {
+        let mut turn = self.turn.load(Relaxed);
+        for _ in 0..self.queues.len() {
+            if turn / TURN_LEN == self.queues.len() {
+                turn = 0;
+            }
+            if let Some(record) = self.queues[turn / TURN_LEN].ring.pop(payload) {
+                self.turn.store(turn + 1, Relaxed);
+                return Some(record);
+            }
+            turn = (turn + 1).next_multiple_of(TURN_LEN);
+        }
+        None
+    }
+}

@@ -1,0 +1,236 @@
+//! Tests the writers and the readers together.
+
+use core::time::Duration;
+
+use crossbeam_channel::TryRecvError;
+
+use super::*;
+use crate::class::Class;
+use crate::id::{NodeId, RumorId, Topic};
+use crate::net::{Delivery, Rumor};
+use crate::rumor::RumorRef;
+use crate::time::Span;
+
+fn rumor(sequence: u64) -> RumorRef {
+    RumorRef {
+        id: RumorId { origin: NodeId::from_u64(1), boot: 2, sequence },
+        topic: Topic::from_u64(3),
+        class: Class::Normal,
+        age: Span::micros(4),
+        hops: 5,
+        len: 1,
+        index: 0,
+    }
+}
+
+fn try_next(reader: &Reader) -> Option<Delivery> {
+    reader.try_read(&mut Vec::new()).ok()
+}
+
+fn sequences(reader: &Reader) -> Vec<Result<u64, u64>> {
+    let read = core::iter::from_fn(|| try_next(reader));
+    read.map(|delivery| match delivery {
+        Delivery::Rumor(rumor) => {
+            assert_eq!(rumor.payload, [rumor.id.sequence as u8]);
+            Ok(rumor.id.sequence)
+        }
+        Delivery::Resync { lost } => Err(lost),
+        Delivery::Lost { .. } | Delivery::Reread { .. } => panic!("{delivery:?}"),
+    })
+    .collect()
+}
+
+#[test]
+fn a_full_queue_drops_newer_rumors() {
+    let (mut writer, reader) = queue(4, 8);
+    let lost: u64 = (0..10).map(|n| writer.rumor(&rumor(n), Some(&[n as u8]))).sum();
+    assert_eq!(lost, 6);
+    assert!(!writer.report_lost_items(), "no room for the marker yet");
+    assert_eq!(sequences(&reader), [Ok(0), Ok(1), Ok(2), Ok(3)]);
+    assert_eq!(writer.rumor(&rumor(10), Some(&[10])), 0);
+    assert_eq!(writer.rumor(&rumor(11), None), 1, "retained no more");
+    assert_eq!(sequences(&reader), [Err(6), Ok(10)]);
+    assert!(writer.report_lost_items());
+    assert_eq!(sequences(&reader), [Err(1)]);
+    // All slots are free again.
+    for n in 0..20 {
+        assert_eq!(writer.rumor(&rumor(n), Some(&[n as u8])), 0);
+        assert_eq!(sequences(&reader), [Ok(n)]);
+    }
+}
+
+#[test]
+fn a_payload_takes_the_memory_of_the_last_one() {
+    let (mut writer, reader) = queue(4, 8);
+    let mut spare = Vec::with_capacity(8);
+    let memory = spare.as_ptr();
+    for n in 1..4 {
+        writer.rumor(&rumor(n), Some(&vec![n as u8; n as usize]));
+        let Ok(Delivery::Rumor(read)) = reader.try_read(&mut spare) else { panic!("a rumor waits") };
+        assert_eq!((read.payload.as_ptr(), &read.payload), (memory, &vec![n as u8; n as usize]));
+        spare = read.payload;
+    }
+}
+
+#[test]
+fn dropped_loss_reports_still_count() {
+    let (mut writer, reader) = queue(2, 8);
+    let lost = Marker::Lost { origin: NodeId::from_u64(1), boot: 2, from: 11, to: 20 };
+    assert_eq!((writer.marker(lost), writer.rumor(&rumor(1), Some(&[1]))), (0, 0));
+    assert_eq!((writer.marker(lost), writer.marker(lost)), (10, 10), "the queue is full, and then a count is pending");
+    assert!(try_next(&reader).is_some());
+    assert!(writer.report_lost_items());
+    assert_eq!(sequences(&reader), [Ok(1), Err(20)]);
+}
+
+#[test]
+fn resync_includes_losses_of_the_node() {
+    let (mut writer, reader) = queue(4, 8);
+    assert_eq!(writer.marker(Marker::Resync { lost: 3 }), 3);
+    assert_eq!(writer.rumor(&rumor(1), Some(&[1])), 0);
+    assert_eq!(sequences(&reader), [Err(3), Ok(1)]);
+}
+
+#[test]
+fn rereads_pause_above_half_full() {
+    let (mut writer, reader) = queue(4, 8);
+    for n in 0..3 {
+        assert!(writer.may_reread() && !reader.lets_reread());
+        writer.rumor(&rumor(n), Some(&[n as u8]));
+    }
+    assert!(!writer.may_reread(), "three of four wait");
+    assert!(!reader.lets_reread());
+    assert!(try_next(&reader).is_some() && reader.lets_reread() && !reader.lets_reread(), "once");
+    assert!(writer.may_reread());
+}
+
+#[test]
+fn without_a_reader_nothing_is_lost() {
+    let (mut writer, reader) = queue(4, 8);
+    drop(reader);
+    assert_eq!((0..9).map(|n| writer.rumor(&rumor(n), Some(&[1]))).sum::<u64>(), 0);
+}
+
+#[test]
+fn every_field_reaches_the_reader() {
+    let (mut writer, reader) = queue(8, 8);
+    let (origin, boot) = (NodeId::from_u64(u64::MAX - 1), u32::MAX - 2);
+    for class in Class::ALL.iter().copied() {
+        let (id, topic) = (RumorId { origin, boot, sequence: u64::MAX - 3 }, Topic::from_u64(u64::MAX - 4));
+        writer.rumor(&RumorRef { id, topic, class, age: Span::nanos(u64::MAX), hops: 254, ..rumor(0) }, Some(b"abc"));
+        let rumor = Rumor { id, topic, class, age: Duration::from_nanos(u64::MAX), hops: 254, payload: b"abc".into() };
+        assert_eq!(try_next(&reader), Some(Delivery::Rumor(rumor)));
+    }
+    writer.marker(Marker::Lost { origin, boot, from: 5, to: u64::MAX });
+    writer.marker(Marker::Reread { origin, boot, to: 6 });
+    assert_eq!(try_next(&reader), Some(Delivery::Lost { origin, boot, from: 5, to: u64::MAX }));
+    assert_eq!(try_next(&reader), Some(Delivery::Reread { origin, boot, to: 6 }));
+}
+
+#[test]
+fn readers_are_woken_once_for_many_rumors() {
+    for (capacity, due_after) in [(2, 1), (16, 4), (1_024, 256), (1 << 16, 256)] {
+        let (mut writer, reader) = queue(capacity, 8);
+        for n in 0..due_after {
+            assert!(reader.doorbell().is_empty(), "{n} of {capacity}");
+            writer.rumor(&rumor(n), Some(&[n as u8]));
+        }
+        assert!(!reader.doorbell().is_empty(), "{capacity}");
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_reader_of_the_descriptor_is_woken_as_early_as_others() {
+    let (mut writer, _reader) = queue(16, 8);
+    let signal = Arc::new(crate::net::wakeups::readiness::Signal::default());
+    signal.open().expect("a pipe");
+    writer.set_signal(&signal);
+    // `lower` returns whether the signal was raised.
+    assert!(signal.lower());
+    let raised_by = |n| {
+        writer.rumor(&rumor(n), Some(&[n as u8]));
+        signal.lower()
+    };
+    assert_eq!([1, 2, 3, 4, 5].map(raised_by), [false, false, false, true, false]);
+    writer.wake_readers();
+    assert!(signal.lower());
+}
+
+#[test]
+fn the_doorbell_rings_until_all_is_read() {
+    let (mut writer, reader) = queue(4, 8);
+    writer.rumor(&rumor(1), Some(&[1]));
+    writer.rumor(&rumor(2), Some(&[2]));
+    writer.wake_readers();
+    for _sleeping_reader in 0..2 {
+        assert!(reader.doorbell().try_recv().is_ok() && reader.answer_doorbell(&mut Vec::new()).is_ok());
+    }
+    assert!(reader.doorbell().is_empty());
+
+    writer.rumor(&rumor(3), Some(&[3]));
+    writer.wake_readers();
+    assert!(reader.is_ready_else_clear_doorbell() && !reader.doorbell().is_empty());
+    assert_eq!(sequences(&reader), [Ok(3)]);
+    assert!(!reader.is_ready_else_clear_doorbell() && reader.doorbell().is_empty());
+
+    drop(writer);
+    for _sleeping_reader in 0..2 {
+        assert!(reader.doorbell().try_recv().is_ok());
+        assert_eq!(reader.answer_doorbell(&mut Vec::new()), Err(TryRecvError::Disconnected));
+    }
+}
+
+#[test]
+fn a_busy_event_loop_does_not_starve_the_others() {
+    let [(mut busy, _), (mut quiet, _)] = [(); 2].map(|()| queue(1_000, 8));
+    let all = reader_of_all([&mut busy, &mut quiet].into_iter());
+    (0..1_000).for_each(|n| assert_eq!(busy.rumor(&rumor(n), Some(&[n as u8])), 0));
+    quiet.rumor(&rumor(1_000), Some(&[1_000_u64 as u8]));
+    let mut read = sequences(&all);
+    assert_eq!(read.remove(reader::TURN_LEN), Ok(1_000));
+    assert_eq!(read, (0..1_000).map(Ok).collect::<Vec<_>>());
+}
+
+#[test]
+fn the_end_comes_after_the_last_delivery_of_the_last_event_loop() {
+    let [(mut first, of_first), (mut second, _)] = [(); 2].map(|()| queue(4, 8));
+    let all = reader_of_all([&mut first, &mut second].into_iter());
+    let error = |reader: &Reader| reader.try_read(&mut Vec::new()).err();
+    drop(first);
+    assert_eq!((error(&of_first), error(&all)), (Some(TryRecvError::Disconnected), Some(TryRecvError::Empty)));
+    second.rumor(&rumor(1), Some(&[1]));
+    drop(second);
+    assert_eq!((error(&all), error(&all)), (None, Some(TryRecvError::Disconnected)));
+    assert_eq!(all.next(Duration::MAX, &mut Vec::new()), None);
+}
+
+/// A reader that misses a wake-up sleeps until its time limit, and the writer fails before that.
+#[test]
+fn sleeping_readers_get_each_rumor_once() {
+    const WITHIN: Duration = Duration::from_secs(120);
+    let rumors: u64 = if cfg!(miri) { 30 } else { 3_000 };
+    let [(mut first, of_first), (mut second, _)] = [(); 2].map(|()| queue(4, 8));
+    let all = reader_of_all([&mut first, &mut second].into_iter());
+    let (report, reports) = crossbeam_channel::unbounded();
+    std::thread::scope(|scope| {
+        for reader in [&all, &all, &of_first] {
+            let report = report.clone();
+            scope.spawn(move || {
+                while let Some(Delivery::Rumor(rumor)) = reader.sleep_for_next(WITHIN * 2, &mut Vec::new()) {
+                    report.send(rumor.id.sequence).expect("the test waits");
+                }
+            });
+        }
+        let mut writers = [first, second];
+        for n in (0..rumors).step_by(3) {
+            let writer = &mut writers[n as usize % 2];
+            (n..n + 3).for_each(|n| assert_eq!(writer.rumor(&rumor(n), Some(&[0])), 0));
+            writer.wake_readers();
+            let mut read = [(); 3].map(|()| reports.recv_timeout(WITHIN).expect("a reader was woken"));
+            read.sort_unstable();
+            assert_eq!(read, [n, n + 1, n + 2]);
+        }
+    });
+    assert!(reports.is_empty());
+}

@@ -1,0 +1,85 @@
+//! The requests of handles to hand the keys over and to leave the cluster, and their results.
+
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
+use core::time::Duration;
+
+use crate::event::Event;
+use crate::node::{Handover, Node};
+use crate::time::Span;
+
+/// The longest time for any handover.
+const HANDOVER_MAX: Duration = Duration::from_secs(3_600);
+
+/// The stages of a handover, as [`Departure`] stores them. Before the first one, it stores 0.
+const REQUESTED: u8 = 1;
+const RUNNING: u8 = 2;
+const DONE: u8 = 3;
+const FAILED: u8 = 4;
+
+/// The command to leave the cluster and then to end, and its outcome.
+#[derive(Debug, Default)]
+pub(crate) struct Departure {
+    is_requested: AtomicBool,
+    /// The number of members that have acknowledged the departure.
+    acks: AtomicU32,
+    /// The stage of the last handover.
+    handover: AtomicU8,
+    /// The time limit of the last handover, in nanoseconds.
+    handover_within: AtomicU64,
+}
+
+impl Departure {
+    /// Tells the node to leave and then to end. The caller then has to wake the event loop.
+    pub(crate) fn begin(&self) {
+        self.is_requested.store(true, SeqCst);
+    }
+
+    /// Whether the node has to leave and then to end.
+    pub(crate) fn is_requested(&self) -> bool {
+        self.is_requested.load(Relaxed)
+    }
+
+    /// Returns the number of members that have acknowledged the departure.
+    pub(crate) fn acks(&self) -> u32 {
+        self.acks.load(Relaxed)
+    }
+
+    /// Requests a handover with this time limit. The caller then has to wake the event loop.
+    pub(crate) fn request_handover(&self, timeout: Duration) {
+        self.handover_within.store(Span::from(timeout.min(HANDOVER_MAX)).as_nanos(), SeqCst);
+        self.handover.store(REQUESTED, SeqCst);
+    }
+
+    /// Marks a requested handover as running, and returns its time limit.
+    pub(crate) fn start_handover(&self) -> Option<Span> {
+        (self.handover.load(Relaxed) == REQUESTED).then(|| {
+            self.handover.swap(RUNNING, SeqCst);
+            Span::nanos(self.handover_within.load(SeqCst))
+        })
+    }
+
+    /// Returns whether the last handover has succeeded, or `None` if it has not ended.
+    pub(crate) fn handover_result(&self) -> Option<bool> {
+        let stage = self.handover.load(SeqCst);
+        matches!(stage, DONE | FAILED).then_some(stage == DONE)
+    }
+
+    /// Notes the result of a handover that has ended.
+    pub(crate) fn note_handover(&self, node: &Node) {
+        let result = match node.handover() {
+            None | Some(Handover::Running) => return,
+            Some(Handover::Done) => DONE,
+            Some(Handover::Failed) => FAILED,
+        };
+        // This fails if the result is stored already, or if a handle has asked for the next handover.
+        let _ = self.handover.compare_exchange(RUNNING, result, SeqCst, Relaxed);
+    }
+
+    /// Notes how many members have acknowledged the departure, if the event says so.
+    pub(crate) fn note(&self, event: &Event) {
+        if let Event::LeaveDone { told } = event {
+            self.acks.store(*told, Relaxed);
+        }
+    }
+}

@@ -1,0 +1,514 @@
+//! A copy of the member table for readers outside the event loop. The loop keeps it up to date. Anyone can read it
+//! without a lock and without stopping the loop, even while the loop hangs.
+//!
+//! ```text
+//!  a slot, in words of 64 bits
+//!  0 version   1 id   2 boot   3 incarnation   4-5 IP address, as IPv6   6 port, state, flags, lengths
+//!  7 bits 0-33: rtt, ns; bits 34-63: high half of the packet counter   8.. name, zone, and tags in the wire format
+//! ```
+//! Each slot has a seqlock of its own, so no record is torn. The whole table has one too, which shows
+//! whether all records of a copy are from the same moment. The writer stores only records that have changed, and never
+//! waits.
+
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::sync::atomic::AtomicU64;
+use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
+
+use crate::id::{BootId, Incarnation, NAME_MAX, Name, NodeId};
+use crate::limits::{Limits, PROFILE_BYTES_MAX};
+use crate::net::lock_free::atomic::zeroed_words;
+use crate::net::lock_free::seqlock;
+use crate::net::values::stats::Member;
+use crate::node::{MemberEntry, MemberView};
+use crate::time::Span;
+use crate::wire::State;
+
+/// The number of words in the record of a member, without the version and the texts (name, zone and tags).
+const FIXED: usize = 7;
+/// The index of the word that holds the port, the state, the flags and the text lengths in the record of a member. The
+/// record does not include the version.
+const PACKED: usize = 5;
+/// The length of the longest record in words, without its version.
+const RECORD_MAX: usize = FIXED + TEXT_MAX / 8;
+/// The maximum length of a member's texts in bytes.
+const TEXT_MAX: usize = (PROFILE_BYTES_MAX as usize).next_multiple_of(8);
+/// The number of attempts to copy the whole table without a change in between. If all fail, the reader gets the last
+/// copy, whose records may be from different moments.
+const TRIES: usize = 4;
+
+/// The number of bits for the round-trip time to a member, which is at most 16.8 s. The other bits of the same word
+/// hold the high half of the member's packet counter.
+const RTT_BITS: u32 = 34;
+
+const PRESENT: u64 = 1;
+const VERIFIED: u64 = 1 << 1;
+const IS_SELF: u64 = 1 << 2;
+const HAS_RTT: u64 = 1 << 3;
+/// The flag for a member of an unreachable zone. It follows the four bits of the state. Handles see such a member as
+/// dead, while other event loops copy the state that it has in the protocol.
+pub(crate) const UNREACHABLE: u64 = 1 << 8;
+/// The flag for a member that does not speak [`CHECKPOINTS_VERSION`].
+pub(crate) const OLDER: u64 = 1 << 9;
+/// The first version of the protocol in which a write of a shared key counts exactly once.
+const CHECKPOINTS_VERSION: u8 = 4;
+
+const _: () = {
+    assert!(HAS_RTT < 1 << 4 && State::ALL.len() <= 1 << 4, "the flags and the state take four bits each");
+    assert!(NAME_MAX <= u8::MAX as usize && PROFILE_BYTES_MAX <= u16::MAX as u32, "the lengths fit into the word");
+};
+
+/// The copy of the member table that the event loop writes and the handles read.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    version: AtomicU64,
+    /// The number of slots up to the highest one that has ever held a member. Readers skip the slots after it.
+    used: AtomicU64,
+    slots: Box<[AtomicU64]>,
+    /// The length of a member's slot in words, including its version.
+    stride: usize,
+}
+
+/// Returns the length of a member's slot in words, for the longest profile that the limits permit.
+const fn stride(limits: &Limits) -> usize {
+    1 + FIXED + (limits.profile_bytes as usize).div_ceil(8)
+}
+
+impl Snapshot {
+    pub(crate) fn new(limits: &Limits) -> Self {
+        let stride = stride(limits);
+        Self {
+            version: AtomicU64::new(0),
+            used: AtomicU64::new(0),
+            slots: zeroed_words(stride * limits.members as usize),
+            stride,
+        }
+    }
+
+    pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
+        stride(limits) * size_of::<u64>() * limits.members as usize
+    }
+
+    /// Copies every member into `members`, which is cleared first. Returns whether all records show the same moment.
+    pub(crate) fn read(&self, members: &mut Vec<Member>) -> bool {
+        for _ in 0..TRIES {
+            let seen = seqlock::before(&self.version);
+            members.clear();
+            self.visit(|view| members.extend(owned(view)));
+            if seen.is_some_and(|seen| seqlock::undisturbed(&self.version, seen)) {
+                return true;
+            }
+            std::thread::yield_now();
+        }
+        false
+    }
+
+    /// Calls `visit` with each slot that has changed since the last call for the same copy: its number, and the member
+    /// that it holds now, with the high half of the member's packet counter.
+    pub(crate) fn visit_changed(
+        &self,
+        copy: &mut Copied,
+        mut visit: impl FnMut(usize, Option<(&MemberView<'_>, u32)>),
+    ) {
+        let version = self.version.load(Relaxed);
+        if version == copy.version {
+            return;
+        }
+        let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
+        let record = &mut record[..self.stride - 1];
+        let slots = self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize);
+        for (at, (slot, copied)) in slots.zip(&mut copy.slots).enumerate() {
+            let Some((version, words)) = slot.split_first() else { continue };
+            if version.load(Relaxed) == *copied {
+                continue;
+            }
+            let read = seqlock::read(version, || {
+                seqlock::load(words, record);
+                version.load(Relaxed)
+            });
+            let Some(read) = read else { continue };
+            *copied = read;
+            let counter_high = (record[FIXED - 1] >> RTT_BITS) as u32;
+            let member = decode(record, &mut texts);
+            visit(at, member.as_ref().map(|member| (member, counter_high)));
+        }
+        // While the table is being written, its version is odd. So the next call looks at the slots again.
+        copy.version = version;
+    }
+
+    /// Returns the number of members, without copying any.
+    pub(crate) fn count(&self) -> usize {
+        let slots = self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize);
+        slots.filter(|slot| slot[1 + PACKED].load(Relaxed) & PRESENT != 0).count()
+    }
+
+    /// Calls `visit` with every member. Allocates nothing.
+    pub(crate) fn visit(&self, mut visit: impl FnMut(&MemberView<'_>)) {
+        self.visit_with_flags(|view, _| visit(view));
+    }
+
+    /// Calls `visit` with every member, and with its flags, such as [`UNREACHABLE`].
+    pub(crate) fn visit_with_flags(&self, mut visit: impl FnMut(&MemberView<'_>, u64)) {
+        let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
+        let record = &mut record[..self.stride - 1];
+        for slot in self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize) {
+            let Some((version, words)) = slot.split_first() else { continue };
+            // Leave out a slot that was written during every attempt, or whose write never ended. So no reader gets a
+            // torn record.
+            if seqlock::read(version, || seqlock::load(words, record)).is_none() {
+                continue;
+            }
+            if let Some(view) = decode(record, &mut texts) {
+                let state = if record[PACKED] & UNREACHABLE != 0 { State::Dead } else { view.state };
+                visit(&MemberView { state, ..view }, record[PACKED]);
+            }
+        }
+    }
+}
+
+/// The versions of the slots that a reader has copied with [`Snapshot::visit_changed`].
+#[derive(Debug)]
+pub(crate) struct Copied {
+    version: u64,
+    slots: Box<[u64]>,
+}
+
+impl Copied {
+    /// Makes the state of a reader that has copied nothing yet.
+    pub(crate) fn new(limits: &Limits) -> Self {
+        Self { version: 0, slots: vec![0; limits.members as usize].into_boxed_slice() }
+    }
+}
+
+/// Writes the copy of the member table that the handles read. Only the event loop has a writer.
+pub(crate) struct Writer {
+    record: Box<[u64]>,
+    writing: bool,
+}
+
+impl Writer {
+    pub(crate) fn new(limits: &Limits) -> Self {
+        Self { record: vec![0; stride(limits) - 1].into_boxed_slice(), writing: false }
+    }
+
+    /// Stores the record of the member in slot `at`, with the member's packet counter, or clears the slot. After the
+    /// last of several calls, call [`Writer::finish`].
+    pub(crate) fn put(&mut self, snapshot: &Snapshot, at: u32, member: Option<&MemberEntry<'_>>) {
+        if !self.writing {
+            self.writing = true;
+            seqlock::begin(&snapshot.version);
+        }
+        let at = at as usize;
+        let Some((version, words)) =
+            snapshot.slots.chunks_exact(snapshot.stride).nth(at).and_then(<[AtomicU64]>::split_first)
+        else {
+            return; // the node has no such slot
+        };
+        let len = encode(member, &mut self.record);
+        seqlock::begin(version);
+        seqlock::store(words, &self.record[..len]);
+        seqlock::end(version);
+        if at as u64 >= snapshot.used.load(Relaxed) {
+            snapshot.used.store(at as u64 + 1, Relaxed);
+        }
+    }
+
+    /// Ends the write that [`Writer::put`] began.
+    pub(crate) fn finish(&mut self, snapshot: &Snapshot) {
+        if self.writing {
+            self.writing = false;
+            seqlock::end(&snapshot.version);
+        }
+    }
+}
+
+/// Returns the zone and the tags of a member, as far as they fit into `room` bytes together with its name. Other
+/// members may have longer profiles than [`Limits::profile_bytes`] of this node. The node forwards them unchanged, but
+/// readers of the snapshot see only the tags that fit.
+fn fitting<'a>(m: &MemberView<'a>, room: usize) -> (&'a str, &'a [u8]) {
+    let room = room.saturating_sub(m.name.len());
+    let zone = if m.zone.len() <= room { m.zone } else { "" };
+    let mut len = 0;
+    for (key, value) in m.tags() {
+        let with = len + 2 + key.len() + value.len();
+        if with > room - zone.len() {
+            break;
+        }
+        len = with;
+    }
+    (zone, &m.raw_tags[..len])
+}
+
+/// Writes the record of a member. Returns the number of words that it takes.
+fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
+    let (fixed, text) = record.split_at_mut(FIXED);
+    let Some(&MemberEntry { member: ref m, counter, is_unreachable, protocol }) = member else {
+        fixed[PACKED] = 0;
+        return FIXED;
+    };
+    let (zone, tags) = fitting(m, text.len() * 8);
+    let parts = [m.name.as_bytes(), zone.as_bytes(), tags];
+    let len: usize = parts.iter().map(|part| part.len()).sum();
+    debug_assert!(len <= 8 * text.len(), "the texts were shortened to the room");
+    let ip = match m.addr.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    let ip = u128::from(ip);
+    let flags = PRESENT
+        | if m.verified { VERIFIED } else { 0 }
+        | if is_unreachable { UNREACHABLE } else { 0 }
+        | if protocol < CHECKPOINTS_VERSION { OLDER } else { 0 }
+        | if m.is_self { IS_SELF } else { 0 }
+        | if m.rtt.is_some() { HAS_RTT } else { 0 };
+    fixed.copy_from_slice(&[
+        m.id.as_u64(),
+        m.boot.as_u64(),
+        m.incarnation.as_u64(),
+        (ip >> 64) as u64,
+        ip as u64,
+        flags
+            | ((m.state as u64) << 4)
+            | (u64::from(m.addr.port()) << 16)
+            | ((m.name.len() as u64) << 32)
+            | ((zone.len() as u64) << 40)
+            | ((tags.len() as u64) << 48),
+        m.rtt.map_or(0, |rtt| rtt.as_nanos().min((1 << RTT_BITS) - 1)) | counter >> 32 << RTT_BITS,
+    ]);
+    let mut bytes = parts.into_iter().flatten().copied();
+    let words = len.div_ceil(8);
+    text[..words].fill_with(|| u64::from_le_bytes(core::array::from_fn(|_| bytes.next().unwrap_or(0))));
+    FIXED + words
+}
+
+/// Reads the member from a record, and copies its texts into `texts`; returns `None` when the slot is free.
+fn decode<'t>(record: &[u64], texts: &'t mut [u8; TEXT_MAX]) -> Option<MemberView<'t>> {
+    let (&[id, boot, incarnation, ip_high, ip_low, packed, rtt], words) = record.split_first_chunk::<FIXED>()?;
+    if packed & PRESENT == 0 {
+        return None;
+    }
+    let lens = [packed >> 32 & 0xff, packed >> 40 & 0xff, packed >> 48].map(|len| len as usize);
+    for (bytes, word) in texts.chunks_exact_mut(8).zip(words) {
+        bytes.copy_from_slice(&word.to_le_bytes());
+    }
+    let (name, rest) = texts.split_at_checked(lens[0])?;
+    let (zone, rest) = rest.split_at_checked(lens[1])?;
+    let ip = Ipv6Addr::from(u128::from(ip_high) << 64 | u128::from(ip_low)).to_canonical();
+    Some(MemberView {
+        id: NodeId::from_u64(id),
+        boot: BootId::from_u64(boot),
+        incarnation: Incarnation::from_u64(incarnation),
+        state: *State::ALL.get((packed >> 4 & 0xf) as usize)?,
+        addr: SocketAddr::new(ip, (packed >> 16) as u16),
+        name: core::str::from_utf8(name).ok()?,
+        zone: core::str::from_utf8(zone).ok()?,
+        raw_tags: rest.get(..lens[2])?,
+        rtt: (packed & HAS_RTT != 0).then(|| Span::nanos(rtt & ((1 << RTT_BITS) - 1))),
+        verified: packed & VERIFIED != 0,
+        is_self: packed & IS_SELF != 0,
+    })
+}
+
+/// Copies a member for a reader.
+fn owned(view: &MemberView<'_>) -> Option<Member> {
+    Some(Member {
+        name: Name::new(view.name)?,
+        id: view.id,
+        boot: view.boot,
+        addr: view.addr,
+        state: view.state,
+        incarnation: view.incarnation,
+        zone: view.zone.to_owned(),
+        tags: view.tags().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        rtt: view.rtt.map(Duration::from),
+        verified: view.verified,
+        is_self: view.is_self,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core::sync::atomic::AtomicBool;
+
+    const SLOTS: u32 = 8;
+
+    fn limits() -> Limits {
+        Limits { members: SLOTS, ..Limits::default() }
+    }
+
+    /// A record whose parts are all derived from two numbers, so that the test recognises a mix of two records.
+    struct Parts {
+        name: String,
+        zone: String,
+        tags: Vec<u8>,
+        stamp: u64,
+        addr: SocketAddr,
+    }
+
+    impl Parts {
+        fn new(slot: u32, stamp: u64) -> Self {
+            let letter = char::from(b'a' + (stamp % 26) as u8);
+            let value: String = core::iter::repeat_n(letter, stamp as usize % 100).collect();
+            let mut tags = vec![1, b'k', value.len() as u8];
+            tags.extend(value.bytes());
+            let ip = Ipv6Addr::from(u128::from(stamp + 1) << 64 | u128::from(stamp + 1));
+            Self {
+                name: format!("{slot}-{stamp}"),
+                zone: letter.to_string(),
+                tags,
+                stamp,
+                addr: SocketAddr::new(ip.into(), stamp as u16),
+            }
+        }
+
+        fn view(&self) -> MemberView<'_> {
+            MemberView {
+                id: NodeId::from_u64(self.stamp),
+                boot: BootId::from_u64(self.stamp),
+                incarnation: Incarnation::from_u64(self.stamp),
+                state: State::ALL[self.stamp as usize % State::ALL.len()],
+                addr: self.addr,
+                name: &self.name,
+                zone: &self.zone,
+                raw_tags: &self.tags,
+                rtt: (!self.stamp.is_multiple_of(3)).then(|| Span::nanos(self.stamp)),
+                verified: self.stamp.is_multiple_of(2),
+                is_self: self.stamp.is_multiple_of(5),
+            }
+        }
+
+        fn entry(&self) -> MemberEntry<'_> {
+            MemberEntry { member: self.view(), counter: 0, is_unreachable: false, protocol: 1 }
+        }
+
+        fn member(&self) -> Member {
+            let view = self.view();
+            Member {
+                name: Name::new(view.name).expect("a name"),
+                id: view.id,
+                boot: view.boot,
+                addr: view.addr,
+                state: view.state,
+                incarnation: view.incarnation,
+                zone: self.zone.clone(),
+                tags: view.tags().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+                rtt: view.rtt.map(Duration::from),
+                verified: view.verified,
+                is_self: view.is_self,
+            }
+        }
+    }
+
+    #[test]
+    fn reads_return_the_last_write() {
+        let snapshot = Snapshot::new(&limits());
+        let mut writer = Writer::new(&limits());
+        let mut read = Vec::new();
+        for stamp in 0..200 {
+            let parts = Parts::new(3, stamp);
+            writer.put(&snapshot, 3, Some(&parts.entry()));
+            writer.finish(&snapshot);
+            assert!(snapshot.read(&mut read));
+            assert_eq!(read, [parts.member()], "{stamp}");
+        }
+        writer.put(&snapshot, 3, None);
+        writer.finish(&snapshot);
+        assert!(snapshot.read(&mut read) && read.is_empty());
+    }
+
+    #[test]
+    fn only_handles_see_unreachable_members_as_dead() {
+        let (snapshot, mut writer) = (Snapshot::new(&limits()), Writer::new(&limits()));
+        let parts = Parts::new(0, 0);
+        writer.put(&snapshot, 0, Some(&MemberEntry { is_unreachable: true, ..parts.entry() }));
+        writer.finish(&snapshot);
+        let mut states = Vec::new();
+        snapshot.visit(|member| states.push(member.state));
+        snapshot.visit_changed(&mut Copied::new(&limits()), |_, member| states.extend(member.map(|it| it.0.state)));
+        assert_eq!(states, [State::Dead, State::Alive]);
+    }
+
+    #[test]
+    fn a_profile_may_fill_its_slot() {
+        let snapshot = Snapshot::new(&limits());
+        let mut writer = Writer::new(&limits());
+        let mut parts = Parts::new(0, 1);
+        let full = limits().profile_bytes as usize - parts.name.len() - parts.zone.len();
+        parts.tags = vec![1, b'k', full as u8 - 3];
+        parts.tags.resize(full, b'v');
+        writer.put(&snapshot, 0, Some(&parts.entry()));
+        writer.finish(&snapshot);
+        let mut read = Vec::new();
+        assert!(snapshot.read(&mut read));
+        assert_eq!(read, [parts.member()]);
+    }
+
+    #[test]
+    fn a_dead_writer_costs_one_record() {
+        let snapshot = Snapshot::new(&limits());
+        let mut writer = Writer::new(&limits());
+        for slot in 0..3 {
+            writer.put(&snapshot, slot, Some(&Parts::new(slot, 7).entry()));
+        }
+        writer.finish(&snapshot);
+        seqlock::begin(&snapshot.version);
+        seqlock::begin(&snapshot.slots[snapshot.stride]);
+        let mut read = Vec::new();
+        assert!(!snapshot.read(&mut read), "not of one moment");
+        assert_eq!(read, [Parts::new(0, 7).member(), Parts::new(2, 7).member()]);
+    }
+
+    /// Readers copy the table while one thread rewrites it again and again. Every record that they get must equal one
+    /// that was written. If a copy is reported to show a single moment, all its records must be from the same rewrite.
+    #[test]
+    fn readers_never_see_torn_records() {
+        let rounds: u64 = if cfg!(miri) { 200 } else { 20_000 };
+        let snapshot = Snapshot::new(&limits());
+        let done = AtomicBool::new(false);
+        let read_all = |reads: &mut u64, coherent: &mut u64| {
+            let mut members = Vec::new();
+            loop {
+                let last = done.load(Relaxed);
+                let whole = snapshot.read(&mut members);
+                for member in &members {
+                    let (slot, _) = member.name.as_str().split_once('-').expect("slot-stamp");
+                    let slot = slot.parse().expect("a slot");
+                    assert_eq!(*member, Parts::new(slot, member.id.as_u64()).member());
+                }
+                if whole {
+                    assert!(members.windows(2).all(|pair| pair[0].id == pair[1].id), "{members:?}");
+                    *coherent += 1;
+                }
+                *reads += 1;
+                if last {
+                    return;
+                }
+            }
+        };
+        std::thread::scope(|scope| {
+            let readers: Vec<_> = (0..3)
+                .map(|_| {
+                    scope.spawn(|| {
+                        let (mut reads, mut coherent) = (0, 0);
+                        read_all(&mut reads, &mut coherent);
+                        (reads, coherent)
+                    })
+                })
+                .collect();
+            let mut writer = Writer::new(&limits());
+            for stamp in 0..rounds {
+                for slot in 0..SLOTS {
+                    writer.put(&snapshot, slot, Some(&Parts::new(slot, stamp).entry()));
+                }
+                writer.finish(&snapshot);
+            }
+            done.store(true, Relaxed);
+            for reader in readers {
+                let (reads, coherent) = reader.join().expect("no torn record");
+                // The last read of each reader comes after the last write, and nothing disturbs it.
+                assert!(reads >= 1 && coherent >= 1, "{coherent} of {reads}");
+            }
+        });
+    }
+}

@@ -1,0 +1,25 @@
+//! Everything that an event loop shares with other threads. All of it is bounded and allocated at start.
+//!
+//! | direction | queues | shared memory |
+//! |---|---|---|
+//! | handle to event loop | `commands`, `publications`, `state` | `departure` |
+//! | event loop to handle | `deliveries`, `state` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
+//! | between the event loops of a node | `loop_group` | `counter_lead` |
+//!
+//! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are
+//! stopping.
+
+pub(crate) mod advertised;
+pub(crate) mod commands;
+pub(crate) mod counter_lead;
+pub(crate) mod deliveries;
+pub(crate) mod departure;
+pub(crate) mod ending;
+pub(crate) mod loop_group;
+pub(crate) mod member_snapshot;
+pub(crate) mod publications;
+pub(crate) mod reports;
+pub(crate) mod shared;
+pub(crate) mod state;
+pub(crate) mod storage;
+pub(crate) mod vitals;

@@ -1,0 +1,159 @@
+//! Carries publications from the program into the event loop: a queue, and slots for the payloads. Both are allocated
+//! at start. The publisher copies its payload into a slot and queues a ticket for this slot. The loop copies the
+//! payload out.
+
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, Sender};
+
+use crate::class::Class;
+use crate::error::Refusal;
+use crate::id::{RumorId, Topic};
+use crate::net::error::CommandError;
+use crate::net::lock_free::payloads::{Payloads, Ticket};
+use crate::net::wakeups::loop_waker::WakeFlag;
+use crate::node::Publication;
+
+/// The highest number of rumors that a node takes from its handles for publication in one round of the event loop.
+pub(crate) const PUBLICATIONS_PER_ROUND: usize = 256;
+
+/// The channel for the answer, if the publisher waits for one.
+pub(crate) type Reply = Option<Sender<Result<RumorId, Refusal>>>;
+
+#[derive(Debug)]
+struct Queued {
+    topic: Topic,
+    class: Class,
+    ticket: Ticket,
+    reply: Reply,
+}
+
+/// The memory through which handles pass rumors to the event loop for publication.
+#[derive(Debug)]
+struct Common {
+    payloads: Payloads,
+    woken: WakeFlag,
+}
+
+/// The handles' side of the queue of rumors to publish.
+#[derive(Debug)]
+pub(crate) struct Publisher {
+    common: Arc<Common>,
+    queue: Sender<Queued>,
+    len_max: usize,
+}
+
+/// The event loop's side of the queue of rumors to publish.
+#[derive(Debug)]
+pub(crate) struct Publications {
+    common: Arc<Common>,
+    queue: Receiver<Queued>,
+    payload: Box<[u8]>,
+}
+
+/// Makes a queue for `slots` publications, with payloads of at most `len_max` bytes.
+pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publications) {
+    let common = Arc::new(Common { payloads: Payloads::new(slots, len_max), woken: WakeFlag::default() });
+    let (sender, queue) = crossbeam_channel::bounded(slots);
+    let publisher = Publisher { common: Arc::clone(&common), queue: sender, len_max };
+    (publisher, Publications { common, queue, payload: vec![0; len_max].into_boxed_slice() })
+}
+
+impl Publisher {
+    /// Queues a publication. It does not wake the event loop: see [`Publisher::claim_wake_up`].
+    pub(crate) fn put(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), CommandError> {
+        let Publication { topic, class, payload } = *publication;
+        if payload.len() > self.len_max {
+            return Err(CommandError::Refused(Refusal::PayloadTooLong { got: payload.len(), max: self.len_max }));
+        }
+        let ticket = self.common.payloads.put(payload).ok_or(CommandError::QueueFull)?;
+        // This fails only when the event loop has ended.
+        if let Err(error) = self.queue.try_send(Queued { topic, class, ticket, reply }) {
+            debug_assert!(!error.is_full(), "the queue has a slot for each payload");
+            self.common.payloads.discard(error.into_inner().ticket);
+            return Err(CommandError::Stopped);
+        }
+        Ok(())
+    }
+
+    /// Notes that the event loop is woken for the queued publications. If it returns `true`, the caller must wake the
+    /// loop. Otherwise another publisher has done so already.
+    pub(crate) fn claim_wake_up(&self) -> bool {
+        self.common.woken.set()
+    }
+}
+
+impl Publications {
+    pub(crate) const fn memory_bytes(slots: usize, len_max: usize) -> usize {
+        Payloads::memory_bytes(slots, len_max) + slots * (size_of::<Queued>() + size_of::<usize>()) + len_max
+    }
+
+    /// Whether no publication waits.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Begins to take publications. Returns whether any wait. The next publication that is queued after this call wakes
+    /// the event loop again.
+    pub(crate) fn begin(&self) -> bool {
+        self.common.woken.clear();
+        !self.is_empty()
+    }
+
+    /// Takes the next publication, with the channel for its answer.
+    pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Reply)> {
+        let Queued { topic, class, ticket, reply } = self.queue.try_recv().ok()?;
+        let payload = &mut self.payload[..ticket.len()];
+        self.common.payloads.take(ticket, payload);
+        Some((Publication { topic, class, payload }, reply))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn publication(payload: &[u8]) -> Publication<'_> {
+        Publication { topic: Topic::from_u64(payload.len() as u64), class: Class::Bulk, payload }
+    }
+
+    /// Queues a publication. Returns whether the event loop has to be woken.
+    fn publish(publisher: &Publisher, payload: &[u8]) -> Result<bool, CommandError> {
+        publisher.put(&publication(payload), None).map(|()| publisher.claim_wake_up())
+    }
+
+    #[test]
+    fn one_wakeup_announces_several_publications() {
+        let (publisher, mut publications) = publications(2, 10);
+        assert_eq!(publish(&publisher, b"one"), Ok(true));
+        assert_eq!(publish(&publisher, b"second"), Ok(false), "it has been called");
+        assert_eq!(publisher.put(&publication(b""), None), Err(CommandError::QueueFull));
+        assert_eq!(
+            publisher.put(&publication(&[0; 11]), None),
+            Err(CommandError::Refused(Refusal::PayloadTooLong { got: 11, max: 10 }))
+        );
+        assert!(publications.begin());
+        for expected in [&b"one"[..], b"second"] {
+            let (taken, _) = publications.next().expect("one waits");
+            assert_eq!((taken.payload, taken.topic.as_u64()), (expected, expected.len() as u64));
+        }
+        assert!(publications.next().is_none() && publications.is_empty());
+        assert_eq!(publish(&publisher, b"x"), Ok(true));
+        drop(publications);
+        for _ in 0..3 {
+            assert_eq!(publisher.put(&publication(b"x"), None), Err(CommandError::Stopped), "and no slot is lost");
+        }
+    }
+
+    #[test]
+    fn a_late_wakeup_does_not_silence_the_next_one() {
+        let (publisher, mut publications) = publications(2, 10);
+        // The event loop takes the publication after it was queued, but before its publisher asks whether to wake it.
+        assert!(!publications.begin());
+        assert_eq!(publish(&publisher, b"early"), Ok(true));
+        assert!(publications.next().is_some());
+        // The publisher has woken the event loop for a publication that was taken already. So this round finds nothing.
+        assert!(!publications.begin());
+        assert_eq!(publish(&publisher, b"next"), Ok(true), "the event loop sleeps");
+    }
+}

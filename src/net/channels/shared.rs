@@ -1,0 +1,157 @@
+//! The memory that an event loop shares with the handles of a node: atomics, a snapshot and a waker. Commands and
+//! events do not go through this memory, but through bounded queues.
+
+use core::net::SocketAddr;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
+use core::time::Duration;
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+
+use super::advertised::Advertised;
+use super::departure::Departure;
+use super::member_snapshot::Snapshot;
+use super::reports::Reports;
+use super::storage::StorageStatus;
+use super::vitals::Vitals;
+use crate::id::{BootId, Name, NodeId};
+use crate::net::system::address::is_own;
+use crate::net::system::clock::Clock;
+use crate::net::values::fence::Fence;
+use crate::net::wakeups::loop_waker::WakeHandle;
+use crate::net::wakeups::reader_backoff::poll_until;
+use crate::net::wakeups::readiness::Signal;
+use crate::time::{Instant, Span};
+
+/// The properties of a node that the event loop never changes.
+#[derive(Debug)]
+pub(crate) struct Fixed {
+    pub name: Name,
+    pub id: NodeId,
+    pub boot: BootId,
+    /// The label of the cluster. Only handles take the lock.
+    pub cluster: Mutex<String>,
+    pub zone: Box<str>,
+    pub local_addr: SocketAddr,
+    pub recv_buffer: usize,
+    pub send_buffer: usize,
+    pub memory_bytes: usize,
+    /// Whether the node was created with keys to encrypt datagrams.
+    pub has_keys: bool,
+}
+
+impl Fixed {
+    /// Whether to pass this seed to the node. A node with keys rejects its own hello when it comes back, so it
+    /// would wait for ever for a seed that is its own socket.
+    pub(crate) fn needs_seed(&self, seed: SocketAddr) -> bool {
+        !self.has_keys || !is_own(self.local_addr, seed)
+    }
+}
+
+/// The memory that the event loop and the handles of one node share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub fixed: Fixed,
+    pub advertised: Advertised,
+    clock: Clock,
+    started: Instant,
+    waker: WakeHandle,
+    pub snapshot: Snapshot,
+    pub reports: Reports,
+    pub vitals: Vitals,
+    /// The signal to a reader that sleeps on a file descriptor.
+    pub signal: Arc<Signal>,
+    pub departure: Departure,
+    /// The state of the data folder, if the node has one.
+    pub folder: OnceLock<Arc<StorageStatus>>,
+    stop: AtomicBool,
+    stopped: Mutex<bool>,
+    ended: Condvar,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        fixed: Fixed,
+        addr: SocketAddr,
+        (clock, started): (Clock, Instant),
+        waker: WakeHandle,
+        snapshot: Snapshot,
+        reports: Reports,
+    ) -> Self {
+        Self {
+            fixed,
+            advertised: Advertised::new(addr),
+            clock,
+            started,
+            waker,
+            snapshot,
+            reports,
+            vitals: Vitals::default(),
+            signal: Arc::default(),
+            departure: Departure::default(),
+            folder: OnceLock::new(),
+            stop: AtomicBool::new(false),
+            stopped: Mutex::new(false),
+            ended: Condvar::new(),
+        }
+    }
+
+    /// Returns the time by the clock of the process.
+    pub(crate) fn now(&self) -> Instant {
+        self.clock.now()
+    }
+
+    /// Returns the fence of the node.
+    pub(crate) fn fence(&self) -> Fence {
+        Fence::new(self.clock.since_boot(self.vitals.fence_deadline()))
+    }
+
+    /// Returns the time since the node was created.
+    pub(crate) fn uptime(&self) -> Span {
+        self.now().since(self.started)
+    }
+
+    /// Wakes the event loop, which then runs a round of this node.
+    pub(crate) fn wake(&self) {
+        self.waker.wake();
+    }
+
+    pub(crate) fn stop(&self) {
+        self.stop.store(true, SeqCst);
+        self.wake();
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stop.load(Relaxed)
+    }
+
+    /// Notes that the node has ended and its socket is closed.
+    pub(crate) fn set_stopped(&self) {
+        let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        *stopped = true;
+        // Do this before anybody can learn of the end, since the descriptor of an ended node is readable.
+        self.signal.raise();
+        drop(stopped);
+        self.ended.notify_all();
+    }
+
+    /// Waits until the node has ended, but not longer than `timeout`. Returns whether the node has ended.
+    pub(crate) fn wait_stopped(&self, timeout: Duration) -> bool {
+        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = self.ended.wait_timeout_while(stopped, timeout, |stopped| !*stopped);
+        *waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    pub(crate) fn has_stopped(&self) -> bool {
+        *self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Shared {
+    /// Waits until the last snapshot of the node is written and its folder is free, but not longer than `timeout`.
+    /// Returns whether it is. A node without a folder has nothing to wait for.
+    pub(crate) fn wait_closed(&self, timeout: Duration) -> bool {
+        self.folder
+            .get()
+            .is_none_or(|status| poll_until(timeout, || status.is_closed.load(Acquire).then_some(())).is_some())
+    }
+}

@@ -1,0 +1,60 @@
+//! The status of a data folder, which its writer thread and the event loop publish for handles.
+
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Release;
+use core::time::Duration;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+/// The longest time for which the end of a node waits for its last snapshot.
+pub(crate) const LAST_SNAPSHOT_WITHIN: Duration = Duration::from_secs(10);
+
+/// The state of the data folder of a node, see [`Handle::storage`](crate::net::Handle::storage).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct Storage {
+    /// The absolute path of the folder.
+    pub dir: PathBuf,
+    /// The time at which the state was last stored, perhaps before the start of the node. `None` if it never was.
+    pub stored_at: Option<SystemTime>,
+    /// The number of snapshots that were stored since the start.
+    pub stored: u64,
+    /// The length of the last stored snapshot in bytes.
+    pub bytes: u64,
+    /// The number of attempts to store a snapshot that have failed.
+    pub failures: u64,
+    /// Whether the last attempt has failed.
+    pub is_failing: bool,
+    /// The cause of the last failure, even if a later attempt has succeeded.
+    pub last_error: Option<String>,
+    /// Whether nothing has changed since the last snapshot that this node has stored.
+    pub is_current: bool,
+    /// The number of entries that the node took from the folder at its start.
+    pub restored_keys: u32,
+}
+
+/// The memory that the thread and the event loop share with the handles. The event loop never takes the lock.
+#[derive(Debug)]
+pub(crate) struct StorageStatus {
+    pub storage: Mutex<Storage>,
+    pub is_current: AtomicBool,
+    pub is_closed: AtomicBool,
+    /// The length of all buffers together.
+    pub memory_bytes: usize,
+}
+
+impl StorageStatus {
+    pub(crate) fn storage(&self) -> MutexGuard<'_, Storage> {
+        self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_current(&self, is_current: bool) {
+        self.is_current.store(is_current, Release);
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Release);
+    }
+}

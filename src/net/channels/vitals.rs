@@ -1,0 +1,140 @@
+//! Single values about a node, such as its phase, that handles read without the help of the event loop.
+
+use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
+
+use crate::net::system::Calls;
+use crate::net::values::stats::IoMode;
+use crate::node::{Node, Phase};
+use crate::seal::KeyId;
+use crate::time::Instant;
+use crate::voters::SeenVoters;
+
+/// The values that the event loop stores at the end of each round, so that handles can read them even while the loop
+/// hangs. Each value is consistent in itself, but two values that are read together may be from different rounds.
+#[derive(Debug, Default)]
+pub(crate) struct Vitals {
+    round_at: AtomicU64,
+    fence_deadline: AtomicU64,
+    pub voters: VoterCount,
+    fingerprint: AtomicU64,
+    state_fingerprint: AtomicU64,
+    health: AtomicU32,
+    /// Unlike the other values, the phase is also stored within a round, before an event is queued.
+    phase: AtomicU8,
+    phase_after_round: AtomicU8,
+    is_ready: AtomicBool,
+    single: AtomicBool,
+    /// The ids of two keys, or 0 for none.
+    adopted_key: AtomicU8,
+    missing_key: AtomicU8,
+}
+
+const PHASES: [Phase; 5] = [Phase::Idle, Phase::Joining, Phase::Joined, Phase::Leaving, Phase::Left];
+
+const _: () = {
+    let mut code = 0;
+    while code < PHASES.len() {
+        assert!(PHASES[code] as usize == code, "phases are stored as their position in the list");
+        code += 1;
+    }
+};
+
+fn load_phase(stored: &AtomicU8) -> Phase {
+    PHASES.get(usize::from(stored.load(Acquire))).copied().unwrap_or(Phase::Idle)
+}
+
+impl Vitals {
+    pub(crate) fn store(&self, now: Instant, node: &Node, calls: Calls) {
+        self.fingerprint.store(node.membership_fingerprint(), Relaxed);
+        self.state_fingerprint.store(node.state_root(), Relaxed);
+        self.health.store(node.health(), Relaxed);
+        self.store_keys(node);
+        self.store_phase(node.phase());
+        self.phase_after_round.store(node.phase() as u8, Release);
+        self.is_ready.store(node.is_ready(), Release);
+        self.single.store(!calls.are_batched(), Relaxed);
+        self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
+        self.voters.store(node);
+        self.round_at.store(now.as_nanos(), Release);
+    }
+
+    pub(crate) fn store_keys(&self, node: &Node) {
+        self.adopted_key.store(node.adopted_key().map_or(0, KeyId::get), Relaxed);
+        self.missing_key.store(node.missing_key().map_or(0, KeyId::get), Relaxed);
+    }
+
+    pub(crate) fn adopted_key(&self) -> Option<KeyId> {
+        KeyId::new(self.adopted_key.load(Relaxed))
+    }
+
+    pub(crate) fn missing_key(&self) -> Option<KeyId> {
+        KeyId::new(self.missing_key.load(Relaxed))
+    }
+
+    pub(crate) fn store_phase(&self, phase: Phase) {
+        self.phase.store(phase as u8, Release);
+    }
+
+    pub(crate) fn round_at(&self) -> Instant {
+        Instant::from_nanos(self.round_at.load(Acquire))
+    }
+
+    pub(crate) fn fence_deadline(&self) -> Instant {
+        Instant::from_nanos(self.fence_deadline.load(Relaxed))
+    }
+
+    pub(crate) fn fingerprint(&self) -> u64 {
+        self.fingerprint.load(Relaxed)
+    }
+
+    pub(crate) fn state_fingerprint(&self) -> u64 {
+        self.state_fingerprint.load(Relaxed)
+    }
+
+    pub(crate) fn health(&self) -> u32 {
+        self.health.load(Relaxed)
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        load_phase(&self.phase)
+    }
+
+    /// Returns the phase at the end of the last round. The events of that round are queued, and its datagrams are sent.
+    pub(crate) fn phase_after_round(&self) -> Phase {
+        load_phase(&self.phase_after_round)
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_ready.load(Acquire)
+    }
+
+    pub(crate) fn io(&self) -> IoMode {
+        if self.single.load(Relaxed) { IoMode::Single } else { IoMode::Mmsg }
+    }
+}
+
+/// The bits for each of the three numbers in a [`VoterCount`].
+const BITS: u32 = 21;
+
+const COUNT_MAX: u32 = (1 << BITS) - 1;
+
+/// The node's latest count of the voters, in one word so that its numbers belong together. 0 stands for none.
+#[derive(Debug, Default)]
+pub(crate) struct VoterCount(AtomicU64);
+
+impl VoterCount {
+    pub(crate) fn store(&self, node: &Node) {
+        if let Some(SeenVoters { declared, up, known }) = node.seen_voters() {
+            let word =
+                [declared, up, known].into_iter().fold(0, |word, n| (word << BITS) | u64::from(n.min(COUNT_MAX)));
+            self.0.store(word, Relaxed);
+        }
+    }
+
+    pub(crate) fn load(&self) -> Option<SeenVoters> {
+        let word = self.0.load(Relaxed);
+        let [declared, up, known] = [2, 1, 0].map(|nth| (word >> (nth * BITS)) as u32 & COUNT_MAX);
+        (word != 0).then_some(SeenVoters { declared, up, known })
+    }
+}

@@ -1,0 +1,344 @@
+//! An [`Endpoint`] is one node of an event loop: the [`Node`], its socket, and the loop's ends of the queues to its
+//! handles. This file builds it, and `round.rs` runs it.
+
+mod output;
+mod requests;
+mod round;
+pub(super) mod rumor_loops;
+mod sending;
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, Sender};
+use mio::{Interest, Registry, Token};
+
+use self::rumor_loops::GroupedLoop;
+use super::traces::Traces;
+use crate::config::Params;
+use crate::event::Event;
+use crate::folder::FolderError;
+use crate::limits::Limits;
+use crate::net::channels::commands::Command;
+use crate::net::channels::deliveries::{self, Deliveries, Reread};
+use crate::net::channels::loop_group::LoopGroup;
+use crate::net::channels::member_snapshot::{self, Snapshot};
+use crate::net::channels::publications::{self, Publications};
+use crate::net::channels::reports::{LoopHistograms, Reports};
+use crate::net::channels::shared::{Fixed, Shared};
+use crate::net::channels::state::calls::{self, LoopSide};
+use crate::net::data_dir::{self, SnapshotSender};
+use crate::net::error::{StartError, os};
+use crate::net::handle::Handle;
+use crate::net::options::Options;
+use crate::net::socket::BoundSocket;
+use crate::net::socket::backlog::Backlog;
+use crate::net::socket::buffers::Buffers;
+use crate::net::system::address::reaches;
+use crate::net::system::clock::Clock;
+use crate::net::system::counters::IoCounters;
+use crate::net::system::{self, Calls};
+use crate::net::wakeups::loop_waker::WakeHandle;
+use crate::node::{Identity, Node, Phase, RestoreError};
+use crate::notice::Notice;
+use crate::time::{Instant, Span};
+
+/// One node of an event loop, with its socket, its counters, and the queues to and from its handles.
+pub(crate) struct Endpoint {
+    pub node: Node,
+    pub port: BoundSocket,
+    pub calls: Calls,
+    pub io: IoCounters,
+    pub histograms: LoopHistograms,
+    pub members: member_snapshot::Writer,
+    pub commands: Receiver<Command>,
+    pub events: Sender<Event>,
+    pub notices: Sender<Notice>,
+    /// The number of lost events that the program has not been told of yet.
+    pub events_lost: u64,
+    pub publications: Publications,
+    pub deliveries: Deliveries,
+    pub state: LoopSide,
+    pub rereading: Reread,
+    pub pending: PendingWork,
+    /// The datagrams that the kernel had no room for.
+    pub backlog: Backlog,
+    /// Whether the selector (epoll) also reports when the send buffer of the socket has room.
+    watched_for_room: bool,
+    /// Whether the time to write a datagram has been measured in this round. It is measured once in each round.
+    pub encode_measured: bool,
+    /// Reports to subscribers of `tracing`.
+    pub traces: Traces,
+    /// The length of the largest datagram that the node sends, in bytes.
+    pub max_datagram: usize,
+    probe_interval: Span,
+    pub shared: Arc<Shared>,
+    /// The seeds to join through at the start.
+    pub seeds: Box<[SocketAddr]>,
+    /// The other event loops that work for the node, if there are any.
+    pub grouped: Option<Box<GroupedLoop>>,
+    /// Whether this event loop handles only rumors, because another one does everything else for the node.
+    pub only_rumors: bool,
+    /// Passes snapshots to the thread that writes the data folder, if the node has one.
+    pub snapshots: Option<Box<SnapshotSender>>,
+    /// This must stay the last field. Fields are dropped in order, and the socket must be closed before `End` reports
+    /// the end of the node.
+    pub end: End,
+}
+
+/// The kinds of work that are known to wait for the next round of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PendingWork {
+    pub datagrams: bool,
+    pub errors: bool,
+    /// Whether the send buffer of the socket has room again after it was full.
+    pub room: bool,
+    /// Whether the last round left some work for this one: publications, calls that read or write replicated state, or
+    /// old rumors to deliver again.
+    pub work: bool,
+}
+
+/// Tells all threads that wait for the end of a node that the node has ended. It does so when it is dropped, which
+/// happens even if the event loop panics.
+#[derive(Debug)]
+pub(crate) struct End {
+    shared: Arc<Shared>,
+    /// The event loops that work for the node, and the index of this one.
+    pub group: Option<(Arc<LoopGroup>, usize)>,
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        if let Some((group, index)) = &self.group {
+            group.end_with(*index);
+        }
+        self.shared.set_stopped();
+    }
+}
+
+/// The resources of an event loop that [`Endpoint::new`] needs.
+pub(crate) struct EndpointSetup<'a> {
+    pub registry: &'a Registry,
+    /// The token by which the selector (epoll) refers to the node's socket.
+    pub token: Token,
+    pub waker: WakeHandle,
+    pub clock: Clock,
+    /// The socket of the node.
+    pub port: BoundSocket,
+    pub buffers: &'a mut Buffers,
+}
+
+/// Returns the constant properties of a node, for its handles.
+fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_keys: bool) -> Fixed {
+    Fixed {
+        name: identity.name,
+        id: identity.name.id(),
+        boot: identity.boot,
+        cluster: identity.cluster.to_owned().into(),
+        zone: identity.zone.into(),
+        local_addr: port.local_addr,
+        recv_buffer: port.recv_buffer,
+        send_buffer: port.send_buffer,
+        memory_bytes,
+        has_keys,
+    }
+}
+
+/// Creates a node whose seed and secret are random numbers from the operating system.
+fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<Node, StartError> {
+    let [seed, secret @ ..] = [random()?, random()?, random()?];
+    let mut node = Node::new(params, identity, seed, now)?;
+    node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
+    Ok(node)
+}
+
+/// Returns the fastest system calls for the socket that both the options and the system permit.
+fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> Calls {
+    match options.mmsg {
+        false => Calls::Portable,
+        true if !buffers.inbound.many_permitted(&port.socket) => Calls::One,
+        true if system::knows_segments(&port.socket) => Calls::Segments,
+        true => Calls::Many,
+    }
+}
+
+/// The event loop's ends of the queues between a node and its handles.
+struct Queues {
+    commands: Receiver<Command>,
+    events: Sender<Event>,
+    notices: Sender<Notice>,
+    publications: Publications,
+    deliveries: Deliveries,
+    state: LoopSide,
+}
+
+/// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
+fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
+    let (command_sender, commands) = crossbeam_channel::bounded(options.commands);
+    let (events, event_receiver) = crossbeam_channel::bounded(options.events);
+    let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
+    let payload_max = limits.rumor_payload as usize;
+    let (publisher, publications) = publications::publications(options.publications, payload_max);
+    let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
+    deliveries.set_signal(&shared.signal);
+    reader.loop_spins = options.spin > Duration::ZERO;
+    let (state_client, state) = calls::channel(options.changes);
+    let receivers = (event_receiver, notice_receiver);
+    let handle = Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client);
+    (Queues { commands, events, notices, publications, deliveries, state }, handle)
+}
+
+impl Endpoint {
+    /// Allocates all memory that the node and its queues need.
+    pub(crate) fn new(
+        params: Params,
+        identity: &Identity<'_>,
+        seeds: &[SocketAddr],
+        options: &Options,
+        setup: EndpointSetup<'_>,
+    ) -> Result<(Self, Handle), StartError> {
+        let mut port = setup.port;
+        let addr = advertised(identity.addr, &port)?;
+        let max_datagram = params.max_datagram();
+        let probe_interval = params.probe_interval;
+        let limits = params.limits().clone();
+        let (node_bytes, notices_max) = (Node::memory_bytes(&params), Notice::queued(&params));
+        let started = setup.clock.now();
+        let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
+
+        let readable = Interest::READABLE;
+        setup.registry.register(&mut port.socket, setup.token, readable).map_err(os("watching the socket"))?;
+        let buffers_bytes = setup.buffers.fit(options.batch, max_datagram);
+        let calls = best_calls(options, setup.buffers, &port);
+        let reports = Reports::new(&node);
+        let other_bytes = memory_bytes(options, &limits, max_datagram, notices_max);
+        let memory_bytes = node_bytes + reports.memory_bytes() + buffers_bytes + other_bytes;
+        let fixed = fixed(identity, &port, memory_bytes, node.sealing().is_some());
+        let members = Snapshot::new(&limits);
+        let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
+        let mut members = member_snapshot::Writer::new(&limits);
+        copy_members(&mut node, &mut members, &shared.snapshot);
+        let (queues, handle) = queues(&shared, options, &limits, notices_max);
+        let endpoint = Self {
+            node,
+            port,
+            calls,
+            io: IoCounters::default(),
+            histograms: LoopHistograms::default(),
+            members,
+            commands: queues.commands,
+            events: queues.events,
+            notices: queues.notices,
+            events_lost: 0,
+            publications: queues.publications,
+            deliveries: queues.deliveries,
+            state: queues.state,
+            rereading: Reread::new(&limits),
+            pending: PendingWork::default(),
+            backlog: Backlog::new(options.batch, max_datagram),
+            watched_for_room: false,
+            encode_measured: false,
+            traces: Traces::new(identity.name),
+            max_datagram,
+            probe_interval,
+            seeds: seeds.iter().copied().filter(|seed| shared.fixed.needs_seed(*seed)).collect(),
+            grouped: None,
+            only_rumors: false,
+            snapshots: None,
+            end: End { shared: Arc::clone(&shared), group: None },
+            shared,
+        };
+        endpoint.shared.vitals.store(started, &endpoint.node, endpoint.calls);
+        Ok((endpoint, handle))
+    }
+
+    /// Makes the node begin its probe rounds only at `moments` fixed moments of each probe interval. These are the same
+    /// for all nodes of the event loop, so that the nodes share wake-ups.
+    pub(crate) fn share_wakes(&mut self, moments: u32) {
+        self.node.align_probes(self.probe_interval / moments);
+    }
+
+    /// Restores the node from a folder, and starts the thread that writes its snapshots.
+    pub(crate) fn open_data_dir(&mut self, dir: &Path) -> Result<(), StartError> {
+        if self.snapshots.is_some() || self.only_rumors || self.node.phase() != Phase::Idle {
+            return Err(data_dir::refusal(dir, FolderError::Restore(RestoreError::Started)));
+        }
+        self.snapshots = Some(Box::new(data_dir::open(dir, &mut self.node, &self.shared)?));
+        self.publish_members();
+        self.shared.vitals.store(self.shared.now(), &self.node, self.calls);
+        Ok(())
+    }
+
+    /// Returns the time of the next timer, of sending waiting datagrams again, or of the next part of a snapshot.
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        match &self.snapshots {
+            Some(snapshots) => next.into_iter().chain(snapshots.due(&self.node)).min(),
+            None => next,
+        }
+    }
+
+    /// Copies the members that have changed to where handles can read them.
+    pub(crate) fn publish_members(&mut self) {
+        if !self.only_rumors {
+            copy_members(&mut self.node, &mut self.members, &self.shared.snapshot);
+        }
+    }
+
+    /// Ends the node, and publishes its last statistics. If it has a data folder, the thread that writes there gets the
+    /// node.
+    pub(crate) fn end(mut self, now: Instant) {
+        self.give_up_backlog();
+        self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
+        if let Some(snapshots) = self.snapshots {
+            snapshots.finish(self.node);
+        }
+    }
+}
+
+/// Returns how many bytes an event loop allocates for a node, without the node itself, its [`Reports`] and the
+/// buffers that all nodes of the loop share.
+fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices_max: usize) -> usize {
+    let payload_max = limits.rumor_payload as usize;
+    Snapshot::memory_bytes(limits)
+        + Backlog::memory_bytes(options.batch, max_datagram)
+        + LoopHistograms::memory_bytes()
+        // Each slot of a queue takes one word more than its value.
+        + options.commands * (size_of::<Command>() + size_of::<usize>())
+        + options.events * (size_of::<Event>() + size_of::<usize>())
+        + notices_max * (size_of::<Notice>() + size_of::<usize>())
+        + Publications::memory_bytes(options.publications, payload_max)
+        + deliveries::memory_bytes(options.rumors, payload_max)
+        + LoopSide::memory_bytes(options.changes)
+}
+
+/// Copies the members that have changed into the snapshot.
+fn copy_members(node: &mut Node, members: &mut member_snapshot::Writer, snapshot: &Snapshot) {
+    while let Some((at, entry)) = node.poll_changed_entry() {
+        members.put(snapshot, at, entry.as_ref());
+    }
+    members.finish(snapshot);
+}
+
+/// Returns the address to advertise: the given one, with the bound port if its port is 0.
+fn advertised(mut addr: SocketAddr, port: &BoundSocket) -> Result<SocketAddr, StartError> {
+    if addr.port() == 0 {
+        addr.set_port(port.local_addr.port());
+    }
+    if reaches(port.local_addr, addr) {
+        Ok(addr)
+    } else {
+        Err(StartError::FamiliesDiffer { bind: port.local_addr, advertised: addr })
+    }
+}
+
+pub(crate) fn random() -> Result<u64, StartError> {
+    getrandom::u64().map_err(|error| {
+        let error =
+            error.raw_os_error().map_or_else(|| io::ErrorKind::Unsupported.into(), io::Error::from_raw_os_error);
+        StartError::Os { doing: "asking for random bits", error }
+    })
+}

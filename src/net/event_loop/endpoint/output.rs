@@ -1,0 +1,129 @@
+//! Takes the output of a node after each input, and sorts its events and notices into the queues to the handles.
+
+use super::Endpoint;
+use super::rumor_loops::GroupedLoop;
+use crate::event::Event;
+use crate::net::channels::deliveries::Marker;
+use crate::net::socket::buffers::Buffers;
+use crate::net::values::keys::Change;
+use crate::notice::Notice;
+use crate::time::Instant;
+
+impl Endpoint {
+    /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
+    pub(crate) fn take_output(&mut self, now: Instant, buffers: &mut Buffers) {
+        // Measure the time to write datagrams only after the first input of each round, because reading the clock twice
+        // after every input would cost too much.
+        let began = (!self.encode_measured).then(|| self.shared.now());
+        self.encode_measured = true;
+        let written = self.write_datagrams(now, buffers);
+        if let Some(began) = began.filter(|_| written > 0) {
+            self.histograms.encode.record(self.shared.now().since(began) / written);
+        }
+        while let Some(notice) = self.next_notice() {
+            // The reader of a notice about keys may ask the handle for them at once.
+            self.shared.vitals.store_keys(&self.node);
+            self.queue_notice(now, notice);
+        }
+        let Some(first) = self.node.poll_event() else { return };
+        // Update the snapshot and the phase before queueing the event. The reader of an event must find the member in
+        // the snapshot, and the reader of `Joined` may publish at once.
+        self.publish_members();
+        self.shared.vitals.store_phase(self.node.phase());
+        self.queue_event(now, first);
+        while let Some(event) = self.node.poll_event() {
+            self.queue_event(now, event);
+        }
+    }
+
+    /// Reports a notice to the program, and to subscribers of `tracing`.
+    pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
+        self.traces.report_notice(now, &notice);
+        // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their cause
+        // lasts.
+        let _ = self.notices.try_send(notice);
+    }
+
+    /// Returns the next notice of the node. Notices about dropped writes stay in the node while the queue to the reader
+    /// is long.
+    fn next_notice(&mut self) -> Option<Notice> {
+        if self.notices.len() < Notice::DROPPED_WRITES_QUEUED {
+            self.node.poll_notice()
+        } else {
+            self.node.poll_other_notice()
+        }
+    }
+
+    /// Wakes the threads of the program that wait for rumors. Makes the node's file descriptor readable even if there
+    /// were no rumors, because the round may have queued events or changes.
+    pub(super) fn wake_readers(&mut self) {
+        self.deliveries.wake_readers();
+        // The file descriptor belongs to the first event loop.
+        self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
+    }
+
+    /// Puts an event into the queue for its kind. Rumors and changes of keys have queues of their own.
+    fn queue_event(&mut self, now: Instant, event: Event) {
+        // The log has one notice for an unreachable zone, and no warning about each of its members.
+        if !matches!(event, Event::Failed(member) if self.node.is_unreachable(member.id)) {
+            self.traces.report_event(now, &event);
+        }
+        let lost = match event {
+            Event::Rumor(rumor) => self.deliveries.rumor(&rumor, self.node.rumor(&rumor)),
+            Event::RumorsLost { origin, boot, from, to } => {
+                self.deliveries.marker(Marker::Lost { origin, boot, from, to })
+            }
+            Event::Changed(changed) => {
+                self.io.changes_unread += self.state.queue_change(Change::Changed(changed));
+                return;
+            }
+            Event::Conflict(conflict) => {
+                self.io.changes_unread += self.state.queue_change(Change::Conflict(conflict));
+                return;
+            }
+            Event::Resync { lost } => {
+                // The lost events may have been of any kind, so each queue reports the loss.
+                self.deliver(event);
+                self.io.changes_unread += self.state.queue_change(Change::Resync { lost });
+                self.deliveries.marker(Marker::Resync { lost })
+            }
+            Event::Joined { .. }
+            | Event::JoinRefused { .. }
+            | Event::Up(_)
+            | Event::Suspected(_)
+            | Event::Refuted(_)
+            | Event::Failed(_)
+            | Event::Left(_)
+            | Event::Forgotten(_)
+            | Event::SelfRefuted { .. }
+            | Event::SelfRemoved { .. }
+            | Event::NameConflict { .. }
+            | Event::TableFilling { .. }
+            | Event::TableFull { .. }
+            | Event::LeaveDone { .. }
+            | Event::Diverged { .. } => return self.deliver(event),
+        };
+        self.io.rumors_unread += lost;
+    }
+
+    /// Puts an event into the queue. If the queue is full, the event is lost and counted. As soon as there is room, a
+    /// marker with the number of lost events comes before the next event.
+    fn deliver(&mut self, event: Event) {
+        self.shared.departure.note(&event);
+        let lost = if let Event::Resync { lost } = event { lost } else { 1 };
+        // A disconnected queue has no reader left, so nothing counts as lost.
+        if !self.report_lost_items() || self.events.try_send(event).is_err_and(|error| error.is_full()) {
+            self.events_lost += lost;
+            self.io.events_lost += lost;
+        }
+    }
+
+    /// Queues a marker with the number of lost events, if there were any. Returns `false` if the queue has no room for
+    /// the marker yet.
+    pub(super) fn report_lost_items(&mut self) -> bool {
+        if self.events_lost > 0 && self.events.try_send(Event::Resync { lost: self.events_lost }).is_ok() {
+            self.events_lost = 0;
+        }
+        self.events_lost == 0
+    }
+}

@@ -1,0 +1,178 @@
+//! Carries out the requests of handles: commands, calls about keys, publications, and leaving the cluster.
+
+use arrayvec::ArrayVec;
+
+use super::Endpoint;
+use crate::error::Refusal;
+use crate::net::channels::commands::{Command, Request};
+use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
+use crate::net::error::CommandError;
+use crate::net::socket::buffers::Buffers;
+use crate::node::{Input, Node, Phase};
+use crate::time::Instant;
+
+/// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
+const STATE_CALLS_PER_ROUND: usize = 8;
+
+impl Endpoint {
+    /// Carries out the commands of the handles.
+    pub(super) fn take_commands(&mut self, now: Instant, buffers: &mut Buffers) {
+        // Take at most as many commands as fit into the queue. A command that comes later wakes the event loop again.
+        for _ in 0..self.commands.capacity().unwrap_or(1) {
+            let Ok(Command { request, reply }) = self.commands.try_recv() else { return };
+            self.io.commands += 1;
+            let done = self.carry_out(now, &request);
+            self.take_output(now, buffers);
+            // Drop the request before the answer leaves, so that the caller frees its memory, and not this thread.
+            drop(request);
+            // The channel has room for the only answer that it ever gets. So this fails only if the caller has stopped
+            // waiting.
+            let _ = reply.try_send(done);
+        }
+    }
+
+    fn carry_out(&mut self, now: Instant, request: &Request) -> Result<(), CommandError> {
+        let input = match request {
+            Request::Join(seeds) => Input::Join(seeds),
+            Request::Leave => Input::Leave,
+            Request::Remove(id) => Input::Remove(*id),
+            Request::RemoveZone(zone) => {
+                let removed = self.node.remove_zone(now, zone);
+                self.publish_members();
+                return removed.map(drop).map_err(CommandError::Refused);
+            }
+            Request::Subscribe(topic, order) => Input::Subscribe { topic: *topic, order: *order },
+            Request::Unsubscribe(topic) => Input::Unsubscribe { topic: *topic },
+            Request::SetAddr(addr) => {
+                let set = self.node.set_addr(now, *addr);
+                debug_assert!(set.is_ok(), "the handle has checked it");
+                self.shared.advertised.set(self.node.me().addr);
+                return Ok(());
+            }
+            Request::SetTags(new) => {
+                new.hand_to(&mut self.node, now);
+                self.publish_members();
+                return Ok(());
+            }
+            Request::SetVoters(new) => {
+                new.hand_to(&mut self.node, now);
+                self.shared.vitals.voters.store(&self.node);
+                return Ok(());
+            }
+            Request::ForgetSilentSeeds => {
+                self.node.forget_silent_seeds(now);
+                return Ok(());
+            }
+            Request::ForgetSeeds(seeds) => {
+                return self.node.forget_seeds(seeds).then_some(()).ok_or(CommandError::Refused(Refusal::NotJoined));
+            }
+            Request::SetCluster(cluster, also_accepted) => {
+                self.node.set_cluster(now, *cluster, *also_accepted);
+                return Ok(());
+            }
+            Request::SetSealing(sealing) => {
+                let set = self.node.set_sealing(now, sealing.clone());
+                debug_assert!(set, "the handle has checked it");
+                self.shared.vitals.store_keys(&self.node);
+                return Ok(());
+            }
+            Request::Reread(from) => {
+                return if self.rereading.begin(*from) { Ok(()) } else { Err(CommandError::QueueFull) };
+            }
+        };
+        self.node.handle_input(now, input).map_err(CommandError::Refused)
+    }
+
+    /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
+    pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
+        for _ in 0..STATE_CALLS_PER_ROUND {
+            // A handle that has written must not read that everything is stored.
+            let publish = |node: &Node| self.snapshots.iter().for_each(|snapshots| snapshots.publish(node));
+            if !self.state.answer_one(now, &mut self.node, publish) {
+                return;
+            }
+            self.io.commands += 1;
+            self.take_output(now, buffers);
+        }
+        self.pending.work |= self.state.has_calls();
+    }
+
+    /// Hands up to [`PUBLICATIONS_PER_ROUND`] publications to the node, and then sends the resulting datagrams. Returns
+    /// the time.
+    pub(super) fn take_publications(&mut self, now: Instant, buffers: &mut Buffers) -> Instant {
+        if !self.publications.begin() {
+            return now;
+        }
+        // Read the clock again: the age of a rumor counts from its publication, not from when the event loop woke up.
+        let now = now.max(self.shared.now());
+        let mut answers = ArrayVec::<_, PUBLICATIONS_PER_ROUND>::new();
+        for _ in 0..PUBLICATIONS_PER_ROUND {
+            if self.node.phase() != Phase::Joined {
+                // The publisher may have heard from the first event loop that the node has joined, after this round
+                // began. So look at the phase again, after the publication has arrived.
+                if self.publications.is_empty() {
+                    break;
+                }
+                self.follow_first_loop(now);
+            }
+            let Some((publication, reply)) = self.publications.next() else { break };
+            let done = self.node.handle_input(now, Input::Publish(publication));
+            self.io.rumors_taken += 1;
+            self.io.rumors_refused += u64::from(done.is_err());
+            if let Some(reply) = reply {
+                answers.push((reply, done.map(|()| self.node.published().expect("it has just been published"))));
+            }
+        }
+        self.pending.work |= !self.publications.is_empty();
+        self.take_output(now, buffers);
+        self.deliveries.wake_readers();
+        if !answers.is_empty() {
+            // Send the rumors before the answers: an answer wakes its publisher up, which takes about as long as
+            // sending a datagram.
+            self.flush(now, buffers);
+        }
+        for (reply, id) in answers {
+            // This fails only if the publisher has stopped waiting.
+            let _ = reply.try_send(id);
+        }
+        now
+    }
+
+    /// Continues to repeat old rumors, if a reader has asked for them with `Handle::reread`.
+    pub(super) fn read_again(&mut self, now: Instant) {
+        if self.rereading.is_under_way() {
+            self.io.rumors_unread += self.rereading.go_on(now, &self.node, &mut self.deliveries);
+            self.pending.work |= self.rereading.is_under_way() && self.deliveries.may_reread();
+        }
+    }
+
+    /// Makes the node hand its keys over, if a handle has asked for that.
+    pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
+        if let Some(within) = self.shared.departure.start_handover() {
+            self.node.hand_over(now, within);
+            self.take_output(now, buffers);
+        }
+    }
+
+    /// Makes the node leave, if a handle has told it to leave and then to end.
+    pub(crate) fn leave_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
+        if !self.shared.departure.is_requested() {
+            return;
+        }
+        match self.node.phase() {
+            Phase::Idle | Phase::Joining | Phase::Joined => {
+                let left = self.node.handle_input(now, Input::Leave);
+                debug_assert!(left.is_ok(), "only a node that is leaving or has left refuses this");
+                self.take_output(now, buffers);
+            }
+            Phase::Leaving | Phase::Left => {}
+        }
+    }
+
+    /// Whether the event loop has to remove the node. This is the case if a handle has stopped the node. It is also the
+    /// case if a handle has told the node to leave and then to end, and the node has left.
+    pub(crate) fn is_over(&self) -> bool {
+        let departs = self.shared.departure.is_requested();
+        self.shared.is_stopping() || departs && self.node.phase() == Phase::Left
+    }
+}

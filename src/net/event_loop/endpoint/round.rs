@@ -1,0 +1,163 @@
+//! One round of a node that has something to do, step by step.
+//!
+//! ```text
+//!  errors -> datagrams, a batch at a time -> datagrams that other event loops of the node have passed on -> commands
+//!  -> publications -> tick, when due -> a part of a snapshot -> send -> members -> counters
+//!  after each step, the node's datagrams go into the outgoing batch and its events into the queues
+//! ```
+//! The socket is read before timers run. So an ack that has arrived counts even if the event loop is late, and its
+//! sender is not declared dead. But the number of batches and publications that one round reads is limited, so that no
+//! flood delays the timers. All publications of a round are handed to the node before anything is sent, so that they
+//! leave together.
+
+use super::Endpoint;
+use crate::net::socket::batch::Received;
+use crate::net::socket::buffers::Buffers;
+use crate::net::system::Failure;
+use crate::node::Input;
+use crate::time::{Instant, Span};
+use crate::wire::MAX_MAX_DATAGRAM;
+
+/// The highest number of batches of datagrams that a node reads in one round of the event loop.
+const BATCHES_PER_ROUND: usize = 8;
+/// The highest number of entries of the socket's error queue that a node reads in one round of the event loop.
+const ERRORS_PER_ROUND: usize = 64;
+/// If a timer is late by more than this, the event loop was held up. Datagrams that have arrived meanwhile are then
+/// read before timers run, even if the selector (epoll) has not reported them. The limit is above 1 ms, the granularity
+/// of a sleep.
+const LATE: Span = Span::millis(3);
+
+impl Endpoint {
+    /// Runs one round: hands the node everything that waits, and then the time, so that it runs its timers.
+    pub(crate) fn round(&mut self, woken: Instant, buffers: &mut Buffers) {
+        self.io.rounds += 1;
+        self.encode_measured = false;
+        self.go_on_sending(woken, buffers);
+        self.end_wait_for_lead(woken, buffers);
+        // If the last round left work undone, read the socket before that work, so that datagrams are not delayed.
+        self.pending.datagrams |= core::mem::take(&mut self.pending.work);
+        self.pending.datagrams |= self.is_late(woken);
+        if self.pending.errors {
+            self.read_errors(woken, buffers);
+        }
+        // The first datagrams of a new member may wait in the socket, so learn of the member before reading them.
+        self.follow_first_loop(woken);
+        let now = if self.pending.datagrams { self.read_datagrams(woken, buffers) } else { woken };
+        if self.grouped.is_some() {
+            self.learn_from_others(now, buffers);
+        }
+        if self.is_late(now) {
+            // Run the timers before the calls of handles: the machine may have been suspended for an hour, and a key of
+            // the replicated state that expired meanwhile must not be returned.
+            self.tick(now, buffers);
+        }
+        self.take_commands(now, buffers);
+        self.hand_over_if_told(now, buffers);
+        self.leave_if_told(now, buffers);
+        self.take_state_calls(now, buffers);
+        let now = self.take_publications(now, buffers);
+        self.read_again(now);
+        self.tick(now, buffers);
+        if self.snapshots.is_some() {
+            self.keep_snapshots(now, buffers);
+        }
+    }
+
+    /// Takes the results of the thread that writes snapshots, and passes it the next part.
+    fn keep_snapshots(&mut self, now: Instant, buffers: &mut Buffers) {
+        let Some(snapshots) = &mut self.snapshots else { return };
+        let has_result = snapshots.take_results(now, &mut self.node);
+        snapshots.pass_part(now, &mut self.node);
+        snapshots.publish(&self.node);
+        if has_result {
+            self.take_output(now, buffers);
+        }
+    }
+
+    /// Whether the next timer is late by more than [`LATE`].
+    fn is_late(&self, now: Instant) -> bool {
+        self.node.poll_timeout().is_some_and(|at| now.since(at) > LATE)
+    }
+
+    /// Lets the node run its timers if one is due.
+    fn tick(&mut self, now: Instant, buffers: &mut Buffers) {
+        if self.node.poll_timeout().is_some_and(|at| at <= now) {
+            let ticked = self.node.handle_input(now, Input::Tick);
+            debug_assert!(ticked.is_ok(), "time is never refused");
+            self.take_output(now, buffers);
+        }
+    }
+
+    /// Reads the datagrams that wait in the socket, up to a bound. Returns the time at which the last batch was read.
+    fn read_datagrams(&mut self, mut now: Instant, buffers: &mut Buffers) -> Instant {
+        for _ in 0..BATCHES_PER_ROUND {
+            let received = buffers.inbound.receive(&self.port.socket, &mut self.calls, &mut self.io);
+            // Read the clock after the socket. A datagram may ask this node to vote for a fence, and the vote binds the
+            // node for a certain time from `now` on. If the process was paused, the datagram may have been sent after
+            // the old `now`. The vote would then end too early.
+            now = now.max(self.shared.now());
+            while let Some((from, bytes)) = buffers.inbound.next(MAX_MAX_DATAGRAM, &mut self.io) {
+                let taken = self.node.handle_input(now, Input::Datagram { from, bytes });
+                debug_assert!(taken.is_ok(), "a datagram is dropped and counted, never refused");
+                self.pass_on(from, bytes);
+                self.take_output(now, buffers);
+            }
+            self.deliveries.wake_readers();
+            match received {
+                Received::More => {}
+                Received::Drained => {
+                    self.pending.datagrams = false;
+                    break;
+                }
+                Received::Error => self.pending.errors = true,
+            }
+        }
+        now
+    }
+
+    /// Reads up to [`ERRORS_PER_ROUND`] entries of the socket's error queue, and tells the node about them.
+    fn read_errors(&mut self, now: Instant, buffers: &mut Buffers) {
+        for _ in 0..ERRORS_PER_ROUND {
+            match buffers.errors.next(&self.port.socket, &mut self.io) {
+                Some(Failure::NobodyListens(to)) => {
+                    let taken = self.node.handle_input(now, Input::Unreachable { to });
+                    debug_assert!(taken.is_ok(), "evidence is weighed, never refused");
+                    self.take_output(now, buffers);
+                }
+                Some(Failure::TooLong(to, bytes)) => {
+                    self.node.set_path_limit(now, to, bytes);
+                    self.take_output(now, buffers);
+                }
+                Some(Failure::Other) => {}
+                None => {
+                    self.pending.errors = false;
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Ends a round: sends the rest of the batch, and stores the members and the state of the node where handles can
+    /// read them. Returns the time.
+    pub(crate) fn finish_round(&mut self, began: Instant, buffers: &mut Buffers) -> Instant {
+        self.flush(began, buffers);
+        self.backlog.keep(&mut buffers.outbound);
+        debug_assert!(
+            self.backlog.len() == 0 || self.backlog.full().is_some(),
+            "datagrams wait only while the kernel has no room"
+        );
+        self.report_lost_items();
+        self.deliveries.report_lost_items();
+        self.state.report_lost_items();
+        self.publish_members();
+        let now = self.shared.now();
+        self.histograms.round.record(now.since(began));
+        self.shared.vitals.store(now, &self.node, self.calls);
+        self.shared.departure.note_handover(&self.node);
+        self.tell_others();
+        self.traces.report_sums(now, &self.node, &self.io);
+        self.shared.reports.publish(false, now, &self.node, &mut self.io, &self.histograms);
+        self.wake_readers();
+        now
+    }
+}

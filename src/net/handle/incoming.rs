@@ -1,0 +1,237 @@
+//! One source for everything that a node has for its program: events, notices, rumors and changes of keys.
+//!
+//! The event loop has a queue for each of these kinds, so that a flood of one kind displaces nothing of another kind. A
+//! reader takes from the queues in turn.
+
+use core::fmt;
+use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
+use std::time::Instant;
+
+use crossbeam_channel::{TryRecvError, select};
+
+use super::Handle;
+use crate::event::Event;
+use crate::net::values::delivery::Delivery;
+use crate::net::values::keys::Change;
+use crate::net::wakeups::reader_backoff::{self, poll_until, take_within};
+#[cfg(unix)]
+use crate::net::wakeups::readiness::Readiness;
+use crate::notice::Notice;
+
+/// Something that a node has for its program. [`Handle::next`] returns it.
+///
+/// Items of one kind come in the order in which they occurred, rumors only within one [event loop](crate::net::Loops).
+/// Items of different kinds may not: a rumor can come before the event that its origin is up.
+///
+/// Later releases may add variants: a `match` needs a wildcard arm.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub enum Incoming {
+    /// A membership event, for example that a member is up or that this node has joined.
+    Event(Event),
+    /// A condition that an operator may have to act on.
+    Notice(Notice),
+    /// A rumor on a subscribed topic, or a report that rumors were lost.
+    Delivery(Delivery),
+    /// A change of a watched key.
+    Change(Change),
+}
+
+/// The number of variants of [`Incoming`]. Each of them has a queue.
+const KINDS: u8 = 4;
+
+impl Handle {
+    /// Returns whatever the node has for the program next: an event, a notice, a rumor or a change of a watched key.
+    /// Waits up to `timeout` for it.
+    ///
+    /// Returns `None` if nothing comes in time. If the node has ended and everything is read, returns `None` at once. A
+    /// program that reads too slowly loses the newest items, and learns how many: see [`Event::Resync`],
+    /// [`Delivery::Resync`] and [`Change::Resync`]. If several threads read, each item goes to only one of them.
+    ///
+    /// ```no_run
+    /// use bruit::Event;
+    /// use bruit::net::{Builder, Delivery, Incoming};
+    /// # fn main() -> Result<(), Box<dyn core::error::Error>> {
+    /// let node = Builder::new("alpha")?.bind("127.0.0.1:0".parse()?).start()?;
+    /// for incoming in node.incoming() {
+    ///     match incoming {
+    ///         Incoming::Event(Event::Up(member)) => println!("{} is up", member.name),
+    ///         Incoming::Delivery(Delivery::Rumor(rumor)) => println!("{} bytes", rumor.payload.len()),
+    ///         other => println!("{other}"),
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn next(&self, timeout: Duration) -> Option<Incoming> {
+        let take = || self.take(&mut Vec::new());
+        match if timeout == Duration::ZERO { take() } else { reader_backoff::spin(take) } {
+            Ok(incoming) => Some(incoming),
+            Err(TryRecvError::Empty) if timeout > Duration::ZERO => self.sleep_for_next(timeout),
+            Err(TryRecvError::Empty | TryRecvError::Disconnected) => None,
+        }
+    }
+
+    /// Returns what [`Handle::next`] would return if something is waiting, and `None` otherwise. Never blocks.
+    #[must_use]
+    pub fn try_next(&self) -> Option<Incoming> {
+        self.try_next_reusing(&mut Vec::new())
+    }
+
+    /// Like [`Handle::try_next`], but allocates no memory. The payload of a rumor takes the memory of `spare`, which is
+    /// then empty. Move the payload back into `spare` when it has been read. The capacity of `spare` should be
+    /// [`Limits::rumor_payload`](crate::Limits::rumor_payload); if it is too small, it grows.
+    #[must_use]
+    pub fn try_next_reusing(&self, spare: &mut Vec<u8>) -> Option<Incoming> {
+        let shared = &*self.0.shared;
+        shared.signal.take_or_lower(|| self.take(spare).ok(), || shared.has_stopped())
+    }
+
+    /// Iterates over everything that the node has for the program, as [`Handle::next`] returns it. Waits without a time
+    /// limit. Ends when the node has ended and everything is read.
+    pub fn incoming(&self) -> impl Iterator<Item = Incoming> + '_ {
+        self.incoming_within(Duration::MAX)
+    }
+
+    /// Iterates like [`Handle::incoming`], but ends as soon as nothing has come for the time `timeout`.
+    pub fn incoming_within(&self, timeout: Duration) -> impl Iterator<Item = Incoming> + '_ {
+        core::iter::from_fn(move || self.next(timeout))
+    }
+
+    /// Returns the next event; waits up to `timeout` for it. Rumors and changes of watched keys are not among the
+    /// events, see [`Handle::next_rumor`] and [`Handle::next_change`]. [`Handle::next`] waits for all of them.
+    ///
+    /// Returns `None` if no event comes in time. If the node has ended and all events are read, returns `None` at once.
+    /// If several handles read events, each event goes to only one of them.
+    #[must_use]
+    pub fn next_event(&self, timeout: Duration) -> Option<Event> {
+        take_within(&self.0.events, timeout).ok()
+    }
+
+    /// Returns the next event if one is waiting, and `None` otherwise.
+    #[must_use]
+    pub fn try_event(&self) -> Option<Event> {
+        self.0.events.try_recv().ok()
+    }
+
+    /// Returns the next notice, which is a condition that an operator may have to act on. Waits up to `timeout` for it.
+    /// Returns `None` if no notice comes in time. If the node has ended and all notices are read, returns `None` at
+    /// once. If several handles read notices, each notice goes to only one of them.
+    #[must_use]
+    pub fn next_notice(&self, timeout: Duration) -> Option<Notice> {
+        take_within(&self.0.notices, timeout).ok()
+    }
+
+    /// Returns a file descriptor that is readable while something waits for the program. With it, a program can wait
+    /// for its node and for other things at the same time.
+    ///
+    /// When the descriptor is readable, call [`Handle::try_next`] until it returns `None`: only that makes the
+    /// descriptor unreadable again. The descriptor may be readable although nothing waits. When the node has ended, it
+    /// stays readable.
+    ///
+    /// The descriptor is the reading end of a pipe. For tokio, the crate `bruit-tokio` does all this.
+    ///
+    /// # Errors
+    /// When the process has no file descriptor left.
+    #[cfg(unix)]
+    pub fn readiness(&self) -> std::io::Result<Readiness> {
+        Readiness::new(&self.0.shared.signal)
+    }
+
+    /// Takes one item out of the queues, which are served round-robin. Returns
+    /// [`TryRecvError::Disconnected`] if the node has ended and everything is read. The payload of a rumor takes the
+    /// memory of `spare`.
+    fn take(&self, spare: &mut Vec<u8>) -> Result<Incoming, TryRecvError> {
+        let first = self.0.turn.load(Relaxed);
+        let mut kinds = (0..KINDS).map(|nth| (first + nth) % KINDS);
+        // While one kind of items floods in, the other queues are empty. `is_empty` is much cheaper on them than
+        // `try_recv`.
+        let waiting = kinds.clone().find(|kind| self.may_have_any_in(*kind));
+        if let Some(Ok(incoming)) = waiting.map(|kind| self.take_from(kind, spare)) {
+            return Ok(incoming);
+        }
+        let mut has_ended = true;
+        let late = kinds.find_map(|kind| {
+            let taken = self.take_from(kind, spare);
+            has_ended &= taken != Err(TryRecvError::Empty);
+            taken.ok()
+        });
+        late.ok_or(if has_ended { TryRecvError::Disconnected } else { TryRecvError::Empty })
+    }
+
+    /// Whether it is worth trying to take an item from the queue with this number. This is always true for rumors,
+    /// because checking their queue costs as much as reading it.
+    fn may_have_any_in(&self, kind: u8) -> bool {
+        let inner = &*self.0;
+        match kind {
+            0 => !inner.events.is_empty(),
+            1 => !inner.notices.is_empty(),
+            2 => !inner.state.changes.is_empty(),
+            _ => true,
+        }
+    }
+
+    /// Takes the next item out of the queue with this number. The next call of [`Handle::take`] then begins with the
+    /// queue after it.
+    fn take_from(&self, kind: u8, spare: &mut Vec<u8>) -> Result<Incoming, TryRecvError> {
+        let inner = &*self.0;
+        let incoming = match kind {
+            0 => inner.events.try_recv().map(Incoming::Event),
+            1 => inner.notices.try_recv().map(Incoming::Notice),
+            2 => inner.state.changes.try_recv().map(Incoming::Change),
+            _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),
+        }?;
+        inner.turn.store((kind + 1) % KINDS, Relaxed);
+        Ok(incoming)
+    }
+
+    /// Sleeps until one of the queues has an item, and takes it. Returns `None` if the time `timeout` passes first, or if
+    /// the node has ended and everything is read.
+    fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
+        let inner = &*self.0;
+        let began = Instant::now();
+        let mut left = timeout;
+        loop {
+            let taken = select! {
+                recv(inner.events) -> event => event.map(Incoming::Event).map_err(TryRecvError::from),
+                recv(inner.notices) -> notice => notice.map(Incoming::Notice).map_err(TryRecvError::from),
+                recv(inner.state.changes) -> change => change.map(Incoming::Change).map_err(TryRecvError::from),
+                recv(inner.rumors().doorbell()) -> _ => {
+                    self.let_reread(inner.rumors().answer_doorbell(&mut Vec::new())).map(Incoming::Delivery)
+                }
+                default(left) => return None,
+            };
+            if let Ok(incoming) = taken {
+                return Some(incoming);
+            }
+            left = timeout.saturating_sub(began.elapsed());
+            if taken == Err(TryRecvError::Disconnected) {
+                return self.take_last(left);
+            }
+        }
+    }
+
+    /// Takes an item after one of the queues has disconnected. The node is ending, but the other queues may still get
+    /// items.
+    fn take_last(&self, timeout: Duration) -> Option<Incoming> {
+        let look = || match self.take(&mut Vec::new()) {
+            Err(TryRecvError::Empty) => None,
+            taken => Some(taken.ok()),
+        };
+        poll_until(timeout, look).flatten()
+    }
+}
+
+impl fmt::Display for Incoming {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Event(event) => event.fmt(f),
+            Self::Notice(notice) => notice.fmt(f),
+            Self::Delivery(delivery) => delivery.fmt(f),
+            Self::Change(change) => change.fmt(f),
+        }
+    }
+}

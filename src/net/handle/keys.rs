@@ -1,0 +1,342 @@
+//! The calls with which a program reads and writes replicated state through its [`Handle`].
+
+use core::time::Duration;
+
+use super::Handle;
+use crate::aggregate::Aggregate;
+use crate::id::NodeId;
+use crate::net::channels::state::calls::{ANSWER_LEN, OpKind, Query, StateRequest, Update};
+use crate::net::channels::state::encode::Decoder;
+use crate::net::error::CommandError;
+use crate::net::values::keys::{Change, SharedKey, Surveyed, Value};
+use crate::net::values::stats::{Suspicion, Zone};
+use crate::net::wakeups::reader_backoff::take_within;
+use crate::node::{Estimate, Inability, SharedOp, SharedWrite, Write};
+use crate::state::StateRef;
+use crate::time::Span;
+
+impl Handle {
+    /// Writes a key of the node's own map, of which every member holds a copy. Returns when this node has stored the
+    /// write.
+    ///
+    /// # Errors
+    /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
+    /// event loop does not accept or answer the request.
+    pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
+        let Write { key, value, class, durable, ttl } = *write;
+        let update = Update::Write { key_len: key.len(), removed: value.is_none(), class, durable, ttl };
+        self.update(update, &[key, value.unwrap_or(&[])])
+    }
+
+    /// Writes a shared key, which every member may write. Returns when this node has stored the write.
+    ///
+    /// # Errors
+    /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
+    /// event loop does not accept or answer the request.
+    pub fn write_shared(&self, write: &SharedWrite<'_>) -> Result<(), CommandError> {
+        self.update_shared(write, None, false)
+    }
+
+    /// Writes a shared key that expires. Returns when this node has stored the write. See
+    /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl).
+    ///
+    /// # Errors
+    /// When the node refuses the write, or the event loop does not accept or answer the request.
+    pub fn write_shared_with_ttl(&self, write: &SharedWrite<'_>, ttl: Span) -> Result<(), CommandError> {
+        self.update_shared(write, Some(ttl), false)
+    }
+
+    /// Adds a value beside those that a key has. See [`Node::write_shared_beside`](crate::Node::write_shared_beside).
+    ///
+    /// # Errors
+    /// When the node refuses the write, or the event loop does not accept or answer the request.
+    pub fn write_shared_beside(&self, write: &SharedWrite<'_>, ttl: Option<Span>) -> Result<(), CommandError> {
+        self.update_shared(write, ttl, true)
+    }
+
+    /// Returns the state of the folding of shared keys. See [`Node::folding`](crate::Node::folding).
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn folding(&self) -> Result<crate::Folding, CommandError> {
+        Ok(Decoder(&self.query(Query::Folding, &[])?).folding().unwrap_or_default())
+    }
+
+    /// Returns the value of an owner's key, or `None` when this node has no value for the key.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn value(&self, owner: NodeId, key: &[u8]) -> Result<Option<Value>, CommandError> {
+        Ok(Decoder(&self.query(Query::ValueOf(owner), &[key])?).value())
+    }
+
+    /// Returns the value that a change reported, or `None` when the key has changed again since.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn value_at(&self, changed: &StateRef) -> Result<Option<Value>, CommandError> {
+        Ok(Decoder(&self.query(Query::ValueAt(*changed), &[])?).value())
+    }
+
+    /// Returns all keys that begin with `prefix`, of all owners, sorted by key. Also returns what each member has
+    /// written to shared keys. The event loop returns the keys in several pieces, so a write during the call may be
+    /// included or not.
+    ///
+    /// # Errors
+    /// When the loop does not accept or answer the request.
+    pub fn values(&self, prefix: &[u8]) -> Result<Vec<Value>, CommandError> {
+        let (mut values, mut next) = (Vec::new(), Some(0));
+        while let Some(slot) = next {
+            let request = StateRequest::Query(Query::ValuesFrom(slot));
+            let (after, answer) = self.0.state.call(&self.0.shared, request, &[prefix], ANSWER_LEN)?;
+            values.extend(decode_all(&answer, Decoder::value));
+            next = after;
+        }
+        values.sort_unstable_by(|a, b| (&a.key, a.owner, a.life).cmp(&(&b.key, b.owner, b.life)));
+        Ok(values)
+    }
+
+    /// Returns the merged value of a shared key and the value that each writer has contributed to it. Returns `None`
+    /// when this node has no value for the key.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn shared(&self, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
+        Ok(Decoder(&self.query(Query::Shared, &[key])?).shared())
+    }
+
+    /// Begins a survey: asks all members up to which version they hold the writes of an owner. `of` consists of the
+    /// owner, its generation, and the version that the members should hold. `None` means this node's own last write.
+    /// Replaces the previous survey. In each gossip interval, up to 256 members that do not hold this version yet are
+    /// asked again. This ends with [`Handle::end_survey`], or after 600 intervals.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.update(Update::Survey(of), &[])
+    }
+
+    /// Like [`Handle::survey`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir).
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.update(Update::SurveyStored(of), &[])
+    }
+
+    /// Returns the members that cannot confirm the last survey, if that was one of [`Handle::survey_stored`].
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
+        Ok(decode_all(&self.query(Query::UnableToStore, &[])?, Decoder::unable))
+    }
+
+    /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
+    /// answers so far can still be read.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn end_survey(&self) -> Result<(), CommandError> {
+        self.update(Update::EndSurvey, &[])
+    }
+
+    /// Returns the answers that the last [`Handle::survey`] has brought so far, or `None` when there was no survey.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
+        Ok(Decoder(&self.query(Query::Surveyed, &[])?).surveyed())
+    }
+
+    /// Waits until the given share of the members that are up holds this node's last write, or until `timeout`. A
+    /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the write, after a time-out
+    /// too.
+    ///
+    /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
+    /// does not hold the write yet. Afterwards no member is asked any more.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        self.survey(None)?;
+        self.wait_for_share(share, timeout)
+    }
+
+    /// Like [`Handle::wait_held`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir), where it survives a power cut. The share is still one of all
+    /// members that are up. [`Handle::unable_to_store`] returns those that cannot count.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn wait_stored(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        self.survey_stored(None)?;
+        self.wait_for_share(share, timeout)
+    }
+
+    /// Waits until a share of the members has confirmed the present survey, or until `timeout`, and ends the survey.
+    fn wait_for_share(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        let began = std::time::Instant::now();
+        let mut pause = Duration::from_millis(1);
+        loop {
+            let surveyed = self.surveyed()?.ok_or(CommandError::NoAnswer)?;
+            let wanted = (share * f64::from(surveyed.coverage.of)).ceil();
+            if f64::from(surveyed.coverage.held) >= wanted || began.elapsed() >= timeout {
+                self.end_survey()?;
+                return Ok(surveyed);
+            }
+            std::thread::sleep(pause);
+            pause = (pause * 2).min(Duration::from_millis(50));
+        }
+    }
+
+    /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Durable
+    /// keys of owners that no longer run are lost.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn reset_state(&self) -> Result<(), CommandError> {
+        self.update(Update::Reset, &[])
+    }
+
+    /// Aggregates the values that members hold under a key, over all members that are up or over those of one zone; see
+    /// [`Node::aggregate`](crate::Node::aggregate). Costs two look-ups in the event loop for each member.
+    ///
+    /// # Errors
+    /// When the loop does not accept or answer the request.
+    pub fn aggregate(&self, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
+        let query = Query::Aggregate { key_len: key.len(), zone: zone.is_some() };
+        let answer = self.query(query, &[key, zone.unwrap_or_default().as_bytes()])?;
+        Ok(Decoder(&answer).aggregate().unwrap_or_default())
+    }
+
+    /// Returns the zones of the cluster: their members by state, whether they can be reached, and this node's traffic
+    /// with them. The members that are in no zone come last. Costs a look at each member in the event loop.
+    ///
+    /// # Errors
+    /// When the loop does not accept or answer the request.
+    pub fn zones(&self) -> Result<Vec<Zone>, CommandError> {
+        Ok(decode_all(&self.query(Query::Zones, &[])?, Decoder::zone))
+    }
+
+    /// Returns the suspected members, each with the members that accuse it. If there are several hundred suspects, only
+    /// the first ones are returned.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn suspicions(&self) -> Result<Vec<Suspicion>, CommandError> {
+        Ok(decode_all(&self.query(Query::Suspicions, &[])?, Decoder::suspicion))
+    }
+
+    /// Sets the value that this node contributes to a number that gossip averages over all members. `None` withdraws
+    /// the contribution.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn contribute(&self, name: &[u8], value: Option<f64>) -> Result<(), CommandError> {
+        self.update(Update::Contribute(value), &[name])
+    }
+
+    /// Returns this node's estimate of a number that gossip averages over all members, or `None` when no member is
+    /// known to contribute to it.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn estimate(&self, name: &[u8]) -> Result<Option<Estimate>, CommandError> {
+        Ok(Decoder(&self.query(Query::Estimate, &[name])?).estimate())
+    }
+
+    /// Watches one key, of any owner. [`Handle::next`] returns its changes.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn watch_key(&self, key: &[u8]) -> Result<(), CommandError> {
+        self.update(Update::WatchKey, &[key])
+    }
+
+    /// Watches the keys that begin with `prefix`, or all keys when it is empty. [`Handle::next`] returns their changes.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn watch_prefix(&self, prefix: &[u8]) -> Result<(), CommandError> {
+        self.update(Update::Watch, &[prefix])
+    }
+
+    /// Stops watching one key. If the key begins with a watched prefix, its changes are still reported.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn unwatch_key(&self, key: &[u8]) -> Result<(), CommandError> {
+        self.update(Update::UnwatchKey, &[key])
+    }
+
+    /// Stops watching the keys that begin with `prefix`.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn unwatch_prefix(&self, prefix: &[u8]) -> Result<(), CommandError> {
+        self.update(Update::Unwatch, &[prefix])
+    }
+
+    /// Watches the keys that begin with `prefix`.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    #[deprecated(note = "call `watch_prefix`, or `watch_key` for a single key")]
+    pub fn watch(&self, prefix: &[u8]) -> Result<(), CommandError> {
+        self.watch_prefix(prefix)
+    }
+
+    /// Stops watching the keys that begin with `prefix`.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    #[deprecated(note = "call `unwatch_prefix`, or `unwatch_key` for a single key")]
+    pub fn unwatch(&self, prefix: &[u8]) -> Result<(), CommandError> {
+        self.unwatch_prefix(prefix)
+    }
+
+    /// Returns the next change of a watched key; waits up to `timeout` for it. If several handles read changes, each
+    /// change goes to only one of them.
+    #[must_use]
+    pub fn next_change(&self, timeout: Duration) -> Option<Change> {
+        take_within(&self.0.state.changes, timeout).ok()
+    }
+
+    fn update_shared(&self, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) -> Result<(), CommandError> {
+        let SharedWrite { key, op, rule, class, wall_ms } = *write;
+        let (op, value): (_, &[u8]) = match op {
+            SharedOp::Set(value) => (OpKind::Set, value),
+            SharedOp::Unset => (OpKind::Unset, &[]),
+            SharedOp::Add(delta) => (OpKind::Add(delta), &[]),
+            SharedOp::Insert(element) => (OpKind::Insert, element),
+            SharedOp::Remove(element) => (OpKind::Remove, element),
+        };
+        let host_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        let update = Update::WriteShared { key_len: key.len(), op, rule, class, wall_ms, host_ms, is_beside, ttl };
+        self.update(update, &[key, value])
+    }
+
+    fn update(&self, update: Update, payload: &[&[u8]]) -> Result<(), CommandError> {
+        self.0.state.call(&self.0.shared, StateRequest::Update(update), payload, 0).map(drop)
+    }
+
+    /// Returns the encoded answer to a query. If it does not fit, repeats the query with a larger buffer, so that the
+    /// whole answer is from one moment.
+    fn query(&self, query: Query, payload: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
+        let mut capacity = ANSWER_LEN;
+        loop {
+            match self.0.state.call(&self.0.shared, StateRequest::Query(query), payload, capacity)? {
+                (None, answer) => return Ok(answer),
+                (Some(_), _) => capacity *= 4,
+            }
+        }
+    }
+}
+
+/// Decodes an answer that is a list of records.
+fn decode_all<'a, T>(answer: &'a [u8], decode: impl Fn(&mut Decoder<'a>) -> Option<T>) -> Vec<T> {
+    let mut decoder = Decoder(answer);
+    core::iter::from_fn(|| decode(&mut decoder)).collect()
+}

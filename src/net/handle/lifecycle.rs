@@ -1,0 +1,211 @@
+//! The calls that wait until a node has joined, and those that end it.
+//!
+//! A node that leaves first hands its keys over, and then sends its farewell, so that the other members do not take its
+//! end for a crash. The event loop removes the node when enough members have acknowledged the farewell, or after a
+//! timeout.
+
+use core::fmt;
+use core::time::Duration;
+use std::sync::Arc;
+
+use super::Handle;
+use crate::net::channels::commands::Request;
+use crate::net::channels::ending;
+use crate::net::channels::shared::Shared;
+use crate::net::error::CommandError;
+use crate::net::wakeups::reader_backoff::poll_until;
+use crate::node::Phase;
+
+/// The longest time for which the drop of the last handle waits until the farewell is on its way. An event loop that is
+/// not busy takes microseconds. On a crowded machine, it may have to wait for a core.
+const FAREWELL_WITHIN: Duration = Duration::from_secs(1);
+/// The longest time for which [`Handle::shutdown`] waits for a node that it has stopped.
+const STOPPED_WITHIN: Duration = Duration::from_millis(100);
+
+/// The longest time for a handover if the caller names no limit.
+const HANDOVER_WITHIN: Duration = Duration::from_millis(500);
+
+/// How a node has ended, as [`Handle::shutdown`] reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Shutdown {
+    /// The node has left the cluster, and then ended.
+    Left {
+        /// The number of members that have acknowledged the departure. These members tell the others. If the number is
+        /// 0 although other members were up, the other members may take the departure for a crash.
+        told: u32,
+    },
+    /// The node has ended without leaving: the timeout had passed, or another handle had stopped the node. The other
+    /// members may take that for a crash.
+    Stopped,
+    /// The event loop hangs, or was never run. The node ends when the loop goes on.
+    Hangs,
+}
+
+impl Handle {
+    /// Returns the phase of the node (for example joining, joined or leaving). It is at least as recent as any event
+    /// that has been read. Does not wait.
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        self.0.shared.vitals.phase()
+    }
+
+    /// Whether the node is a member that holds the keys of its cluster; see [`Node::is_ready`](crate::Node::is_ready).
+    /// Does not wait.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        let shared = &*self.0.shared;
+        shared.vitals.is_ready() && shared.vitals.phase() == Phase::Joined && !shared.has_stopped()
+    }
+
+    /// Waits until the node is a member and [ready](Handle::is_ready), or until `timeout`. Returns whether it is a
+    /// member. Before that, the node refuses to publish and to write.
+    ///
+    /// A node that founds a cluster is a member at once, and ready after 3 s with the default settings.
+    #[must_use]
+    pub fn wait_joined(&self, timeout: Duration) -> bool {
+        let shared = &*self.0.shared;
+        self.wait_ready(timeout) || shared.vitals.phase_after_round() == Phase::Joined && !shared.has_stopped()
+    }
+
+    /// Waits until the node is [ready](Handle::is_ready), or until `timeout`. Returns whether it is.
+    #[must_use]
+    pub fn wait_ready(&self, timeout: Duration) -> bool {
+        let shared = &*self.0.shared;
+        poll_until(timeout, || match shared.vitals.phase_after_round() {
+            // A node that has ended keeps its last phase, which may be `Joined`. So check first whether it has ended.
+            _ if shared.has_stopped() => Some(false),
+            Phase::Joined => shared.vitals.is_ready().then_some(true),
+            Phase::Leaving | Phase::Left => Some(false),
+            Phase::Idle | Phase::Joining => None,
+        })
+        .unwrap_or(false)
+    }
+
+    /// Waits until other members hold all keys that this node holds, or until `timeout`; see
+    /// [`Node::hand_over`](crate::Node::hand_over). Returns whether one does. Call this before [`Handle::stop`]. The
+    /// calls that leave the cluster do it themselves.
+    #[must_use]
+    pub fn hand_over(&self, timeout: Duration) -> bool {
+        hand_over(&self.0.shared, timeout)
+    }
+
+    /// Tells the others that this node leaves. Returns as soon as the node has begun to leave;
+    /// [`Event::LeaveDone`](crate::Event::LeaveDone) reports that it has left. The event loop keeps the node until
+    /// [`Handle::stop`] or [`Handle::shutdown`], so that its counters stay readable. To leave and end the node in one
+    /// call, use [`Handle::shutdown`] alone.
+    ///
+    /// The node first [hands its keys over](Handle::hand_over), for at most half a second.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the loop does not accept or answer it.
+    pub fn leave(&self) -> Result<(), CommandError> {
+        hand_over_briefly(&self.0.shared);
+        self.command(Request::Leave)
+    }
+
+    /// Ends the node at once, without telling the other members. To them, the node seems to have crashed. The event
+    /// loop ends together with the last of its nodes.
+    ///
+    /// Returns before the loop has closed the socket. [`Handle::wait_stopped`] waits for that, and so does a
+    /// [`start`](crate::net::start) on the same port.
+    pub fn stop(&self) {
+        ending::stop(&self.0.shared);
+    }
+
+    /// Waits until the node has ended and its socket is closed, or until `timeout`. Returns whether it has ended. A
+    /// node with a data folder has ended when its last snapshot is written.
+    #[must_use]
+    pub fn wait_stopped(&self, timeout: Duration) -> bool {
+        let began = std::time::Instant::now();
+        self.0.shared.wait_stopped(timeout) && self.0.shared.wait_closed(timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended.
+    ///
+    /// The node first [hands its keys over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
+    /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
+    /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
+    /// gets up to 10 s for its last snapshot.
+    pub fn shutdown(&self, timeout: Duration) -> Shutdown {
+        let shared = &self.0.shared;
+        let began = std::time::Instant::now();
+        hand_over(shared, timeout / 2);
+        ending::leave(shared);
+        if !shared.wait_stopped(timeout.saturating_sub(began.elapsed())) {
+            ending::stop(shared);
+            if !shared.wait_stopped(STOPPED_WITHIN) {
+                return Shutdown::Hangs;
+            }
+        }
+        ending::wait_for_last_snapshot(shared);
+        match shared.vitals.phase() {
+            Phase::Left => Shutdown::Left { told: shared.departure.acks() },
+            Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => Shutdown::Stopped,
+        }
+    }
+}
+
+/// Makes a node hand its keys over, and waits for the result, but not longer than `timeout`. Returns whether another
+/// member holds them.
+fn hand_over(shared: &Shared, timeout: Duration) -> bool {
+    shared.departure.request_handover(timeout);
+    shared.wake();
+    let result =
+        poll_until(timeout, || shared.departure.handover_result().or_else(|| shared.has_stopped().then_some(false)));
+    result.unwrap_or(false)
+}
+
+/// Makes a node that is about to leave hand its keys over, unless the program has just tried that without success.
+pub(crate) fn hand_over_briefly(shared: &Shared) {
+    if shared.departure.handover_result() != Some(false) {
+        hand_over(shared, HANDOVER_WITHIN);
+    }
+}
+
+/// Makes a node leave and then end, without waiting for the end. Returns when the farewell is sent, not when it is
+/// acknowledged. It must wait that long: the process may exit right afterwards, and then nobody could send the
+/// farewell.
+pub(crate) fn say_farewell(shared: &Arc<Shared>) {
+    let began = std::time::Instant::now();
+    hand_over_briefly(shared);
+    ending::leave(shared);
+    poll_until(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
+        Phase::Leaving | Phase::Left => Some(()),
+        Phase::Idle | Phase::Joining | Phase::Joined => shared.has_stopped().then_some(()),
+    });
+}
+
+/// Prints a sentence without a full stop.
+impl fmt::Display for Shutdown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Left { told } => write!(f, "left the cluster; members that acknowledged it: {told}"),
+            Self::Stopped => f.write_str("ended without leaving the cluster; the other members may see a crash"),
+            Self::Hangs => f.write_str("the event loop hangs, or was never run; the node ends when the loop goes on"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_name_the_wait_for_the_farewell() {
+        let limit = format!(" {} s", FAREWELL_WITHIN.as_secs_f32());
+        let promises = [
+            ("src/net/builder.rs", "the drop waits up to"),
+            ("src/net/builder.rs", "microseconds and at most"),
+            ("tokio/src/lib.rs", "block the thread for up to"),
+            ("c/src/node.rs", "farewell first, which takes at most"),
+            ("c/include/bruit.h", "farewell first, which takes at most"),
+        ];
+        for (file, promise) in promises {
+            // The published crate has only some of these files.
+            let Ok(text) = std::fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))) else { continue };
+            assert!(text.contains(&format!("{promise}{limit}")), "{file} should say: {promise}{limit}");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The calls that read the member table, join a cluster, and remove members.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use arrayvec::ArrayVec;
+
+use super::Handle;
+use crate::id::{Name, NodeId};
+use crate::net::channels::commands::{Request, SEEDS_PER_COMMAND};
+use crate::net::channels::member_snapshot;
+use crate::net::error::CommandError;
+use crate::net::values::stats::Member;
+use crate::node::MemberView;
+
+impl Handle {
+    /// Returns every member in the table, this node included, in no particular order. Reads a snapshot that the event
+    /// loop keeps up to date. This takes no lock, and works even when the loop hangs or has ended.
+    #[must_use]
+    pub fn members(&self) -> Vec<Member> {
+        let mut members = Vec::new();
+        self.members_into(&mut members);
+        members
+    }
+
+    /// Like [`Handle::members`], but fills a list, which is cleared first. Returns `true` if all records are from the
+    /// same moment. Returns `false` if the table changed too often during the copy: then each record is consistent in
+    /// itself, but the records may be from slightly different moments.
+    pub fn members_into(&self, members: &mut Vec<Member>) -> bool {
+        self.0.shared.snapshot.read(members)
+    }
+
+    /// Calls `visit` with every member in the table, this node included, in no particular order. Unlike
+    /// [`Handle::members`], this allocates no memory. Each record is consistent in itself, but the records may be from
+    /// slightly different moments.
+    pub fn visit_members(&self, visit: impl FnMut(&MemberView<'_>)) {
+        self.0.shared.snapshot.visit(visit);
+    }
+
+    /// Returns the members that [`Handle::members`] lists as dead only because their zone cannot be reached. They may be
+    /// alive. Reads the same snapshot.
+    #[must_use]
+    pub fn unreachable_members(&self) -> Vec<NodeId> {
+        let mut ids = Vec::new();
+        self.0.shared.snapshot.visit_with_flags(|member, flags| {
+            ids.extend((flags & member_snapshot::UNREACHABLE != 0).then_some(member.id));
+        });
+        ids
+    }
+
+    /// Returns the members that are up and speak a version of the protocol below 4. While there are any, shared keys
+    /// have weaker guarantees: after a partition, an addition may count twice, and a removed value may come back. Reads
+    /// the same snapshot as [`Handle::members`].
+    #[must_use]
+    pub fn older_members(&self) -> Vec<Name> {
+        let mut names = Vec::new();
+        self.0.shared.snapshot.visit_with_flags(|member, flags| {
+            if flags & member_snapshot::OLDER != 0 && member.state.is_up() {
+                names.extend(Name::new(member.name));
+            }
+        });
+        names
+    }
+
+    /// Returns the members that the node has heard from, each with the time since then. That is the time since the last
+    /// authentic datagram of the member's present instance, or since another node last proved that the member acks
+    /// pings. Members that the node knows only from others are missing, and so is the node itself.
+    ///
+    /// Waits up to 100 ms for the event loop to report the times. If the loop hangs or has ended, returns those that it
+    /// reported last.
+    #[must_use]
+    pub fn last_heard(&self) -> Vec<(NodeId, Duration)> {
+        let shared = &*self.0.shared;
+        self.refresh(&shared.reports.last_heard);
+        let now = shared.now();
+        shared.reports.read_last_heard().into_iter().map(|(id, at)| (id, now.since(at).into())).collect()
+    }
+
+    /// Makes the node join through these addresses, in addition to the seeds that it already has. Returns when the node
+    /// has stored the addresses; [`Event::Joined`](crate::Event::Joined) reports success.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn join(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+        if seeds.is_empty() {
+            return self.command(Request::Join(ArrayVec::new()));
+        }
+        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| {
+            let others = some.iter().copied().filter(|seed| self.0.shared.fixed.needs_seed(*seed));
+            self.command(Request::Join(others.collect()))
+        })
+    }
+
+    /// Forgets the seeds that have not answered; see [`Node::forget_silent_seeds`](crate::Node::forget_silent_seeds).
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn forget_silent_seeds(&self) -> Result<(), CommandError> {
+        self.command(Request::ForgetSilentSeeds)
+    }
+
+    /// Stops treating these addresses as seeds; see [`Node::forget_seeds`](crate::Node::forget_seeds).
+    ///
+    /// # Errors
+    /// When the node is not a member, or the event loop does not accept or answer the request.
+    pub fn forget_seeds(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+        let mut parts = seeds.chunks(SEEDS_PER_COMMAND);
+        parts.try_for_each(|some| self.command(Request::ForgetSeeds(some.iter().copied().collect())))
+    }
+
+    /// Removes a member that is dead or in an unreachable zone: this node spreads the claim that the member has left.
+    ///
+    /// # Errors
+    /// When the node refuses the request, or the event loop does not accept or answer it.
+    pub fn remove(&self, id: NodeId) -> Result<(), CommandError> {
+        self.command(Request::Remove(id))
+    }
+
+    /// Removes all members of a zone that is lost for good, as [`Handle::remove`] removes one.
+    ///
+    /// # Errors
+    /// As for [`Node::remove_zone`](crate::Node::remove_zone), and when the event loop does not accept or answer the
+    /// request.
+    pub fn remove_zone(&self, zone: &str) -> Result<(), CommandError> {
+        let zone = zone.try_into().map_err(|_| CommandError::Refused(crate::Refusal::UnknownMember))?;
+        self.command(Request::RemoveZone(zone))
+    }
+}

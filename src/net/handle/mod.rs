@@ -1,0 +1,203 @@
+//! The [`Handle`], with which a program controls a running node from any thread. Its methods are in one file for each
+//! topic. They reach the event loop only through `channels`.
+
+mod incoming;
+mod keys;
+mod lifecycle;
+mod members;
+mod rumor_reader;
+mod rumors;
+mod settings;
+mod stats;
+mod wait_any;
+
+use core::fmt;
+use core::net::SocketAddr;
+use core::sync::atomic::{AtomicBool, AtomicU8};
+use std::sync::{Arc, OnceLock};
+
+use crossbeam_channel::{Receiver, Sender, TrySendError};
+
+use crate::event::Event;
+use crate::id::{BootId, Name, NodeId};
+use crate::net::channels::commands::{Command, Request, receive};
+use crate::net::channels::deliveries::Reader;
+use crate::net::channels::ending;
+use crate::net::channels::publications::Publisher;
+use crate::net::channels::shared::Shared;
+use crate::net::channels::state::calls::Client;
+use crate::net::error::CommandError;
+use crate::net::values::fence::Fence;
+use crate::notice::Notice;
+
+pub use self::incoming::Incoming;
+pub use self::lifecycle::Shutdown;
+pub use self::rumor_reader::RumorReader;
+pub use self::wait_any::Waiter;
+
+/// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
+///
+/// Most programs need only these ten methods:
+///
+/// | to | call |
+/// |---|---|
+/// | wait until the node is a member | [`wait_joined`](Self::wait_joined) |
+/// | list the members | [`members`](Self::members) |
+/// | receive events, rumors and changes of keys | [`next`](Self::next), or the iterator [`incoming`](Self::incoming) |
+/// | choose which rumors to receive, and send one | [`subscribe`](Self::subscribe), [`publish`](Self::publish) |
+/// | write, read and watch a shared key | [`write_shared`](Self::write_shared), [`shared`](Self::shared), [`watch_prefix`](Self::watch_prefix) |
+/// | leave the cluster and end the node | [`shutdown`](Self::shutdown) |
+///
+/// Prefer `next` and `incoming` to the other methods that take the next item. Those serve special needs: one kind of
+/// item only ([`next_event`](Self::next_event)), no blocking ([`try_next`](Self::try_next)), or no allocation
+/// ([`try_next_reusing`](Self::try_next_reusing)).
+///
+/// A handle is cheap to clone. When the last clone is dropped, the node ends, as by [`Handle::stop`]. A node that a
+/// [`Builder`](super::Builder) has started leaves the cluster first.
+///
+/// No call here can disturb the event loop: queues are bounded, readers take no lock, and every call that waits for an
+/// answer gives up after a bounded time.
+#[derive(Clone)]
+pub struct Handle(pub(crate) Arc<Inner>);
+
+pub(crate) struct Inner {
+    pub shared: Arc<Shared>,
+    commands: Sender<Command>,
+    pub events: Receiver<Event>,
+    pub notices: Receiver<Notice>,
+    publisher: Publisher,
+    /// Reads the rumors that this event loop delivers.
+    pub own_rumors: Reader,
+    pub state: Client,
+    /// The queue at which the next call of [`Handle::next`] looks first.
+    pub turn: AtomicU8,
+    /// Whether the node leaves the cluster when its last handle is dropped.
+    pub leaves: AtomicBool,
+    /// The event loops that handle only rumors, if several work for the node.
+    rumor_loops: OnceLock<Box<[Handle]>>,
+    /// Reads the rumors of all event loops, if several work for the node.
+    all_rumors: OnceLock<Reader>,
+}
+
+impl Inner {
+    /// Adds the event loops that handle only rumors, and the reader of all event loops. Called once, before they run.
+    pub(crate) fn add_loops(&self, loops: Vec<Handle>, mut all_rumors: Reader) {
+        all_rumors.loop_spins = self.own_rumors.loop_spins;
+        let is_first_call = self.rumor_loops.set(loops.into()).is_ok() && self.all_rumors.set(all_rumors).is_ok();
+        debug_assert!(is_first_call, "the event loops of a node never change");
+    }
+
+    /// Returns the event loops that handle only rumors.
+    pub(crate) fn rumor_loops(&self) -> &[Handle] {
+        self.rumor_loops.get().map_or(&[], |loops| loops)
+    }
+
+    /// Returns the reader of all rumors of the node.
+    pub(crate) fn rumors(&self) -> &Reader {
+        self.all_rumors.get().unwrap_or(&self.own_rumors)
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        // After `Handle::stop`, the node ends without a farewell to the other members.
+        let leaves = *self.leaves.get_mut() && !self.shared.is_stopping();
+        if leaves {
+            lifecycle::say_farewell(&self.shared)
+        } else {
+            ending::stop(&self.shared)
+        }
+        ending::wait_for_last_snapshot(&self.shared);
+    }
+}
+
+/// Prints one line, however many members there are.
+impl fmt::Debug for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shared = &*self.0.shared;
+        f.debug_struct("Handle")
+            .field("name", &shared.fixed.name)
+            .field("addr", &shared.advertised.get())
+            .field("phase", &shared.vitals.phase())
+            .field("members", &shared.snapshot.count())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Handle {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        commands: Sender<Command>,
+        (events, notices): (Receiver<Event>, Receiver<Notice>),
+        (publisher, own_rumors): (Publisher, Reader),
+        state: Client,
+    ) -> Self {
+        Self(Arc::new(Inner {
+            shared,
+            commands,
+            events,
+            notices,
+            publisher,
+            own_rumors,
+            state,
+            turn: AtomicU8::new(0),
+            leaves: AtomicBool::new(false),
+            rumor_loops: OnceLock::new(),
+            all_rumors: OnceLock::new(),
+        }))
+    }
+
+    /// The node's name.
+    #[must_use]
+    pub fn name(&self) -> Name {
+        self.0.shared.fixed.name
+    }
+
+    /// The node's id.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.0.shared.fixed.id
+    }
+
+    /// The node's boot id. It identifies this instance: one run of a process under the node's name.
+    #[must_use]
+    pub fn boot(&self) -> BootId {
+        self.0.shared.fixed.boot
+    }
+
+    /// The address that the socket is bound to. If port 0 was asked for, it has the port that the kernel chose.
+    #[must_use]
+    pub fn local_addr(&self) -> SocketAddr {
+        self.0.shared.fixed.local_addr
+    }
+
+    /// The address that the node advertises: the other members send to it.
+    #[must_use]
+    pub fn addr(&self) -> SocketAddr {
+        self.0.shared.advertised.get()
+    }
+
+    /// Returns the present fence of the node, which shows whether the node may act for the cluster. It is not valid if
+    /// the node's parameters have [no fence](crate::Params::with_fence). Takes no lock, and works even when the event
+    /// loop hangs.
+    #[must_use]
+    pub fn fence(&self) -> Fence {
+        self.0.shared.fence()
+    }
+
+    /// Hands a request to the event loop and waits for its answer.
+    pub(crate) fn command(&self, request: Request) -> Result<(), CommandError> {
+        let (reply, answer) = crossbeam_channel::bounded(1);
+        self.0.commands.try_send(Command { request, reply }).map_err(|error| match error {
+            TrySendError::Full(_) => CommandError::QueueFull,
+            TrySendError::Disconnected(_) => CommandError::Stopped,
+        })?;
+        self.0.shared.wake();
+        receive(&answer)?
+    }
+
+    /// Hands a request that concerns rumors to all event loops of the node.
+    fn command_all(&self, request: &Request) -> Result<(), CommandError> {
+        self.0.rumor_loops().iter().chain([self]).try_for_each(|event_loop| event_loop.command(request.clone()))
+    }
+}

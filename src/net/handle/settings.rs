@@ -1,0 +1,124 @@
+//! The calls that change the settings of a running node: tags, label, address, keys and voters.
+
+use core::net::SocketAddr;
+use std::sync::{Arc, OnceLock, PoisonError};
+
+use super::Handle;
+use crate::id::ClusterKey;
+use crate::net::channels::advertised;
+use crate::net::channels::commands::{NewTags, NewVoters, Request};
+use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
+use crate::seal::{KeyId, Sealing};
+use crate::voters::{SeenVoters, Voters};
+
+impl Handle {
+    /// Replaces all tags of the node while it runs. The node begins a new generation, as after a restart, and the other
+    /// members report that it is up; see [`Node::set_tags`](crate::Node::set_tags). When this call returns,
+    /// [`Handle::members`] has the new tags.
+    ///
+    /// ```no_run
+    /// # fn drain(node: &bruit::net::Handle) -> Result<(), bruit::net::SetTagsError> {
+    /// node.set_tags([("role", "db"), ("state", "draining")])
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// When the node refuses the tags, or the event loop does not accept or answer the request.
+    pub fn set_tags<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), SetTagsError> {
+        self.pass_tags(tags, false)
+    }
+
+    /// Tells a node with a data folder with which tags it will be started next time; see
+    /// [`Node::set_configured_tags`](crate::Node::set_configured_tags). Its present tags stay.
+    ///
+    /// # Errors
+    /// When the node refuses the tags, or the event loop does not accept or answer the request.
+    pub fn set_configured_tags<'a>(
+        &self,
+        tags: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), SetTagsError> {
+        self.pass_tags(tags, true)
+    }
+
+    fn pass_tags<'a>(
+        &self,
+        tags: impl IntoIterator<Item = (&'a str, &'a str)>,
+        are_configured: bool,
+    ) -> Result<(), SetTagsError> {
+        let tags = tags.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let new = Arc::new(NewTags { tags, are_configured, refused: OnceLock::new() });
+        self.command(Request::SetTags(Arc::clone(&new))).map_err(SetTagsError::Command)?;
+        new.refused.get().map_or(Ok(()), |error| Err(SetTagsError::Tags(*error)))
+    }
+
+    /// Makes the node send with the cluster label `label`, and also accept datagrams with the label `also_accepted`.
+    /// [`Node::set_cluster`](crate::Node::set_cluster) has the steps that change the label of a running cluster.
+    ///
+    /// # Errors
+    /// When an event loop does not accept or answer the request. Call this again then.
+    pub fn set_cluster(&self, label: &str, also_accepted: Option<&str>) -> Result<(), CommandError> {
+        // The lock also keeps two calls from reaching the event loops in different orders.
+        let mut shown = self.0.shared.fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        self.command_all(&Request::SetCluster(
+            ClusterKey::from_label(label),
+            also_accepted.map(ClusterKey::from_label),
+        ))?;
+        label.clone_into(&mut shown);
+        Ok(())
+    }
+
+    /// Changes the address that the node advertises, for example because the host has a new one. The node begins a new
+    /// generation, as after a restart, and the other members see it come up at the new address; see
+    /// [`Node::set_addr`](crate::Node::set_addr). The socket stays bound to the same address.
+    ///
+    /// # Errors
+    /// When the address cannot be used, or the event loop does not accept or answer the request.
+    pub fn set_addr(&self, addr: SocketAddr) -> Result<(), SetAddrError> {
+        advertised::check(addr, self.local_addr())?;
+        self.command(Request::SetAddr(addr)).map_err(SetAddrError::Command)
+    }
+
+    /// Replaces the keys of the node. `sealing` also decides whether the node seals its datagrams and demands seals
+    /// from now on; see [`Node::set_sealing`](crate::Node::set_sealing).
+    ///
+    /// # Errors
+    /// When the node was started without keys, or the event loop does not accept or answer the request.
+    pub fn set_sealing(&self, sealing: Sealing) -> Result<(), SetSealingError> {
+        if !self.0.shared.fixed.has_keys {
+            return Err(SetSealingError::NoKeys);
+        }
+        self.command_all(&Request::SetSealing(sealing)).map_err(SetSealingError::Command)
+    }
+
+    /// Returns the key with which the node seals because it has missed a change of keys; see
+    /// [`Node::adopted_key`](crate::Node::adopted_key).
+    #[must_use]
+    pub fn adopted_key(&self) -> Option<KeyId> {
+        self.0.shared.vitals.adopted_key()
+    }
+
+    /// Returns the id of the key that the node lacks, if it is locked out of its cluster; see
+    /// [`Node::missing_key`](crate::Node::missing_key).
+    #[must_use]
+    pub fn missing_key(&self) -> Option<KeyId> {
+        self.0.shared.vitals.missing_key()
+    }
+
+    /// Returns how many voters there are, and how many of them the node sees; see
+    /// [`Node::seen_voters`](crate::Node::seen_voters). `None` if its parameters declare no voters. Takes no lock.
+    #[must_use]
+    pub fn seen_voters(&self) -> Option<SeenVoters> {
+        self.0.shared.vitals.voters.load()
+    }
+
+    /// Declares another number or tag of the voters while the node runs; see
+    /// [`Node::set_voters`](crate::Node::set_voters).
+    ///
+    /// # Errors
+    /// When the node refuses the voters, or the event loop does not accept or answer the request.
+    pub fn set_voters(&self, voters: Voters) -> Result<(), SetVotersError> {
+        let new = Arc::new(NewVoters { voters, refused: OnceLock::new() });
+        self.command(Request::SetVoters(Arc::clone(&new))).map_err(SetVotersError::Command)?;
+        new.refused.get().map_or(Ok(()), |error| Err(SetVotersError::Voters(*error)))
+    }
+}

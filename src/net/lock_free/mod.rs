@@ -1,0 +1,8 @@
+//! Lock-free data structures, which know nothing of the protocol. `models/loom` checks them with loom.
+
+pub(crate) mod atomic;
+pub(crate) mod on_demand;
+pub(crate) mod payloads;
+pub(crate) mod ring;
+pub(crate) mod seqlock;
+pub(crate) mod words;

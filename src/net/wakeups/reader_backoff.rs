@@ -1,0 +1,222 @@
+//! Lets a thread of the program wait for the queues of a node.
+//!
+//! A reader spins briefly, yields its core a few times, and then sleeps. A yield helps if the event loop waits for the
+//! same core. But if the core is busy, the reader waits for the time slices of other threads, and a new item cannot wake
+//! it, because it does not sleep. So if slow yields delay items often, the thread does not yield for a while.
+//! The blocking calls of `crossbeam-channel` always yield, which is why the functions here sleep in `select!`.
+//!
+//! A thread always yields in three cases: while it waits for the answer to a command; in `Handle::next_rumor` if the
+//! event loop spins; and in `Waiter::wait`, because `crossbeam-channel` has no other way to wait without taking an
+//! item.
+
+use core::cell::Cell;
+use core::time::Duration;
+use std::time::Instant;
+
+use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError, never, select};
+
+/// The number of times that [`spin`] spins. Each spin is twice as long as the last, and all take a few microseconds.
+const SPINS: u32 = 7;
+/// The number of times that [`spin`] yields afterwards.
+const YIELDS: u32 = 4;
+/// A yield that takes longer than this is slow.
+const SLOW: Duration = Duration::from_micros(500);
+/// A single slow yield can be chance. But if the next one follows within this many yields, the core is busy.
+const NEAR: u32 = 16;
+/// On a busy core, a thread pauses its yielding for this many times as long as the slow yield took. So slow yields delay
+/// only a few items in a thousand.
+const PAUSE_FACTOR: u32 = 300;
+/// The longest pause. A yield also seems slow if the whole process was stopped.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+thread_local! {
+    /// The time before which this thread does not yield.
+    static NO_YIELD_BEFORE: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// The number of quick yields of this thread since the last slow one. A yield counts only if an item came meanwhile.
+    static QUICK_YIELDS: Cell<u32> = const { Cell::new(NEAR) };
+}
+
+/// Calls `take` until it finds an item or the end of the queue, but only a few times. Under load, the next item usually
+/// comes meanwhile, and the event loop need not wake the thread.
+pub(crate) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+    let mut taken = spin_without_yields(&mut take);
+    for _ in 0..YIELDS {
+        if !matches!(taken, Err(TryRecvError::Empty)) {
+            break;
+        }
+        let Some(took) = try_yield() else { break };
+        taken = take();
+        // A slow yield does no harm if no item has come meanwhile.
+        if let Some(pause) = taken.is_ok().then(|| pause_after(took)).flatten() {
+            NO_YIELD_BEFORE.set(Instant::now().checked_add(pause));
+        }
+    }
+    taken
+}
+
+/// Like [`spin`], but yields even if yields are slow. An event loop that spins on the same core yields too, so the two
+/// threads take turns.
+pub(crate) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+    let mut taken = spin_without_yields(&mut take);
+    for _ in 0..YIELDS {
+        if !matches!(taken, Err(TryRecvError::Empty)) {
+            break;
+        }
+        std::thread::yield_now();
+        taken = take();
+    }
+    taken
+}
+
+fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+    for look in 0..SPINS {
+        match take() {
+            Err(TryRecvError::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
+            taken => return taken,
+        }
+    }
+    take()
+}
+
+/// Yields the core, and returns how long that took. During a pause, returns `None` at once.
+fn try_yield() -> Option<Duration> {
+    let began = Instant::now();
+    NO_YIELD_BEFORE.get().is_none_or(|time| began >= time).then(|| {
+        std::thread::yield_now();
+        began.elapsed()
+    })
+}
+
+/// Counts a yield that took this long. Returns for how long the thread does not yield now.
+fn pause_after(took: Duration) -> Option<Duration> {
+    if took <= SLOW {
+        QUICK_YIELDS.set(QUICK_YIELDS.get().saturating_add(1));
+        return None;
+    }
+    (QUICK_YIELDS.replace(0) < NEAR).then(|| took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX))
+}
+
+/// Takes the next item out of a queue. Waits up to `timeout` for it.
+pub(crate) fn take_within<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
+    match if timeout == Duration::ZERO { queue.try_recv() } else { spin(|| queue.try_recv()) } {
+        Ok(item) => Ok(item),
+        Err(TryRecvError::Disconnected) => Err(RecvTimeoutError::Disconnected),
+        Err(TryRecvError::Empty) if timeout == Duration::ZERO => Err(RecvTimeoutError::Timeout),
+        Err(TryRecvError::Empty) => sleep_for(queue, timeout),
+    }
+}
+
+/// Sleeps until a queue has an item, and takes it. Never yields.
+pub(crate) fn sleep_for<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
+    // Without the arm for `never`, the macro would call `recv_timeout`, which yields.
+    select! {
+        recv(queue) -> item => item.map_err(|_| RecvTimeoutError::Disconnected),
+        recv(never::<()>()) -> _ => Err(RecvTimeoutError::Timeout),
+        default(timeout) => Err(RecvTimeoutError::Timeout),
+    }
+}
+
+/// Calls `check` with exponential backoff, until it returns something or the time `timeout` is over.
+pub(crate) fn poll_until<T>(timeout: Duration, mut check: impl FnMut() -> Option<T>) -> Option<T> {
+    let (began, mut pause) = (Instant::now(), Duration::from_micros(20));
+    loop {
+        let left = timeout.saturating_sub(began.elapsed());
+        let found = check();
+        if found.is_some() || left == Duration::ZERO {
+            return found;
+        }
+        std::thread::sleep(pause.min(left));
+        pause = (pause * 2).min(Duration::from_millis(5));
+    }
+}
+
+#[cfg(all(test, target_os = "linux", not(miri)))]
+mod tests {
+    use super::*;
+    use crate::net::{Builder, Options};
+
+    const SHORT: Duration = Duration::from_millis(1);
+
+    thread_local! {
+        static YIELDED: Cell<u32> = const { Cell::new(0) };
+        static YIELD_TAKES: Cell<Duration> = const { Cell::new(Duration::from_nanos(1)) };
+    }
+
+    /// Counts the calls of each thread, and sleeps for a moment in place of yielding.
+    // SAFETY: this replaces the function of the C library in the test program, and has the same signature.
+    #[expect(unsafe_code, reason = "no other way shows whether a thread yields")]
+    #[unsafe(no_mangle)]
+    extern "C" fn sched_yield() -> core::ffi::c_int {
+        YIELDED.set(YIELDED.get().saturating_add(1));
+        std::thread::sleep(YIELD_TAKES.get());
+        0
+    }
+
+    fn yields_in<T>(work: impl FnOnce() -> T) -> u32 {
+        let before = YIELDED.get();
+        work();
+        YIELDED.get() - before
+    }
+
+    #[test]
+    fn only_slow_yields_in_quick_succession_cause_a_pause() {
+        let after = |micros| pause_after(Duration::from_micros(micros));
+        let pauses = [1_000, 500, 1_000, 60_000_000].map(after);
+        assert_eq!(pauses, [None, None, Some(Duration::from_millis(300)), Some(PAUSE_MAX)]);
+        assert!((0..NEAR).all(|_| after(10).is_none()));
+        assert_eq!(after(1_000), None);
+    }
+
+    #[test]
+    fn a_slow_yield_begins_a_pause_only_if_it_delays_an_item() {
+        QUICK_YIELDS.set(0);
+        YIELD_TAKES.set(SHORT);
+        assert_eq!(yields_in(|| spin(|| Err::<(), _>(TryRecvError::Empty))), YIELDS, "no item was delayed");
+        let (began, before) = (Instant::now(), YIELDED.get());
+        assert_eq!(spin(|| (YIELDED.get() > before).then_some(7).ok_or(TryRecvError::Empty)), Ok(7));
+        assert!(NO_YIELD_BEFORE.get() >= Some(began + SHORT * PAUSE_FACTOR));
+        NO_YIELD_BEFORE.set(Some(began));
+        assert!(yields_in(|| spin(|| Err::<(), _>(TryRecvError::Empty))) > 0, "this pause is over");
+    }
+
+    #[test]
+    fn no_reader_yields_during_a_pause() {
+        NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
+        let (_sender, queue) = crossbeam_channel::bounded::<()>(1);
+        assert!(yields_in(|| queue.recv_timeout(SHORT)) > 0, "yields are counted, and the crate still needs this file");
+        let node =
+            Builder::new("alone").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(node.wait_joined(Duration::from_secs(60)));
+        assert!(node.incoming_within(Duration::from_millis(200)).count() > 0, "it has reported that it has joined");
+        let yields = [
+            yields_in(|| node.next(SHORT)),
+            yields_in(|| node.next_event(SHORT)),
+            yields_in(|| node.next_notice(SHORT)),
+            yields_in(|| node.next_rumor(SHORT)),
+            yields_in(|| node.next_change(SHORT)),
+        ];
+        assert_eq!(yields, [0; 5]);
+    }
+
+    #[test]
+    fn a_reader_of_rumors_always_yields_to_a_loop_that_spins() {
+        NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
+        let options = Options { spin: Duration::from_micros(50), ..Options::default() };
+        let builder = Builder::new("alone").expect("a name").options(options);
+        let node = builder.bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(yields_in(|| node.next_rumor(SHORT)) > 0);
+    }
+
+    #[test]
+    fn an_item_a_timeout_and_the_end_are_told_apart() {
+        for timeout in [Duration::ZERO, SHORT] {
+            let (sender, queue) = crossbeam_channel::bounded(1);
+            assert_eq!(take_within(&queue, timeout), Err(RecvTimeoutError::Timeout));
+            sender.send(7).expect("there is room");
+            drop(sender);
+            assert_eq!(sleep_for(&queue, Duration::MAX), Ok(7));
+            assert_eq!(sleep_for(&queue, Duration::MAX), Err(RecvTimeoutError::Disconnected));
+            assert_eq!(take_within(&queue, timeout), Err(RecvTimeoutError::Disconnected));
+        }
+    }
+}
