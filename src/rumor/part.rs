@@ -10,7 +10,8 @@ pub const LOOPS_MAX: u8 = 32;
 ///
 /// The ids of all nodes form a ring, which is divided into equal parts, one for each event loop. The first part begins
 /// with the id of the node itself. So the first event loop handles the node's own rumors, and every other node can
-/// compute which event loop handles the rumors of an origin.
+/// compute which event loop handles the rumors of an origin. Parts are ranges of ids, so that a page of digests, which
+/// covers a range, comes from one event loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
     node: NodeId,

@@ -16,7 +16,7 @@ use bruit::net::{Handle, Incoming, Waiter};
 use tokio::sync::Notify;
 use tokio::task::coop;
 
-use crate::look;
+use crate::poll::poll_queues;
 
 /// A thread that wakes the readers of a node. It ends soon after this value is dropped.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl Helper {
     /// Waits for the next item. Any number of tasks may do so at the same time.
     pub(crate) async fn next(&self, handle: &Handle) -> Option<Incoming> {
         loop {
-            if let Poll::Ready(incoming) = look(handle) {
+            if let Poll::Ready(incoming) = poll_queues(handle) {
                 return incoming;
             }
             // This future counts wake-ups from its creation on, so it must exist before the request.
@@ -83,7 +83,7 @@ impl Helper {
     pub(crate) fn poll_next(&self, handle: &Handle, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
         // Let other tasks run from time to time, even if the queues always have an item for this one.
         let budget = ready!(coop::poll_proceed(cx));
-        let found = look(handle);
+        let found = poll_queues(handle);
         if found.is_ready() {
             budget.made_progress();
         } else {

@@ -29,6 +29,7 @@
 mod helper;
 #[cfg(unix)]
 mod pipe;
+mod poll;
 
 use std::future::pending;
 use std::io;
@@ -213,20 +214,6 @@ impl Stream for Node {
             Signal::Helper(helper) => helper.poll_next(&self.handle, cx),
         }
     }
-}
-
-/// Takes something out of the queues. `Ready(None)` means that the node has ended, and `Pending` that the queues are
-/// empty.
-fn look(handle: &Handle) -> Poll<Option<Incoming>> {
-    let incoming = handle.try_next();
-    if incoming.is_some() {
-        return Poll::Ready(incoming);
-    }
-    if !handle.wait_stopped(Duration::ZERO) {
-        return Poll::Pending;
-    }
-    // The node may have queued something just before its end, so look once more. After its end, it queues nothing.
-    Poll::Ready(handle.try_next())
 }
 
 /// Runs a blocking function on a thread that the runtime keeps for such work. Once begun, the function runs to its end,

@@ -1,7 +1,8 @@
 //! Wakes tasks through the pipe of the node, which the runtime watches. Only Unix has this.
 //!
-//! Only the handle reads from the pipe, since it looks at the queues again after it has taken a signal out. A task that
-//! finds the queues empty makes the runtime forget the signals that it had seen before this look, and no later ones.
+//! Only the handle reads from the pipe, since it must check the queues again afterwards. A task that finds the queues
+//! empty clears the readiness that tokio has cached. Tokio keeps it if an event has come since the task was woken, so
+//! no wake-up is lost. `models/loom` checks this with loom.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -11,7 +12,7 @@ use bruit::net::{Handle, Incoming};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use crate::look;
+use crate::poll::poll_queues;
 
 /// The pipe through which the node signals that an item waits in one of its queues.
 #[derive(Debug)]
@@ -32,7 +33,7 @@ impl Pipe {
         loop {
             // This fails only if the runtime ends, and then nobody awaits this future any more.
             let mut signal = self.0.readable().await.ok()?;
-            match look(handle) {
+            match poll_queues(handle) {
                 Poll::Ready(incoming) => return incoming,
                 Poll::Pending => signal.clear_ready(),
             }
@@ -45,7 +46,7 @@ impl Pipe {
             let Ok(mut signal) = ready!(self.0.poll_read_ready(cx)) else {
                 return Poll::Ready(None); // the runtime ends
             };
-            match look(handle) {
+            match poll_queues(handle) {
                 Poll::Ready(incoming) => return Poll::Ready(incoming),
                 Poll::Pending => signal.clear_ready(),
             }

@@ -1,5 +1,4 @@
-//! Drives nodes: one event loop owns their sockets, the [`Node`]s and all buffers. No other thread
-//! accesses them.
+//! Drives nodes: one event loop owns their sockets, the [`Node`]s and all buffers. No other thread accesses them.
 //!
 //! ```text
 //!  sleep -> find the nodes that have something to do -> one round (endpoint/round.rs) for each -> sleep

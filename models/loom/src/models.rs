@@ -1,0 +1,221 @@
+//! The models. Each one runs a few threads against the real code, and asserts what they may see.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::time::Duration;
+
+use loom::future::block_on;
+
+use loom::thread::{self, JoinHandle};
+
+use crate::net::lock_free::atomic::AtomicU64;
+use crate::net::lock_free::on_demand::OnDemand;
+use crate::net::lock_free::ring::{KnownHead, Ring};
+use crate::net::lock_free::{atomic, seqlock};
+use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
+use crate::net::{Handle, deliveries};
+use crate::pipe::Pipe;
+use crate::{Registry, Token};
+
+macro_rules! models {
+    ($($model:ident: $preemptions:literal,)*) => {
+        /// The name of each model, its bound on preemptions, and its function.
+        pub(crate) const ALL: &[(&str, usize, fn())] = &[$((stringify!($model), $preemptions, $model),)*];
+    };
+}
+
+models! {
+    seqlock_reads_are_never_torn: 4,
+    on_demand_answers_with_fresh_values: 4,
+    ring_gives_each_item_whole_to_one_reader: 4,
+    loop_waker_loses_no_wake_up: 4,
+    wake_flag_leaves_no_item_behind: 4,
+    doorbell_wakes_a_reader_for_each_delivery: 4,
+    doorbell_wakes_both_readers: 3,
+    doorbell_wakes_all_readers_at_the_end: 3,
+    doorbell_wakes_a_waiter: 4,
+    paused_reread_is_resumed: 4,
+    pipe_wakes_a_future_for_each_item: 4,
+    pipe_wakes_a_stream_at_the_end: 4,
+}
+
+/// Runs `work` on a new thread, with a reference to `shared`.
+fn spawn<S: 'static, T: 'static>(shared: &Arc<S>, work: impl FnOnce(&S) -> T + 'static) -> JoinHandle<T> {
+    let shared = Arc::clone(shared);
+    thread::spawn(move || work(&shared))
+}
+
+fn seqlock_reads_are_never_torn() {
+    let lock = Arc::new((AtomicU64::new(0), atomic::zeroed_words(2)));
+    let writer = spawn(&lock, |(version, words)| {
+        for value in 1..=2 {
+            seqlock::begin(version);
+            seqlock::store(words, &[value; 2]);
+            seqlock::end(version);
+        }
+    });
+    let mut read = [0; 2];
+    seqlock::read(&lock.0, || seqlock::load(&lock.1, &mut read)).expect("the writer ends");
+    assert_eq!(read[0], read[1]);
+    writer.join().unwrap();
+}
+
+fn on_demand_answers_with_fresh_values() {
+    let shared = Arc::new((OnDemand::new(1), AtomicU64::new(0)));
+    let writer = spawn(&shared, |(values, source)| values.publish((0..1).map(|_| source.load(Relaxed))));
+    let (values, source) = &*shared;
+    source.store(7, Relaxed);
+    let request = values.request();
+    if values.is_answered(request) {
+        assert_eq!(values.read(), [7]);
+    }
+    writer.join().unwrap();
+}
+
+/// The ring has one slot, so the writer may reuse it while the slower reader still copies it.
+fn ring_gives_each_item_whole_to_one_reader() {
+    fn pop(ring: &Ring) -> Option<u8> {
+        let mut payload = Vec::new();
+        let record = ring.pop(&mut payload)?;
+        assert_eq!(payload, [record[0] as u8], "record and payload are of one item");
+        Some(payload[0])
+    }
+    let ring = Arc::new(Ring::new(1, 1));
+    let readers = [spawn(&ring, pop), spawn(&ring, pop)];
+    let mut head = KnownHead::default();
+    let pushed: Vec<u8> = (1..=2).filter(|&n| ring.push(&mut head, [n.into(), 0, 0, 0, 0], &[n])).collect();
+    let mut popped: Vec<u8> = readers.into_iter().filter_map(|reader| reader.join().unwrap()).collect();
+    popped.extend(pop(&ring));
+    popped.sort_unstable();
+    assert_eq!(popped, pushed);
+}
+
+/// Runs `round` after each wake-up, in the steps of `Loop::select`, until it returns `true`.
+fn run_event_loop(registry: &Registry, waker: &LoopWaker, mut round: impl FnMut(u32) -> bool) {
+    let mut is_done = false;
+    while !is_done {
+        if waker.may_sleep() {
+            registry.poll();
+        }
+        waker.set_awake();
+        waker.take_pending(|slot| is_done |= round(slot));
+    }
+}
+
+fn loop_waker_loses_no_wake_up() {
+    let registry = Registry::default();
+    let waker = Arc::new(LoopWaker::new(&registry, Token).unwrap());
+    let work = Arc::new(AtomicU64::new(0));
+    let handle = WakeHandle::new(Arc::clone(&waker), 3);
+    let caller = spawn(&work, move |work| {
+        for n in 1..=2 {
+            work.store(n, Relaxed);
+            handle.wake();
+        }
+    });
+    run_event_loop(&registry, &waker, |slot| slot == 3 && work.load(Relaxed) == 2);
+    caller.join().unwrap();
+}
+
+fn wake_flag_leaves_no_item_behind() {
+    let registry = Registry::default();
+    let waker = Arc::new(LoopWaker::new(&registry, Token).unwrap());
+    let queue = Arc::new((WakeFlag::default(), AtomicU64::new(0)));
+    let handle = WakeHandle::new(Arc::clone(&waker), 0);
+    let producer = spawn(&queue, move |(flag, queued)| {
+        for n in 1..=3 {
+            queued.store(n, Release);
+            if flag.set() {
+                handle.wake();
+            }
+        }
+    });
+    run_event_loop(&registry, &waker, |_| {
+        queue.0.clear();
+        queue.1.load(Acquire) == 3
+    });
+    producer.join().unwrap();
+}
+
+fn deliver(writer: &mut deliveries::writer::Deliveries, rumor: u64) {
+    assert_eq!(writer.rumor(&rumor, Some(&[])), 0, "nothing is lost");
+    writer.wake_readers();
+}
+
+fn next(reader: &deliveries::reader::Reader) -> Option<u64> {
+    reader.next(Duration::MAX, &mut Vec::new())
+}
+
+fn doorbell_wakes_a_reader_for_each_delivery() {
+    let (mut writer, reader) = deliveries::new(2);
+    let reader = thread::spawn(move || [next(&reader), next(&reader)]);
+    (1..=2).for_each(|rumor| deliver(&mut writer, rumor));
+    assert_eq!(reader.join().unwrap(), [Some(1), Some(2)]);
+}
+
+/// One token announces both deliveries, so the first reader has to put it back for the second.
+fn doorbell_wakes_both_readers() {
+    let (mut writer, reader) = deliveries::new(12);
+    let reader = Arc::new(reader);
+    let readers = [spawn(&reader, next), spawn(&reader, next)];
+    assert_eq!(writer.rumor(&1, Some(&[])), 0);
+    deliver(&mut writer, 2);
+    let mut read = readers.map(|reader| reader.join().unwrap());
+    read.sort_unstable();
+    assert_eq!(read, [Some(1), Some(2)]);
+}
+
+fn doorbell_wakes_all_readers_at_the_end() {
+    let (mut writer, reader) = deliveries::new(12);
+    let reader = Arc::new(reader);
+    let readers = [spawn(&reader, next), spawn(&reader, next)];
+    assert_eq!(writer.rumor(&1, Some(&[])), 0);
+    drop(writer);
+    let mut read = readers.map(|reader| reader.join().unwrap());
+    read.sort_unstable();
+    assert_eq!(read, [None, Some(1)]);
+}
+
+/// Waits as `Waiter::wait` does, while the doorbell still has the token of a delivery that was read.
+fn doorbell_wakes_a_waiter() {
+    let (mut writer, reader) = deliveries::new(2);
+    deliver(&mut writer, 1);
+    assert_eq!(reader.try_read(&mut Vec::new()), Ok(1));
+    let waiter = thread::spawn(move || {
+        while !reader.is_ready_else_clear_doorbell() {
+            reader.doorbell().ready();
+        }
+        reader.try_read(&mut Vec::new())
+    });
+    deliver(&mut writer, 2);
+    assert_eq!(waiter.join().unwrap(), Ok(2));
+}
+
+/// The event loop goes on with a reread, or the reader that makes room wakes it.
+fn paused_reread_is_resumed() {
+    let (mut writer, reader) = deliveries::new(2);
+    (1..=2).for_each(|rumor| deliver(&mut writer, rumor));
+    let reader = thread::spawn(move || next(&reader) == Some(1) && reader.lets_reread());
+    let goes_on = writer.may_reread();
+    assert!(reader.join().unwrap() || goes_on);
+}
+
+fn pipe_wakes_a_future_for_each_item() {
+    let handle = Arc::new(Handle::default());
+    let pipe = Pipe::new(&handle).unwrap();
+    let event_loop = spawn(&handle, |handle| (1..=2).for_each(|item| handle.queue(item)));
+    assert_eq!([(); 2].map(|()| block_on(pipe.next(&handle))), [Some(1), Some(2)]);
+    event_loop.join().unwrap();
+}
+
+fn pipe_wakes_a_stream_at_the_end() {
+    let handle = Arc::new(Handle::default());
+    let pipe = Pipe::new(&handle).unwrap();
+    let event_loop = spawn(&handle, |handle| {
+        handle.queue(1);
+        handle.set_stopped();
+    });
+    assert_eq!([(); 3].map(|()| block_on(poll_fn(|cx| pipe.poll_next(&handle, cx)))), [Some(1), None, None]);
+    event_loop.join().unwrap();
+}
