@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use bruit::sim::experiment::aggregate::{self, Method, Report, Setup};
 use bruit::sim::experiment::trace_of;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, three_digits};
-use bruit_terminal::plot;
+use bruit_terminal::output::{Paint, Table, three_digits};
 use bruit_terminal::progress::Line;
 use serde::Serialize;
 
@@ -15,7 +14,6 @@ use super::document::{DistributionFigures, Document};
 use super::heading::{heading, nodes, percent, runs};
 use super::help_defaults::HelpDefaults;
 use super::mongering::small;
-use super::picture;
 
 /// Averaging by gossip: the number of rounds until all nodes are accurate to 1 %, under several losses
 #[derive(Debug, clap::Args)]
@@ -27,7 +25,7 @@ use super::picture;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The method of averaging; may be repeated [default: all]
     #[arg(long, value_enum)]
     method: Vec<MethodName>,
@@ -42,7 +40,7 @@ pub struct Args {
     rounds: u32,
     /// Draw the error of the worst node by round, at the highest loss, into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The methods of averaging that can be compared.
@@ -94,19 +92,6 @@ pub struct Results {
     /// The setup that all rows share. Only the method and the loss rate differ from row to row.
     pub setup: Setup,
     pub rows: Vec<Row>,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&text(&results, Paint::stdout()))
-    };
-    plot::save(args.svg.as_deref(), || picture::averaging(&results))?;
-    shown
 }
 
 /// Runs the experiment.
@@ -168,7 +153,8 @@ fn hash(rows: &[Row]) -> u64 {
     trace_of(rows.iter().map(|row| row.report.trace_hash))
 }
 
-fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
     let crashed = format!("{} crash", percent(setup.crashed_permille));
     let rounds = format!("{} rounds", setup.rounds);
     let title = heading("aggregate", [nodes(&setup.base), crashed, rounds, runs(setup.runs)]);

@@ -6,17 +6,15 @@ use std::time::Duration;
 use bruit::sim::experiment::churn::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BAD, Cell, GOOD, Paint, Table, bytes, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{BAD, Cell, GOOD, Paint, Table, bytes, three_digits};
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, MemoryFigures};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
-use super::picture;
 use super::rows::time;
+use super::runner;
 
 /// Nodes join and leave at increasing rates, until the members' views lag behind
 #[derive(Debug, clap::Args)]
@@ -27,7 +25,7 @@ use super::rows::time;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// Joins per second, and as many departures; several rates are run in order until the members' views lag behind
     #[arg(long, value_name = "RATE", value_delimiter = ',')]
     rate: Vec<f64>,
@@ -36,7 +34,7 @@ pub struct Args {
     watch: Option<Duration>,
     /// Plot the times and the bytes over the rate of joins and departures, and save this as an SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
@@ -61,23 +59,7 @@ pub struct Figures {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &text(&results.report, Paint::stdout())))
-    };
-    plot::save_svg(args.svg.as_deref(), || plot::stacked(&picture::churn(&results)))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
@@ -87,15 +69,11 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
         setup.rates.clone_from(&args.rate);
     }
     setup.watch = args.watch.map_or(setup.watch, Span::from);
-    let line = Line::new("churn");
-    let report = churn::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    line.end(args.common.json);
-    Ok(Results { setup, report })
+    runner::simulate_timed("churn", &args.common, setup, churn::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let rates = report.rows.iter().map(|row| Row {
         rate: row.rate,
         join_known_ms: row.join_known_ms.into(),
@@ -111,12 +89,10 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("churn", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let watch = format!("watched {} at each rate", as_typed(setup.watch));
-    heading("churn", [nodes(&setup.base), watch, loss(&setup.base), runs(setup.runs)])
-}
-
-fn text(report: &Report, paint: Paint) -> String {
+    let title = heading("churn", [nodes(&setup.base), watch, loss(&setup.base), runs(setup.runs)]);
     let titles = [
         ">joins/s",
         ">known p50",
@@ -146,7 +122,7 @@ fn text(report: &Report, paint: Paint) -> String {
             if row.lags { Cell::new(BAD, "lags") } else { Cell::new(GOOD, "keeps up") },
         ]);
     }
-    let mut text = table.render(paint);
+    let mut text = title + &table.render(paint);
     text += "known, gone: until 99 % of the nodes see a new member as up, or a departed one as gone; skipped: \
              departures of nodes that had not joined yet\n";
     text + &format!("trace hash {:016x}\n", report.trace_hash)

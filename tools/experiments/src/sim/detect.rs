@@ -6,28 +6,26 @@ use bruit::Profile;
 use bruit::sim::experiment::Distribution;
 use bruit::sim::experiment::detect::{self, Report, Setup};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, bytes, micros, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{Paint, Table, bytes, micros, three_digits};
 use libm::log;
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, MemoryFigures};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
-use super::picture;
 use super::rows::figure;
+use super::runner;
 
 /// One host falls silent: the time until it is first suspected, and until all members know
 #[derive(Debug, clap::Args)]
 #[command(common_defaults(&Setup::new(Profile::Lan).base, Setup::new(Profile::Lan).runs))]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// Draw the times as curves into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -72,37 +70,17 @@ impl From<detect::Theory> for Theory {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &table(&results.report).render(Paint::stdout())))
-    };
-    plot::save(args.svg.as_deref(), || picture::detection(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let mut setup = Setup::new(args.common.profile);
     args.common.apply(&mut setup.base, &mut setup.runs);
-    let line = Line::new("detect");
-    let report = detect::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    line.end(args.common.json);
-    Ok(Results { setup, report })
+    runner::simulate_timed("detect", &args.common, setup, detect::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let figures = Figures {
         first_pinged_ms: report.first_pinged_ms.into(),
         first_pinged_periods: report.first_pinged_periods.into(),
@@ -118,11 +96,9 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("detect", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
-    heading("detect", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)])
-}
-
-fn table(report: &Report) -> Table {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
+    let title = heading("detect", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)]);
     let theory = Theory::from(report.theory);
     let show = |ms: f64| micros((ms * 1e3).round() as u64);
     let mut table = Table::new(&["from the crash", ">mean", ">p50", ">p99", ">most", "expected"]);
@@ -149,5 +125,5 @@ fn table(report: &Report) -> Table {
     table.row(["memory allocated, by a node".into(), bytes(report.memory.node_bytes).into()]);
     table.row(["  by all".into(), bytes(report.memory.all_bytes).into()]);
     table.row(["trace hash".into(), format!("{:016x}", report.trace_hash).into()]);
-    table
+    title + &table.render(paint)
 }

@@ -6,16 +6,14 @@ use std::time::Duration;
 use bruit::sim::experiment::false_death::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, bytes, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{Paint, Table, bytes, three_digits};
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, MemoryFigures};
 use super::heading::{heading, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
-use super::picture;
+use super::runner;
 
 /// Only datagrams are lost: how many living members are suspected or declared dead
 #[derive(Debug, clap::Args)]
@@ -26,13 +24,13 @@ use super::picture;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// How long to observe the cluster
     #[arg(long, value_name = "TIME", default_value = "600s", value_parser = humantime::parse_duration)]
     watch: Duration,
     /// Draw suspicions and verdicts by loss into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -56,23 +54,7 @@ struct Row {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &text(&results.report, Paint::stdout())))
-    };
-    plot::save(args.svg.as_deref(), || picture::false_deaths(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
@@ -81,10 +63,7 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     if let Some(loss) = args.common.loss {
         setup.losses_permille = vec![loss];
     }
-    let line = Line::new("false-death");
-    let report = false_death::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    line.end(args.common.json);
-    Ok(Results { setup, report })
+    runner::simulate_timed("false-death", &args.common, setup, false_death::run)
 }
 
 /// Returns the loss rates to try, as shares between 0 and 1.
@@ -93,8 +72,7 @@ fn losses(setup: &Setup) -> Vec<f64> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let row = |row: &false_death::Row| Row {
         loss: f64::from(row.loss_permille) / 1e3,
         verdicts: row.verdicts.into(),
@@ -113,12 +91,10 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("false-death", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let watch = format!("watched {} at each loss", as_typed(setup.watch));
-    heading("false-death", [nodes(&setup.base), watch, runs(setup.runs)])
-}
-
-fn text(report: &Report, paint: Paint) -> String {
+    let title = heading("false-death", [nodes(&setup.base), watch, runs(setup.runs)]);
     let mut table = Table::new(&[
         "loss",
         ">false verdicts",
@@ -141,7 +117,7 @@ fn text(report: &Report, paint: Paint) -> String {
         table.row(cells.map(Into::into));
     }
     let [node, all] = [report.memory.node_bytes, report.memory.all_bytes].map(bytes);
-    let mut text = table.render(paint);
+    let mut text = title + &table.render(paint);
     text += &format!("memory allocated: {node} by a node, {all} by all\n");
     text + &format!("trace hash {:016x}\n", report.trace_hash)
 }

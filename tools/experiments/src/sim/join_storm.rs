@@ -5,26 +5,25 @@ use std::path::PathBuf;
 use bruit::Profile;
 use bruit::sim::experiment::join_storm::{self, Report, Setup};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::Paint;
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, MemoryFigures, Moment};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
-use super::picture;
 use super::rows::Rows;
+use super::runner;
 
 /// All nodes start at once and join through one seed; then one more node joins
 #[derive(Debug, clap::Args)]
 #[command(common_defaults(&Setup::new(Profile::Lan).base, Setup::new(Profile::Lan).runs))]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// Draw the share of the cluster that a node knows, by time, into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -46,33 +45,17 @@ pub struct Figures {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = document(&results).show(args.common.json, &title(&results.setup), &rows(&results.report));
-    plot::save(args.svg.as_deref(), || picture::join_storm(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let mut setup = Setup::new(args.common.profile);
     args.common.apply(&mut setup.base, &mut setup.runs);
-    let line = Line::new("join-storm");
-    let report = join_storm::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    line.end(args.common.json);
-    Ok(Results { setup, report })
+    runner::simulate_timed("join-storm", &args.common, setup, join_storm::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let figures = Figures {
         half_joined_ms: report.half_joined_ms.into(),
         all_joined_ms: report.all_joined_ms.into(),
@@ -90,11 +73,9 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("join-storm", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
-    heading("join-storm", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)])
-}
-
-fn rows(report: &Report) -> Rows {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
+    let title = heading("join-storm", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)]);
     let mut rows = Rows::new("from the start of all");
     rows.millis("half are members", report.half_joined_ms);
     rows.millis("all are members", report.all_joined_ms);
@@ -108,5 +89,5 @@ fn rows(report: &Report) -> Rows {
     rows.count("suspicions in all", report.suspicions);
     rows.memory(report.memory);
     rows.hash(report.trace_hash);
-    rows
+    title + &rows.render(paint)
 }

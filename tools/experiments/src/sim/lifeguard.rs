@@ -10,15 +10,14 @@ use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, Paint, Table, bytes, three_digits};
 use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
-use super::picture;
 use super::rows::time;
+use super::{picture, runner};
 
 /// Some members are blocked now and then: false positives under SWIM, Lifeguard and bruit
 #[derive(Debug, clap::Args)]
@@ -93,10 +92,7 @@ pub const COLUMNS: [fn(&Run) -> u64; 4] =
     [|r| r.false_positives, |r| r.false_positives_at_healthy, |r| r.messages, |r| r.bytes];
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment and shows the results.
 pub fn run(args: &Args) -> Result<(), Failure> {
@@ -116,9 +112,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let setup = setup(args);
-    let line = Line::new("lifeguard");
-    let report = lifeguard::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    Ok(Results { setup, report })
+    runner::simulate("lifeguard", setup, lifeguard::run)
 }
 
 fn setup(args: &Args) -> Setup {
@@ -162,8 +156,7 @@ pub fn percent(report: &Report, row: &RowReport) -> Option<[Option<f64>; 4]> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let row = |row: &RowReport| {
         let [false_positives, false_positives_at_healthy, messages, bytes] = COLUMNS.map(|column| row.total(column));
         let [all, healthy, sent, payload] = COLUMNS.map(|column| row.spread(column).into());

@@ -5,26 +5,24 @@ use std::path::PathBuf;
 use bruit::Profile;
 use bruit::sim::experiment::loss::{self, Report, Setup};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{Paint, Table, three_digits};
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document};
 use super::heading::{heading, loss as lost, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
-use super::picture;
+use super::runner;
 
 /// A tenth of all datagrams is lost: how many members remain, with and without suspicion
 #[derive(Debug, clap::Args)]
 #[command(common_defaults(&Setup::new(Profile::Lan).base, Setup::new(Profile::Lan).runs))]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// Draw the size of the group by time into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -45,36 +43,17 @@ struct Row {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &table(&results).render(Paint::stdout())))
-    };
-    plot::save(args.svg.as_deref(), || picture::group(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let mut setup = Setup::new(args.common.profile);
     args.common.apply(&mut setup.base, &mut setup.runs);
-    let line = Line::new("loss");
-    let report = loss::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    Ok(Results { setup, report })
+    runner::simulate("loss", setup, loss::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let row = |row: &loss::RowReport| Row {
         name: row.row.name(),
         stable: row.stable.into(),
@@ -87,13 +66,10 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("loss", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let watch = format!("watched {}", as_typed(setup.watch));
-    heading("loss", [nodes(&setup.base), lost(&setup.base), watch, runs(setup.runs)])
-}
-
-fn table(results: &Results) -> Table {
-    let Results { setup, report } = results;
+    let title = heading("loss", [nodes(&setup.base), lost(&setup.base), watch, runs(setup.runs)]);
     let mut table = Table::new(&["", ">left", ">least", ">most", ">SWIM's", ">suspicions"]);
     for row in &report.rows {
         let printed = row.row.printed().filter(|_| setup.is_printed());
@@ -108,5 +84,5 @@ fn table(results: &Results) -> Table {
         table.row(cells.map(Into::into));
     }
     table.row(["trace hash".into(), format!("{:016x}", report.trace_hash).into()]);
-    table
+    title + &table.render(paint)
 }

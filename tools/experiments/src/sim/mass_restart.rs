@@ -6,16 +6,15 @@ use std::time::Duration;
 use bruit::sim::experiment::mass_restart::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::Paint;
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, Moment};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
-use super::picture;
 use super::rows::Rows;
+use super::runner;
 
 /// All but a few nodes crash, and start again with the same names
 #[derive(Debug, clap::Args)]
@@ -27,7 +26,7 @@ use super::rows::Rows;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The number of nodes that keep running
     #[arg(long)]
     survivors: Option<u32>,
@@ -39,7 +38,7 @@ pub struct Args {
     pause: Option<Duration>,
     /// Draw the share of members that are back, by time, into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -54,19 +53,7 @@ pub struct Figures {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = document(&results).show(args.common.json, &title(&results.setup), &rows(&results.report));
-    plot::save(args.svg.as_deref(), || picture::mass_restart(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
@@ -75,14 +62,11 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     setup.survivors = args.survivors.unwrap_or(setup.survivors);
     setup.over = args.over.map_or(setup.over, Span::from);
     setup.pause = args.pause.map_or(setup.pause, Span::from);
-    let line = Line::new("mass-restart");
-    let report = mass_restart::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    Ok(Results { setup, report })
+    runner::simulate("mass-restart", setup, mass_restart::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let figures = Figures {
         survivors: setup.survivors,
         all_back_ms: report.all_back_ms.into(),
@@ -94,17 +78,15 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("mass-restart", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let how = format!("{} survivors, over {}, pause {}", setup.survivors, as_typed(setup.over), as_typed(setup.pause));
-    heading("mass-restart", [nodes(&setup.base), how, loss(&setup.base), runs(setup.runs)])
-}
-
-fn rows(report: &Report) -> Rows {
+    let title = heading("mass-restart", [nodes(&setup.base), how, loss(&setup.base), runs(setup.runs)]);
     let mut rows = Rows::new("from the last start");
     rows.millis("all see all new starts", report.all_back_ms);
     rows.bytes("sent by a node until then", report.bytes_per_node);
     rows.count("runs that did not end in time", u64::from(report.unfinished));
     rows.count("new starts declared dead", report.false_deaths);
     rows.hash(report.trace_hash);
-    rows
+    title + &rows.render(paint)
 }

@@ -1,6 +1,7 @@
 //! `bruit sim`: runs experiments with thousands of real nodes in virtual time.
 //!
-//! Each experiment has one file, with its flags and with its report for people and as JSON. `picture` draws the plots.
+//! Each experiment has one file, with its flags and with its report for people and as JSON. `runner` has the steps that
+//! they share, and `picture` draws the plots.
 
 mod aggregate;
 mod all;
@@ -21,15 +22,16 @@ mod partition;
 pub mod picture;
 mod rows;
 mod rumors;
+mod runner;
 mod spread;
 mod state;
 mod steady;
 mod storm;
 mod swarm;
-
 mod zones;
 
 use bruit_terminal::failure::Failure;
+use bruit_terminal::plot;
 
 /// Run an experiment with real nodes in virtual time, repeatable by its seed
 #[derive(Debug, clap::Args)]
@@ -65,26 +67,34 @@ enum Experiment {
     Zones(zones::Args),
 }
 
+/// Passes the functions of an experiment's module to [`runner::run`].
+macro_rules! run {
+    ($module:ident, $args:ident, $picture:expr) => {{
+        let simulate = || $module::simulate($args);
+        runner::run(&$args.common, $args.svg.as_deref(), simulate, $module::document, $module::text, $picture)
+    }};
+}
+
 /// Runs the chosen experiment and shows the results.
 pub fn run(args: &Args) -> Result<(), Failure> {
     match &args.experiment {
         Experiment::All(args) => all::run(args),
         Experiment::Steady(args) => steady::run(args),
         Experiment::Swarm(args) => swarm::run(args),
-        Experiment::JoinStorm(args) => join_storm::run(args),
-        Experiment::MassRestart(args) => mass_restart::run(args),
-        Experiment::Churn(args) => churn::run(args),
-        Experiment::Partition(args) => partition::run(args),
+        Experiment::JoinStorm(args) => run!(join_storm, args, |all| picture::join_storm(all).svg()),
+        Experiment::MassRestart(args) => run!(mass_restart, args, |all| picture::mass_restart(all).svg()),
+        Experiment::Churn(args) => run!(churn, args, |all| plot::stacked(&picture::churn(all))),
+        Experiment::Partition(args) => run!(partition, args, |all| picture::partition(all).svg()),
         Experiment::Spread(args) => spread::run(args),
-        Experiment::Mongering(args) => mongering::run(args),
-        Experiment::Rumors(args) => rumors::run(args),
-        Experiment::Storm(args) => storm::run(args),
+        Experiment::Mongering(args) => run!(mongering, args, |all| picture::residue(all).svg()),
+        Experiment::Rumors(args) => run!(rumors, args, |all| picture::left_to_repair(all).svg()),
+        Experiment::Storm(args) => run!(storm, args, |all| picture::storm(all).svg()),
         Experiment::State(args) => state::run(args),
-        Experiment::Aggregate(args) => aggregate::run(args),
-        Experiment::Detect(args) => detect::run(args),
-        Experiment::Loss(args) => loss::run(args),
+        Experiment::Aggregate(args) => run!(aggregate, args, |all| picture::averaging(all).svg()),
+        Experiment::Detect(args) => run!(detect, args, |all| picture::detection(all).svg()),
+        Experiment::Loss(args) => run!(loss, args, |all| picture::group(all).svg()),
         Experiment::Lifeguard(args) => lifeguard::run(args),
-        Experiment::FalseDeath(args) => false_death::run(args),
+        Experiment::FalseDeath(args) => run!(false_death, args, |all| picture::false_deaths(all).svg()),
         Experiment::Zones(args) => zones::run(args),
     }
 }

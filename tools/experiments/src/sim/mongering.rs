@@ -7,8 +7,7 @@ use bruit::plan::Calls;
 use bruit::sim::experiment::mongering::{self, Printed, Report, Rule, Setup};
 use bruit::sim::experiment::trace_of;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, three_digits};
-use bruit_terminal::plot;
+use bruit_terminal::output::{Paint, Table, three_digits};
 use bruit_terminal::progress::Line;
 use libm::exp;
 use serde::Serialize;
@@ -17,7 +16,6 @@ use super::common::{Common, setup_failure};
 use super::document::{DistributionFigures, Document};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
-use super::picture;
 
 /// Rumor mongering: nodes stop forwarding a rumor after a while, as in the tables of Demers et al. 1987
 #[derive(Debug, clap::Args)]
@@ -28,7 +26,7 @@ use super::picture;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The rule; may be repeated [default: all]
     #[arg(long, value_enum)]
     rule: Vec<RuleName>,
@@ -37,7 +35,7 @@ pub struct Args {
     k: Vec<u32>,
     /// Draw the residue against the traffic of each rule into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The rules about when to stop forwarding a rumor.
@@ -92,19 +90,6 @@ pub struct Results {
     /// The setup that all rows share. Only the stop rule and k differ from row to row.
     pub setup: Setup,
     pub rows: Vec<Row>,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&text(&results, Paint::stdout()))
-    };
-    plot::save(args.svg.as_deref(), || picture::residue(&results))?;
-    shown
 }
 
 /// Runs the experiment.
@@ -185,7 +170,8 @@ fn hash(rows: &[Row]) -> u64 {
     trace_of(rows.iter().map(|row| row.report.trace_hash))
 }
 
-fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
     let title = heading("mongering", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)]);
     format!("{title}{}trace hash {:016x}\n", table(rows).render(paint), hash(rows))
 }

@@ -6,16 +6,15 @@ use std::time::Duration;
 use bruit::sim::experiment::partition::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::Paint;
 use serde::Serialize;
 
-use super::common::{Common, setup_failure};
+use super::common::Common;
 use super::document::{DistributionFigures, Document, Moment};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
-use super::picture;
 use super::rows::Rows;
+use super::runner;
 
 /// The cluster is cut in two and healed: the time until all members see each other again
 #[derive(Debug, clap::Args)]
@@ -26,7 +25,7 @@ use super::rows::Rows;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The shares of the two sides in percent, as in 50/50
     #[arg(long, value_name = "A/B", value_parser = split)]
     split: Option<u32>,
@@ -38,7 +37,7 @@ pub struct Args {
     restart: bool,
     /// Draw the number of members that each side sees as up, after the cut and after the healing, into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 fn split(text: &str) -> Result<u32, String> {
@@ -64,19 +63,7 @@ pub struct Figures {
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = document(&results).show(args.common.json, &title(&results.setup), &rows(&results.report));
-    plot::save(args.svg.as_deref(), || picture::partition(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
@@ -84,14 +71,11 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     args.common.apply(&mut setup.base, &mut setup.runs);
     setup.side_percent = args.split.unwrap_or(setup.side_percent);
     setup.held = args.held.map_or(setup.held, Span::from);
-    let line = Line::new("partition");
-    let report = partition::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    Ok(Results { setup, report })
+    runner::simulate("partition", setup, partition::run)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let figures = Figures {
         side_percent: setup.side_percent,
         held_s: setup.held.as_millis() as f64 / 1e3,
@@ -106,18 +90,16 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("partition", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
-    let restart = if setup.restart { ", one side restarts" } else { "" };
-    let cut = format!("cut {}, held {}{restart}", shares(setup.side_percent), as_typed(setup.held));
-    heading("partition", [nodes(&setup.base), cut, loss(&setup.base), runs(setup.runs)])
-}
-
 /// Returns the shares of the two sides in percent, formatted like the value of `--split`.
 fn shares(side_percent: u32) -> String {
     format!("{side_percent}/{}", 100 - side_percent.min(100))
 }
 
-fn rows(report: &Report) -> Rows {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
+    let restart = if setup.restart { ", one side restarts" } else { "" };
+    let cut = format!("cut {}, held {}{restart}", shares(setup.side_percent), as_typed(setup.held));
+    let title = heading("partition", [nodes(&setup.base), cut, loss(&setup.base), runs(setup.runs)]);
     let mut rows = Rows::new("cut, and healed");
     rows.millis("each side sees the other as down, after the cut", report.apart_ms);
     rows.millis("all see all as up, after the healing", report.one_view_ms);
@@ -125,5 +107,5 @@ fn rows(report: &Report) -> Rows {
     rows.count("runs that did not end in time", u64::from(report.unfinished));
     rows.count("running nodes declared dead after the healing", report.false_deaths);
     rows.hash(report.trace_hash);
-    rows
+    title + &rows.render(paint)
 }

@@ -5,11 +5,9 @@ use std::path::PathBuf;
 use bruit::sim::experiment::rumors::{self, Report, Setup};
 use bruit::sim::experiment::stream;
 use bruit::{Class, Profile, Rule};
-use bruit_config::RumorClass;
-use bruit_config::Setting;
+use bruit_config::{RumorClass, Setting};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Cell, Paint, Table, bytes, micros, three_digits};
-use bruit_terminal::plot;
+use bruit_terminal::output::{Cell, Paint, Table, bytes, micros, three_digits};
 use bruit_terminal::progress::Line;
 use serde::Serialize;
 
@@ -18,7 +16,6 @@ use super::document::{DistributionFigures, Document};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
 use super::mongering::small;
-use super::picture;
 use super::rows::time;
 
 /// Published rumors: the time until all nodes have one, and the number of copies, by stop rule
@@ -30,7 +27,7 @@ use super::rows::time;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The class of the rumors
     #[arg(long, value_enum, default_value_t = RumorClass::Normal)]
     class: RumorClass,
@@ -42,7 +39,7 @@ pub struct Args {
     size: u32,
     /// Draw the share of nodes left to repair against the copies of each rule into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The setup of the experiment and its results.
@@ -52,19 +49,6 @@ pub struct Results {
     /// The figures of an additional run, in which one node publishes a steady stream of urgent rumors. `None` if the
     /// experiment has another class of rumors.
     pub stream: Option<rumors::Row>,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &text(&results, Paint::stdout())))
-    };
-    plot::save(args.svg.as_deref(), || picture::left_to_repair(&results))?;
-    shown
 }
 
 /// Runs the experiment.
@@ -170,7 +154,12 @@ fn title(setup: &Setup) -> String {
     heading("rumors", [nodes(&setup.base), what, loss(&setup.base), runs(setup.runs)])
 }
 
-fn text(results: &Results, paint: Paint) -> String {
+/// Returns the results as text for people.
+pub fn text(results: &Results, paint: Paint) -> String {
+    title(&results.setup) + &body(results, paint)
+}
+
+fn body(results: &Results, paint: Paint) -> String {
     let Results { setup, report, stream } = results;
     let titles =
         ["rule", ">left", ">sent", ">copies", ">bytes", ">99.9 % p50", ">p99", ">all p50", ">p99", ">most", ">missed"];

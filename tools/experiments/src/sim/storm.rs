@@ -7,8 +7,7 @@ use bruit::sim::experiment::storm::{self, Far, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BAD, Cell, GOOD, Paint, Table, bytes, micros};
-use bruit_terminal::plot;
+use bruit_terminal::output::{BAD, Cell, GOOD, Paint, Table, bytes, micros};
 use bruit_terminal::progress::Line;
 use serde::Serialize;
 
@@ -16,7 +15,7 @@ use super::common::{Common, setup_failure};
 use super::document::{DistributionFigures, Document, MemoryFigures, Moment};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
-use super::picture;
+use super::runner;
 
 /// All nodes publish at once while other nodes join and leave: losses, suspicions and budgets
 #[derive(Debug, clap::Args)]
@@ -30,7 +29,7 @@ use super::picture;
 )]
 pub struct Args {
     #[command(flatten)]
-    common: Common,
+    pub common: Common,
     /// The number of rumors that each node publishes
     #[arg(long, value_name = "N", default_value_t = 100)]
     rumors: u32,
@@ -51,27 +50,11 @@ pub struct Args {
     watch: Option<Duration>,
     /// Draw the delivered share by time into this SVG file
     #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    pub svg: Option<PathBuf>,
 }
 
 /// The setup of the experiment and its results.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
-
-/// Runs the experiment and shows the results.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&(title(&results.setup) + &text(&results.report, Paint::stdout())))
-    };
-    plot::save(args.svg.as_deref(), || picture::storm(&results))?;
-    shown
-}
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
@@ -133,8 +116,7 @@ struct Row {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
+pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
     let row = |row: &storm::Row| Row {
         part: row.part.name(),
         delivered: row.delivered,
@@ -162,13 +144,11 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     Document::new("storm", &setup.base, setup.runs, figures, report.trace_hash)
 }
 
-fn title(setup: &Setup) -> String {
+/// Returns the results as text for people.
+pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let what = format!("{} {} rumors of {} B each", setup.rumors, setup.class.name(), setup.payload);
     let others = format!("{} more nodes a second join and leave for {}", setup.rate, as_typed(setup.watch));
-    heading("storm", [nodes(&setup.base), what, others, loss(&setup.base), runs(setup.runs)])
-}
-
-fn text(report: &Report, paint: Paint) -> String {
+    let title = heading("storm", [nodes(&setup.base), what, others, loss(&setup.base), runs(setup.runs)]);
     let titles = [
         "",
         ">delivered",
@@ -206,7 +186,7 @@ fn text(report: &Report, paint: Paint) -> String {
             row.unknown.to_string().into(),
         ]);
     }
-    let mut text = table.render(paint);
+    let mut text = title + &table.render(paint);
     text += "known, gone: until 99 % of the nodes see one of these nodes as up, or as gone after its departure; ahead of \
              cap: how far a node was ahead of its limit of bytes per second, up to 200 ms are allowed\n";
     text += &format!(

@@ -42,6 +42,18 @@ impl Section {
         parsed.map_err(|error| Failure::new(Code::Failed, error))
     }
 
+    /// Runs the experiment of a `bruit sim` command, and keeps its JSON document.
+    pub fn run<A: Args, R, D: Serialize>(
+        &mut self,
+        line: &str,
+        simulate: fn(&A) -> Result<R, Failure>,
+        document: fn(&R) -> D,
+    ) -> Result<R, Failure> {
+        let results = simulate(&self.command(line)?)?;
+        self.keep(&document(&results));
+        Ok(results)
+    }
+
     /// Adds the JSON document of an experiment to the results of this section.
     pub fn keep(&mut self, document: &impl Serialize) {
         self.documents.push(serde_json::to_value(document).unwrap_or_default());

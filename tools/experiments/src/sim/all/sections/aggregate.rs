@@ -3,18 +3,17 @@
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::three_digits;
 
-use crate::sim::aggregate::{Args, MethodName, Results, Row, document, error_at_end, right_after, simulate};
+use crate::sim::aggregate::{MethodName, Results, Row, document, error_at_end, right_after, simulate};
 use crate::sim::all::section::Section;
 use crate::sim::common::engine_description;
 use crate::sim::picture;
 
 /// Runs the experiments on averaging by gossip, and adds their results to the section.
 pub fn fill(section: &mut Section) -> Result<(), Failure> {
-    let all = simulate(&section.command::<Args>("aggregate")?)?;
-    let small = simulate(&section.command::<Args>("aggregate -n 100 --method node --losses 0,0.3")?)?;
+    let all = section.run("aggregate", simulate, document)?;
+    let small = section.run("aggregate -n 100 --method node --losses 0,0.3", simulate, document)?;
     let crashed = "aggregate --crashed 0.1 --rounds 400 --losses 0,0.2 --runs 3";
-    let crashed = simulate(&section.command::<Args>(crashed)?)?;
-    [&all, &small, &crashed].iter().for_each(|results| section.keep(&document(results)));
+    let crashed = section.run(crashed, simulate, document)?;
     section.rows("rows", all.rows.iter().map(|row| line(&all, row)));
     section.rows("small", small.rows.iter().map(|row| line(&small, row)));
     section.rows("crashed", crashed.rows.iter().map(|row| line(&crashed, row)));

@@ -14,8 +14,7 @@ const CRASHES: [&str; 3] = ["detect --nodes 10", "detect --nodes 100", "detect -
 pub fn detect(section: &mut Section) -> Result<(), Failure> {
     let (mut rows, mut reports) = (Vec::new(), Vec::new());
     for command in CRASHES {
-        let all = detect::simulate(&section.command::<detect::Args>(command)?)?;
-        section.keep(&detect::document(&all));
+        let all = section.run(command, detect::simulate, detect::document)?;
         section.picture("detect.svg", picture::detection(&all).svg());
         let report = all.report;
         rows.push(vec![
@@ -37,8 +36,7 @@ pub fn detect(section: &mut Section) -> Result<(), Failure> {
 
 /// Runs the experiment of the SWIM paper in which datagrams are lost.
 pub fn loss(section: &mut Section) -> Result<(), Failure> {
-    let all = loss::simulate(&section.command::<loss::Args>("loss")?)?;
-    section.keep(&loss::document(&all));
+    let all = section.run("loss", loss::simulate, loss::document)?;
     section.picture("loss.svg", picture::group(&all).svg());
     let row = |row: &bruit::sim::experiment::loss::RowReport| {
         let paper = row.row.printed().map_or_else(String::new, |left| left.to_string());
@@ -68,10 +66,8 @@ const fn description(row: bruit::sim::experiment::loss::Row) -> &'static str {
 
 /// Runs the experiments on living members that are declared dead.
 pub fn false_death(section: &mut Section) -> Result<(), Failure> {
-    let small = false_death::simulate(&section.command::<false_death::Args>("false-death --nodes 100")?)?;
-    let large = false_death::simulate(&section.command::<false_death::Args>("false-death --nodes 1000")?)?;
-    section.keep(&false_death::document(&small));
-    section.keep(&false_death::document(&large));
+    let small = section.run("false-death --nodes 100", false_death::simulate, false_death::document)?;
+    let large = section.run("false-death --nodes 1000", false_death::simulate, false_death::document)?;
     let of = |row: &bruit::sim::experiment::false_death::Row| {
         let count = |n: f64| grouped(n.round() as u64);
         [count(row.verdicts.mean), count(row.accusations.mean), bytes(row.bytes_per_node_s.mean.round() as u64)]

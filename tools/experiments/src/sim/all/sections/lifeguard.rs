@@ -8,7 +8,7 @@ use bruit_terminal::output::{bytes, three_digits};
 
 use super::grouped;
 use crate::sim::all::section::Section;
-use crate::sim::lifeguard::{Args, COLUMNS, Results, detected, document, percent, simulate};
+use crate::sim::lifeguard::{COLUMNS, Results, detected, document, percent, simulate};
 use crate::sim::picture;
 
 /// The command that runs all combinations of parameters in the Lifeguard paper.
@@ -28,8 +28,7 @@ const PRINTED: [(u32, [&str; 2]); 5] = [
 
 /// Runs the experiments with blocked members, and adds their results to the section.
 pub fn fill(section: &mut Section) -> Result<(), Failure> {
-    let all = simulate(&section.command::<Args>(WHOLE)?)?;
-    section.keep(&document(&all));
+    let all = section.run(WHOLE, simulate, document)?;
     section.set("cells", grouped(all.setup.cells.len() as u64));
     section.rows("rows", all.report.rows.iter().map(|row| cells(&all, row)));
     section.rows("members", PRINTED.iter().map(|(members, printed)| by_members(&all, *members, printed)));

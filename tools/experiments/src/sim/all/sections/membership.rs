@@ -17,8 +17,7 @@ fn size(bytes_per_node: f64) -> String {
 
 /// Runs the experiment in which all nodes join at once.
 pub fn join_storm(section: &mut Section) -> Result<(), Failure> {
-    let all = join_storm::simulate(&section.command::<join_storm::Args>("join-storm --runs 3")?)?;
-    section.keep(&join_storm::document(&all));
+    let all = section.run("join-storm --runs 3", join_storm::simulate, join_storm::document)?;
     section.picture("join-storm.svg", picture::join_storm(&all).svg());
     let report = all.report;
     section.set("all_know_all", mean_and_most(report.all_know_all_ms));
@@ -32,8 +31,7 @@ pub fn join_storm(section: &mut Section) -> Result<(), Failure> {
 
 /// Runs the experiment in which all but a few nodes restart.
 pub fn mass_restart(section: &mut Section) -> Result<(), Failure> {
-    let all = mass_restart::simulate(&section.command::<mass_restart::Args>("mass-restart --runs 1")?)?;
-    section.keep(&mass_restart::document(&all));
+    let all = section.run("mass-restart --runs 1", mass_restart::simulate, mass_restart::document)?;
     section.picture("mass-restart.svg", picture::mass_restart(&all).svg());
     section.set("all_back", millis(all.report.all_back_ms.mean));
     section.set("bytes", size(all.report.bytes_per_node.mean));
@@ -50,12 +48,9 @@ const MEMBERLIST_SENDS: f64 = 21_000.0;
 
 /// Runs the experiments in which nodes join and leave at a given rate.
 pub fn churn(section: &mut Section) -> Result<(), Failure> {
-    let all = churn::simulate(&section.command::<churn::Args>("churn --rate 4.5,10,22.5,50 --watch 10s")?)?;
-    section.keep(&churn::document(&all));
+    let all = section.run("churn --rate 4.5,10,22.5,50 --watch 10s", churn::simulate, churn::document)?;
     section.picture("churn.svg", plot::stacked(&picture::churn(&all)));
-    let spared =
-        churn::simulate(&section.command::<churn::Args>(&format!("churn --rate 22.5 --watch 10s {SPARING}"))?)?;
-    section.keep(&churn::document(&spared));
+    let spared = section.run(&format!("churn --rate 22.5 --watch 10s {SPARING}"), churn::simulate, churn::document)?;
     let (rows, spared) = (&all.report.rows, &spared.report.rows);
     let named = |row: &Row| {
         let rate = row.rate.to_string();
@@ -76,8 +71,7 @@ fn cells(named: String, row: &Row) -> Vec<String> {
 
 /// Runs the experiment in which a cluster is cut in two and healed.
 pub fn partition(section: &mut Section) -> Result<(), Failure> {
-    let all = partition::simulate(&section.command::<partition::Args>("partition --held 24h --runs 1")?)?;
-    section.keep(&partition::document(&all));
+    let all = section.run("partition --held 24h --runs 1", partition::simulate, partition::document)?;
     section.picture("partition.svg", picture::partition(&all).svg());
     let report = all.report;
     section.set("apart", millis(report.apart_ms.mean));

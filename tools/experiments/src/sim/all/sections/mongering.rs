@@ -6,13 +6,12 @@ use libm::exp;
 
 use crate::sim::all::section::Section;
 use crate::sim::common::engine_description;
-use crate::sim::mongering::{Args, Results, Row, RuleName, document, simulate, small};
+use crate::sim::mongering::{Results, Row, RuleName, document, simulate, small};
 use crate::sim::picture;
 
 /// Runs the experiments on rumor mongering, and adds their results to the section.
 pub fn fill(section: &mut Section) -> Result<(), Failure> {
-    let all = simulate(&section.command::<Args>("mongering --runs 80 -k 1,2,3")?)?;
-    section.keep(&document(&all));
+    let all = section.run("mongering --runs 80 -k 1,2,3", simulate, document)?;
     section.rows("rows", all.rows.iter().map(row));
     section.picture("mongering.svg", picture::residue(&all).svg());
     let pushes = |row: &&Row| row.name != RuleName::PullFeedbackCounter;

@@ -11,7 +11,7 @@ use bruit_terminal::plot;
 use super::{grouped, millis};
 use crate::sim::all::section::Section;
 use crate::sim::mongering::small;
-use crate::sim::rumors::{Args, Results, document, rule_of, simulate};
+use crate::sim::rumors::{Results, document, rule_of, simulate};
 use crate::sim::{picture, storm};
 
 /// The stop rules to compare. A stop rule says when a node stops sending a rumor.
@@ -82,9 +82,7 @@ fn commands() -> String {
 }
 
 fn one(section: &mut Section, line: &str) -> Result<Results, Failure> {
-    let all = simulate(&section.command::<Args>(line)?)?;
-    section.keep(&document(&all));
-    Ok(all)
+    section.run(line, simulate, document)
 }
 
 fn cluster(Results { setup, .. }: &Results) -> [String; 2] {
@@ -114,8 +112,7 @@ fn at_once(of: &Results, row: &Row) -> Vec<String> {
 /// Runs the experiment in which all nodes publish at once. The cluster has only 200 nodes, because the simulation of a
 /// larger one would take too long.
 pub fn storm(section: &mut Section) -> Result<(), Failure> {
-    let all = storm::simulate(&section.command::<storm::Args>("storm -n 200 --rate 10 --watch 5s")?)?;
-    section.keep(&storm::document(&all));
+    let all = section.run("storm -n 200 --rate 10 --watch 5s", storm::simulate, storm::document)?;
     section.picture("storm.svg", picture::storm(&all).svg());
     let dash = |d: bruit::sim::experiment::Distribution, ms: f64| if d.count > 0 { millis(ms) } else { "-".to_owned() };
     let row = |row: &bruit::sim::experiment::storm::Row| {

@@ -80,10 +80,8 @@ fn point(choice: &Choice) -> (f64, f64) {
 
 fn choice(section: &mut Section, interval: &'static str, pause: &'static str) -> Result<Choice, Failure> {
     let [crashes, lossy] = commands(interval, pause);
-    let crashes = detect::simulate(&section.command::<detect::Args>(&crashes)?)?;
-    let lossy = false_death::simulate(&section.command::<false_death::Args>(&lossy)?)?;
-    section.keep(&detect::document(&crashes));
-    section.keep(&false_death::document(&lossy));
+    let crashes = section.run(&crashes, detect::simulate, detect::document)?;
+    let lossy = section.run(&lossy, false_death::simulate, false_death::document)?;
     let figure = |of: fn(&lossy::Row) -> f64| lossy.report.rows.first().map_or(f64::NAN, of);
     let report: &crash::Report = &crashes.report;
     Ok(Choice {

@@ -6,15 +6,14 @@ use bruit_terminal::output::{bytes, three_digits};
 
 use crate::sim::all::section::Section;
 use crate::sim::rows::time;
-use crate::sim::zones::{Args, document, simulate};
+use crate::sim::zones::{document, simulate};
 
 /// Runs the experiments with zones, without and with loss between them.
 pub fn fill(section: &mut Section) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut reports = Vec::new();
     for (loss, line) in [("none", "zones"), ("1 %", "zones --zone-loss 0.01")] {
-        let all = simulate(&section.command::<Args>(line)?)?;
-        section.keep(&document(&all));
+        let all = section.run(line, simulate, document)?;
         let report = all.report;
         let times = |d: Distribution| format!("{}, {}", time(d, |d| d.p50), time(d, |d| d.p99));
         let copies = format!("{}, {}", three_digits(report.copies.mean), three_digits(report.copies.max));
