@@ -11,7 +11,7 @@ mod arguments;
 mod config;
 mod event;
 mod failure;
-#[path = "../../tools/agent/src/key_text.rs"]
+#[path = "../../tools/agent/src/keys/key_text.rs"]
 #[cfg_attr(not(test), expect(dead_code, reason = "this library makes no keys"))]
 mod key_text;
 mod keys;

@@ -6,8 +6,8 @@
 
 use std::io::BufReader;
 
-use bruit_agent::control::{self, NOT_A_REQUEST, REQUEST_MAX, Request};
-use bruit_agent::requests::{Line, next_line, parse, refusal};
+use bruit_agent::protocol::framing::{Line, next_line, parse, refusal};
+use bruit_agent::protocol::{self, NOT_A_REQUEST, REQUEST_MAX, Request};
 use bruit_terminal::failure::Failure;
 use serde_json::Value;
 
@@ -45,7 +45,7 @@ pub fn run(input: &[u8]) -> (usize, usize) {
 
 /// Writes a valid request again, and reads the bytes in it as the agent does before it looks up a key.
 fn check_valid(request: &Request) {
-    let written = control::line(request);
+    let written = protocol::line(request);
     assert_eq!(written.find('\n'), Some(written.len() - 1), "a request is one line");
     assert_eq!(parse(&written).as_ref().ok(), Some(request), "{written}");
     let bytes = match request {

@@ -17,7 +17,7 @@ mod generate;
 pub mod http;
 #[path = "../body/key_file.rs"]
 pub mod key_file;
-#[path = "../../tools/agent/src/key_text.rs"]
+#[path = "../../tools/agent/src/keys/key_text.rs"]
 mod key_text;
 #[path = "../body/node.rs"]
 pub mod node;

@@ -66,7 +66,8 @@ def usage(program, *command):
     text = run(program, *command, "-h")
     found = {" ".join(command)}
     found |= {" ".join([*command, flag]) for flag in re.findall(r"^ +(?:-\w, )?(--[\w-]+)", text, re.M)}
-    commands = text.partition("Commands:\n")[2].partition("\n\n")[0]
+    # The commands stand under one heading or under several, before the options.
+    commands = text.partition("\nOptions:\n")[0]
     for name in re.findall(r"^  ([a-z][\w-]*)", commands, re.M):
         if name != "help":
             found |= usage(program, *command, name)

@@ -1,26 +1,16 @@
-//! The agent: one node in its own process, its control protocol, and its answers. This crate is separate from the
-//! commands for people, so that a running agent does not keep their code in memory.
+//! The agent: one node in its own process, with a control socket. This crate is separate from the commands for people,
+//! so that a running agent does not keep their code in memory.
+//!
+//! [`protocol`] has what agents and clients share. `running` is the agent itself, and [`command`] starts it.
 #![forbid(unsafe_code)]
 
-mod agent;
 pub mod allocations;
 pub mod command;
-pub mod control;
-pub mod event;
-pub mod examination;
-pub mod key_edit;
-pub mod key_file;
-mod key_text;
-pub mod keyring;
-pub mod load;
-mod notice;
-pub mod private_file;
-pub mod requests;
-pub mod rumor;
-mod runner;
-pub mod sockets;
-pub mod state;
-pub mod status;
-pub mod view;
+pub mod keys;
+pub mod protocol;
+mod running;
 
-pub use agent::{http_request, http_response};
+// The fuzz target that the tests of this module include finds it at the root of its crate.
+#[cfg(test)]
+use keys::key_text;
+pub use running::server::http::{request as http_request, response as http_response};

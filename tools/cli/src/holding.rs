@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit_agent::control::ANSWER_WITHIN;
-use bruit_agent::state::asked::WaitHeld;
-use bruit_agent::state::documents::Held;
+use bruit_agent::protocol::ANSWER_WITHIN;
+use bruit_agent::protocol::state::asked::WaitHeld;
+use bruit_agent::protocol::state::documents::Held;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{count, micros, named};
 

@@ -3,7 +3,7 @@
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::input::{Input, STANDARD};
 
-use bruit_agent::control::REQUEST_MAX;
+use bruit_agent::protocol::REQUEST_MAX;
 
 /// The most bytes of a payload or value that fit into a request. In a request, each byte may take two hexadecimal
 /// digits, and the other fields need some room.

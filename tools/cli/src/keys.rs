@@ -1,6 +1,6 @@
 //! Parses keys on the command line.
 
-use bruit_agent::state::spelling::Spelled;
+use bruit_agent::protocol::state::spelling::Spelled;
 
 /// Parses an argument that names a key. An empty key is an error.
 pub fn key(text: &str) -> Result<Spelled, String> {

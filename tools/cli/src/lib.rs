@@ -9,6 +9,8 @@ mod backup;
 mod commands;
 mod deferred;
 mod demo;
+mod follow;
+mod help;
 mod holding;
 mod input;
 mod keys;
@@ -30,7 +32,7 @@ fn run() -> Result<(), Failure> {
     if std::env::args_os().nth(1).is_some_and(|command| command == "agent") {
         return bruit_agent::command::main();
     }
-    commands::run(args::Cli::parse().command)
+    commands::run(args::Cli::try_parse().unwrap_or_else(|error| help::grouped(error).exit()).command)
 }
 
 /// Runs the program, and returns its exit code.

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use bruit_agent::control::{Client, Control, Request, parse};
+use bruit_agent::protocol::{Client, Control, Request, parse};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, Paint};
 use serde::de::DeserializeOwned;

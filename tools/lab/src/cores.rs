@@ -2,10 +2,9 @@
 
 use std::ops::Range;
 
+use bruit_terminal::failure::Failure;
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
-
-use crate::failure::Failure;
 
 /// Limits this thread, and all threads that it will start, to some of the cores that it may use. These are counted from
 /// 0, and after the last one the count begins again.

@@ -17,6 +17,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -25,7 +26,6 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, bind, recv, send, setsockopt, socket, sockopt,
 };
 
-use crate::failure::Failure;
 use crate::network::run;
 
 /// The receive buffer of each packet socket in bytes. It holds the frames that arrive while the thread does not get to
@@ -71,7 +71,7 @@ impl Switch {
         let thread = std::thread::Builder::new().name("delay".to_owned()).spawn(run_switch);
         let thread = thread.map_err(Failure::doing("starting a thread"))?;
         let switch = Self { shared, thread: Some(thread) };
-        started.recv().unwrap_or_else(|_| Err(Failure::new("the thread that delays datagrams has ended")))?;
+        started.recv().unwrap_or_else(|_| Err(Failure::because("the thread that delays datagrams has ended")))?;
         Ok(switch)
     }
 

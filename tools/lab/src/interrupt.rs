@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-
-use crate::failure::Failure;
 
 /// The longest time between two checks whether the user has asked the program to end. A person hardly notices this
 /// delay, and so few checks do not affect the measurements.
@@ -33,16 +32,19 @@ pub fn listen() -> Result<(), Failure> {
 /// Returns an error if the user has asked the program to end.
 ///
 /// # Errors
-/// [`Failure::Interrupted`] in that case.
+/// In that case.
 pub fn check() -> Result<(), Failure> {
-    if INTERRUPTED.get().is_some_and(|flag| flag.load(Ordering::Relaxed)) { Err(Failure::Interrupted) } else { Ok(()) }
+    if INTERRUPTED.get().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+        return Err(Failure::because("interrupted; everything that was started has been ended"));
+    }
+    Ok(())
 }
 
 /// Sleeps for `time`, or until the user asks the program to end. Calls `passed` a few times a second with the time
 /// slept so far.
 ///
 /// # Errors
-/// [`Failure::Interrupted`] if the user asks the program to end.
+/// If the user asks the program to end.
 pub fn sleep(time: Duration, mut passed: impl FnMut(Duration)) -> Result<(), Failure> {
     let began = Instant::now();
     loop {

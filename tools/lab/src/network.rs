@@ -18,8 +18,9 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
+
 use crate::delay::Switch;
-use crate::failure::Failure;
 
 /// The port of every node.
 const PORT: u16 = 4_100;
@@ -105,7 +106,7 @@ impl Network {
         } else if !has_bridge {
             let switch = Switch::start(file(&switch), PORT_PREFIX, link.delay);
             let advice = "use a kernel with `netem` or with packet sockets, or --delay 0ms";
-            network.switch = Some(switch.map_err(|no| Failure::new(format_args!("{no}; {advice}")))?);
+            network.switch = Some(switch.map_err(|no| Failure::because(format_args!("{no}; {advice}")))?);
             network.delayed_by = Some("a thread of this program, since the kernel has no netem");
         }
         Ok(network)
@@ -255,7 +256,7 @@ fn lost_at(namespace: &str) -> Result<u64, Failure> {
     let rules = run("ip", &["netns", "exec", namespace, "nft", "list", "chain", "inet", "lab", "in"], "")?;
     let mut words = rules.split_whitespace().skip_while(|word| *word != "packets").skip(1);
     let count = words.next().and_then(|word| word.parse().ok());
-    count.ok_or_else(|| Failure::new(format_args!("nft reports no count in {namespace}: {rules}")))
+    count.ok_or_else(|| Failure::because(format_args!("nft reports no count in {namespace}: {rules}")))
 }
 
 fn ip(args: &[&str]) -> Result<String, Failure> {
@@ -278,7 +279,7 @@ pub(crate) fn run(tool: &str, args: &[&str], input: &str) -> Result<String, Fail
     }
     let out = child.wait_with_output().map_err(Failure::doing(what()))?;
     if !out.status.success() {
-        return Err(Failure::new(format_args!("{}: {}", what(), String::from_utf8_lossy(&out.stderr).trim())));
+        return Err(Failure::because(format_args!("{}: {}", what(), String::from_utf8_lossy(&out.stderr).trim())));
     }
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }

@@ -1,7 +1,6 @@
-//! The report of a measurement: tables for people, and one JSON document for programs.
+//! The report of a measurement: text for people, one JSON document for programs, and the conditions that were not met.
 
-use std::fmt::Write as _;
-
+use bruit_terminal::output::{Paint, Table};
 use serde_json::{Map, Value, json};
 
 use crate::machine::Machine;
@@ -41,7 +40,7 @@ impl Report {
 
     /// Adds a table with an empty line after it.
     pub fn table(&mut self, table: &Table) {
-        self.text.push_str(&table.render());
+        self.text.push_str(&table.render(Paint::OFF));
         self.text.push('\n');
     }
 
@@ -93,60 +92,9 @@ impl Report {
     }
 }
 
-/// A table whose columns are as wide as their widest cell, two spaces apart. All columns but the first are aligned to
-/// the right, unless their title begins with `<`.
-#[derive(Debug)]
-pub struct Table {
-    rows: Vec<Vec<String>>,
-    left: Vec<bool>,
-}
-
-impl Table {
-    /// Creates a table without rows.
-    #[must_use]
-    pub fn new(titles: &[&str]) -> Self {
-        let left = titles.iter().enumerate().map(|(i, title)| i == 0 || title.starts_with('<')).collect();
-        let row = titles.iter().map(|title| title.trim_start_matches('<').to_owned()).collect();
-        Self { rows: vec![row], left }
-    }
-
-    /// Adds a row.
-    pub fn row<T: Into<String>>(&mut self, cells: impl IntoIterator<Item = T>) {
-        self.rows.push(cells.into_iter().map(Into::into).collect());
-    }
-
-    /// Returns the table as text, with a newline after each line.
-    #[must_use]
-    pub fn render(&self) -> String {
-        let width = |column: usize| {
-            self.rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..self.left.len()).map(width).collect();
-        let mut out = String::new();
-        for row in &self.rows {
-            let mut line = String::new();
-            for ((cell, &width), &left) in row.iter().zip(&widths).zip(&self.left) {
-                // Writing to a string cannot fail.
-                let _ = if left { write!(line, "{cell:<width$}  ") } else { write!(line, "{cell:>width$}  ") };
-            }
-            out.push_str(line.trim_end());
-            out.push('\n');
-        }
-        out
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_align_right_and_words_left() {
-        let mut table = Table::new(&["what", "here", "<note"]);
-        table.row(["a", "1.5 ms", "x"]);
-        table.row(["longer", "20 s", ""]);
-        assert_eq!(table.render(), "what      here  note\na       1.5 ms  x\nlonger    20 s\n");
-    }
 
     #[test]
     fn unmet_requirements_fail_the_report() {

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{Delivery, Handle};
 use bruit::{Class, Topic};
+use bruit_terminal::failure::Failure;
 
-use crate::failure::Failure;
 use crate::interrupt;
 
 /// The pause between two checks of all nodes for new rumors. It is short enough to measure milliseconds, and the checks

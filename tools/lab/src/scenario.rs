@@ -4,13 +4,13 @@
 use std::time::{Duration, Instant};
 
 use bruit::Config;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::failure::Failure;
 use crate::figures::rounded;
 use crate::network::Network;
-use crate::progress::Progress;
 use crate::views::{ViewErrors, Views};
 use crate::watch::Watch;
 
@@ -73,7 +73,7 @@ pub fn lose_cut_and_heal<C: Cluster>(
     network: &Network,
     config: &Config,
     plan: &Plan,
-    progress: &mut Progress,
+    progress: &Line,
 ) -> Result<Outcome, Failure> {
     let began = Instant::now();
     let mut steps = vec![until(watch, "all see all", began, progress, Views::all_alive)?];
@@ -112,7 +112,7 @@ fn until<C: Cluster>(
     watch: &mut Watch<C>,
     name: &'static str,
     began: Instant,
-    progress: &mut Progress,
+    progress: &Line,
     mut is_true: impl FnMut(&Views) -> bool,
 ) -> Result<Step, Failure> {
     progress.show(format_args!("{name}?"));

@@ -3,10 +3,9 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
-
-use crate::failure::Failure;
 
 /// The processor time that the threads of this process have used so far, and the number of their context switches. The
 /// calling thread is not included, because it only observes.

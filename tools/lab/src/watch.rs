@@ -3,8 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
+
 use crate::cluster::Cluster;
-use crate::failure::Failure;
 use crate::interrupt;
 use crate::views::{ViewChange, ViewErrors, ViewReport, Views};
 

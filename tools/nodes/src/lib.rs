@@ -6,6 +6,8 @@
 //! or several on one thread, call [`Nodes::prepare`] for each of them and then [`Nodes::run`].
 #![forbid(unsafe_code)]
 
+pub mod search;
+
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Index;
 use std::sync::{Arc, PoisonError, RwLock};

@@ -51,6 +51,16 @@ impl Failure {
         Self { code, cause: cause.to_string(), advice: None }
     }
 
+    /// Creates a failure with [`Code::Failed`].
+    pub fn because(cause: impl fmt::Display) -> Self {
+        Self::new(Code::Failed, cause)
+    }
+
+    /// Returns a function for `map_err`. The failure's text says what was being done, and then gives the error.
+    pub fn doing<E: fmt::Display>(what: impl fmt::Display) -> impl FnOnce(E) -> Self {
+        move |error| Self::because(format_args!("{what}: {error}"))
+    }
+
     /// Adds advice to the failure.
     pub fn advise(mut self, advice: impl fmt::Display) -> Self {
         self.advice = Some(advice.to_string());

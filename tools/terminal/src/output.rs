@@ -27,6 +27,9 @@ pub const BAD: Style = AnsiColor::Red.on_default();
 pub struct Paint(bool);
 
 impl Paint {
+    /// No colours.
+    pub const OFF: Self = Self(false);
+
     /// Decides whether text on standard output is coloured.
     pub fn stdout() -> Self {
         Self::when(io::stdout().is_terminal())
@@ -117,6 +120,11 @@ impl Table {
     /// Adds a row. Missing cells are empty.
     pub fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
         self.rows.push(cells.into_iter().collect());
+    }
+
+    /// Adds a row of plain text.
+    pub fn text_row(&mut self, cells: impl IntoIterator<Item = impl Into<String>>) {
+        self.row(cells.into_iter().map(Cell::from));
     }
 
     /// Returns the table as text, with a newline after each line. The line of titles is left out if all titles are

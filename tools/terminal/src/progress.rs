@@ -1,6 +1,7 @@
 //! Shows the progress of a command in one line on standard error, which is overwritten in place. The line appears only
 //! on a terminal.
 
+use std::fmt;
 use std::io::{self, IsTerminal, Write as _};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
@@ -19,6 +20,8 @@ pub struct Line {
     /// The thread that writes the progress line, if it is shown. It writes at short intervals, so that the seconds in
     /// the line advance even if there is no other progress.
     writer: Option<JoinHandle<()>>,
+    /// Whether the line is shown without such a thread.
+    is_direct: bool,
 }
 
 struct Shared {
@@ -40,9 +43,17 @@ impl Line {
         if io::stderr().is_terminal() { Self::shown(what, write) } else { Self::hidden() }
     }
 
+    /// Creates a progress line that has only the reported text, and no thread that adds the time. This is for programs
+    /// that measure their own processor time.
+    pub fn direct() -> Self {
+        let mut line = Self::hidden();
+        line.is_direct = io::stderr().is_terminal();
+        line
+    }
+
     fn hidden() -> Self {
         let shared = Shared { progress: Mutex::default(), ended: Condvar::new() };
-        Self { shared: Arc::new(shared), began: Instant::now(), writer: None }
+        Self { shared: Arc::new(shared), began: Instant::now(), writer: None, is_direct: false }
     }
 
     fn shown(what: &str, write: impl Fn(&str) + Send + 'static) -> Self {
@@ -68,12 +79,21 @@ impl Line {
     pub fn show_text(&self, text: impl FnOnce() -> String) {
         let is_due =
             |progress: &Progress| progress.reported_at.is_none_or(|reported_at| reported_at.elapsed() >= EVERY);
-        if self.writer.is_some() && self.shared.progress.lock().is_ok_and(|progress| is_due(&progress)) {
+        let is_shown = self.is_direct || self.writer.is_some();
+        if is_shown && self.shared.progress.lock().is_ok_and(|progress| is_due(&progress)) {
             self.set(text());
         }
     }
 
+    /// Reports the progress in words, as [`Line::show_text`] does.
+    pub fn show(&self, text: fmt::Arguments<'_>) {
+        self.show_text(|| text.to_string());
+    }
+
     fn set(&self, text: String) {
+        if self.is_direct {
+            write(&format!("\r\x1b[K{text}"));
+        }
         if let Ok(mut progress) = self.shared.progress.lock() {
             (progress.text, progress.reported_at) = (text, Some(Instant::now()));
         }
@@ -117,6 +137,9 @@ impl Drop for Line {
     fn drop(&mut self) {
         if let Ok(mut progress) = self.shared.progress.lock() {
             progress.is_over = true;
+            if self.is_direct && progress.reported_at.is_some() {
+                write("\r\x1b[K");
+            }
         }
         self.shared.ended.notify_one();
         if let Some(writer) = self.writer.take() {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bruit_agent::control::{Client, NOT_STARTED, Request};
-use bruit_agent::rumor::from_hex;
-use bruit_agent::state::asked::{self, Rule};
-use bruit_agent::state::documents::{Key, Keys, Said};
-use bruit_agent::view::Info;
+use bruit_agent::protocol::hex::from_hex;
+use bruit_agent::protocol::state::asked::{self, Rule};
+use bruit_agent::protocol::state::documents::{Key, Keys, Said};
+use bruit_agent::protocol::view::Info;
+use bruit_agent::protocol::{Client, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 

@@ -5,9 +5,9 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bruit::KEY_MAX;
-use bruit_agent::rumor::from_hex;
-use bruit_agent::state::asked::Rule;
-use bruit_agent::state::spelling::spelled;
+use bruit_agent::protocol::hex::from_hex;
+use bruit_agent::protocol::state::asked::Rule;
+use bruit_agent::protocol::state::spelling::spelled;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 

@@ -13,7 +13,7 @@ pub mod write;
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use bruit_agent::state::asked::Rule;
+use bruit_agent::protocol::state::asked::Rule;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::count;
 
@@ -86,7 +86,7 @@ fn rule_named(name: &str) -> Option<Rule> {
 
 /// Whether agents use this shared key for commands to each other. Another cluster must not follow these.
 fn is_command(key: &[u8]) -> bool {
-    key.starts_with(bruit_agent::keyring::WANTED.as_bytes())
+    key.starts_with(bruit_agent::protocol::keyring::WANTED.as_bytes())
 }
 
 /// Returns the time in milliseconds since 1970.
@@ -110,7 +110,7 @@ impl<'a> Mistakes<'a> {
     fn add(&mut self, line: usize, cause: &str) {
         self.count += 1;
         if self.listed.len() < LISTED_MAX {
-            let cause = bruit_agent::rumor::printable(cause);
+            let cause = bruit_agent::protocol::rumor::printable(cause);
             self.listed.push(format!("{}, line {line}: {cause}", self.file));
         }
     }

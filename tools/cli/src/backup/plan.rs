@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use bruit_agent::rumor::payload_fields;
-use bruit_agent::state::asked::{Rule, Set};
-use bruit_agent::state::spelling::spelled;
-use bruit_agent::view::Info;
+use bruit_agent::protocol::hex::payload_fields;
+use bruit_agent::protocol::state::asked::{Rule, Set};
+use bruit_agent::protocol::state::spelling::spelled;
+use bruit_agent::protocol::view::Info;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::named;
 use serde::Serialize;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io::Read;
 use std::path::Path;
 
-use bruit_agent::state::spelling::spelled;
+use bruit_agent::protocol::state::spelling::spelled;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::input::{Input, STANDARD};
 use bruit_terminal::output::count;

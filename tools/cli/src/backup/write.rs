@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
-use bruit_agent::rumor::to_hex;
+use bruit_agent::protocol::hex::to_hex;
 use bruit_terminal::screen::is_unprintable;
 
 use super::held::Held;

@@ -5,10 +5,10 @@ use bruit_terminal::output::{self, Cell, DIM, Paint, Table};
 
 use super::set::zone;
 use crate::keys::key;
-use bruit_agent::control::{Client, Control, Request, parse};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::{Aggregate, Contributed, Estimate, Fold};
-use bruit_agent::state::spelling::{Spelled, shown as spelled};
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::{Aggregate, Contributed, Estimate, Fold};
+use bruit_agent::protocol::state::spelling::{Spelled, shown as spelled};
+use bruit_agent::protocol::{Client, Control, Request, parse};
 
 /// The number of gossip rounds after which an estimate is accurate to within 1 %.
 const ROUNDS: u32 = 20;

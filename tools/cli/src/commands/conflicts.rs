@@ -4,9 +4,9 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, DIM, Paint, Table};
 
 use super::keys;
-use bruit_agent::control::{Client, Control, Request, parse};
-use bruit_agent::state::documents::{Key, Keys};
-use bruit_agent::state::spelling::shown;
+use bruit_agent::protocol::state::documents::{Key, Keys};
+use bruit_agent::protocol::state::spelling::shown;
+use bruit_agent::protocol::{Client, Control, Request, parse};
 
 /// List the shared keys in conflict, with all concurrent values and their writers
 ///

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::key_file;
-use bruit_agent::view::{Info, Members};
+use bruit_agent::keys::key_file;
+use bruit_agent::protocol::view::{Info, Members};
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_decode::dissect::{self, Dissection};
 use bruit_decode::input::{self, Datagrams};
 use bruit_decode::verify::{Checksum, Known};

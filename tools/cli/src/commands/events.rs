@@ -1,10 +1,10 @@
 //! `bruit events`: prints the events of an agent as they happen, as one JSON object per line.
 
-use std::time::{Duration, Instant};
-
-use bruit_agent::control::{Client, Control, Next, Request};
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
+
+use crate::follow::Limits;
 
 /// Print what happens at an agent, one JSON object per line
 ///
@@ -28,20 +28,7 @@ pub struct Args {
 /// Subscribes to the events and prints them, until the agent ends or one of the given limits is reached.
 pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
-    let end = args.r#for.map(|time| Instant::now() + *time);
+    let limits = Limits::start(args.count, args.r#for);
     output::print(&format!("{}\n", client.ask_raw(&Request::Events {})?))?;
-    let mut left = args.count.unwrap_or(u64::MAX);
-    while left > 0 {
-        let patience = end.map(|end| end.saturating_duration_since(Instant::now()));
-        if patience == Some(Duration::ZERO) {
-            return Ok(());
-        }
-        match client.next_within(patience)? {
-            Next::Line(line) => output::print(&format!("{line}\n"))?,
-            Next::Closed => return Err(client.closed()),
-            Next::Nothing => return Ok(()),
-        }
-        left -= 1;
-    }
-    Ok(())
+    limits.follow(&mut client, |line| output::print(&format!("{line}\n")).map(|()| true)).map(drop)
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 
-use bruit_agent::control::{Client, Control};
-use bruit_agent::private_file;
+use bruit_agent::keys::private_file;
+use bruit_agent::protocol::{Client, Control};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;

@@ -2,16 +2,15 @@
 
 use std::io::{IsTerminal, Write};
 
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::Got;
+use bruit_agent::protocol::state::spelling::Spelled;
+use bruit_agent::protocol::{Client, Control, Request, hex};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DOUBTFUL, Paint};
 
 use super::{conflicts, keys};
 use crate::keys::key;
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::rumor;
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::Got;
-use bruit_agent::state::spelling::Spelled;
 
 /// Print the value of a shared key, or of an attribute of a member
 ///
@@ -46,7 +45,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.json {
         return output::print(&format!("{line}\n"));
     }
-    let Got { key, .. } = bruit_agent::control::parse(&line)?;
+    let Got { key, .. } = bruit_agent::protocol::parse(&line)?;
     if key.conflict {
         let paint = Paint::stdout();
         let head = format!("in conflict: the key has {} values until it is written again", key.writers.len());
@@ -57,7 +56,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return output::print(&elements.iter().map(|said| format!("{}\n", keys::said(said))).collect::<String>());
     }
     if args.raw {
-        let hex = key.said.value_hex.as_deref().and_then(rumor::from_hex);
+        let hex = key.said.value_hex.as_deref().and_then(hex::from_hex);
         let bytes = hex.unwrap_or_else(|| key.said.value.unwrap_or_default().into_bytes());
         let mut out = std::io::stdout().lock();
         out.write_all(&bytes)?;

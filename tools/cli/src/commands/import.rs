@@ -4,10 +4,10 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bruit_agent::control::{self, Client, Control, Next, Refused, Request};
-use bruit_agent::state::asked::WaitHeld;
-use bruit_agent::state::documents::{Held, Waited};
-use bruit_agent::state::spelling::spelled;
+use bruit_agent::protocol::state::asked::WaitHeld;
+use bruit_agent::protocol::state::documents::{Held, Waited};
+use bruit_agent::protocol::state::spelling::spelled;
+use bruit_agent::protocol::{self, Client, Control, Next, Refused, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;
@@ -134,11 +134,11 @@ fn write(
 
 /// Sends writes at once, and returns those that the agent has refused.
 fn send<'a>(client: &mut Client, steps: &[&'a Step<'a>]) -> Result<Vec<(&'a Step<'a>, Refused)>, Failure> {
-    let requests: String = steps.iter().map(|step| control::line(&Request::Set(step.request(now_ms())))).collect();
+    let requests: String = steps.iter().map(|step| protocol::line(&Request::Set(step.request(now_ms())))).collect();
     client.sender()?.send(requests.as_bytes())?;
     let mut refusals = Vec::new();
     for step in steps {
-        match client.answer_within(control::ANSWER_WITHIN)? {
+        match client.answer_within(protocol::ANSWER_WITHIN)? {
             Next::Line(answer) => refusals.extend(serde_json::from_str(&answer).ok().map(|no| (*step, no))),
             Next::Nothing => return Err(client.silent()),
             Next::Closed => return Err(client.closed()),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit_agent::control::Request;
-use bruit_agent::view::Info;
+use bruit_agent::protocol::Request;
+use bruit_agent::protocol::view::Info;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count, named};
 

@@ -1,7 +1,7 @@
 //! `bruit join`: gives a running agent more addresses to join through.
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::view::Asked;
+use bruit_agent::protocol::view::Asked;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 

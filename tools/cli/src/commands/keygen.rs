@@ -4,7 +4,7 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use bruit::seal::{Cipher, KEYS_MAX, Key, Keyring};
-use bruit_agent::{key_file, private_file};
+use bruit_agent::keys::{key_file, private_file};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;

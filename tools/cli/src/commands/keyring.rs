@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::key_edit::edit;
-use bruit_agent::key_file::{parse, read_text, text_of};
-use bruit_agent::keyring::{self, Keyring};
-use bruit_agent::view::Info;
+use bruit_agent::keys::key_edit::edit;
+use bruit_agent::keys::key_file::{parse, read_text, text_of};
+use bruit_agent::protocol::keyring::{self, Keyring};
+use bruit_agent::protocol::view::Info;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, Cell, DIM, GOOD, PLAIN, Paint, Table};
 use bruit_terminal::progress::Line;

@@ -3,11 +3,11 @@
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
 
-use bruit_agent::control::{Client, Control, Request, parse};
-use bruit_agent::rumor::printable;
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::{Key, Keys, Said};
-use bruit_agent::state::spelling::{Spelled, shown};
+use bruit_agent::protocol::rumor::printable;
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::{Key, Keys, Said};
+use bruit_agent::protocol::state::spelling::{Spelled, shown};
+use bruit_agent::protocol::{Client, Control, Request, parse};
 
 /// The most characters of a value that the table shows. Longer values are cut off.
 const SHOWN: usize = 40;

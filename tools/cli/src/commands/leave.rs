@@ -1,7 +1,7 @@
 //! `bruit leave`: makes an agent leave the cluster and end.
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::view::Left;
+use bruit_agent::protocol::view::Left;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 

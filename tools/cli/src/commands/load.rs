@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bruit::Limits;
 use bruit::net::Loops;
-use bruit_agent::control::Control;
+use bruit_agent::protocol::Control;
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::plot;

@@ -1,8 +1,8 @@
 //! `bruit members`: lists the members of the cluster, as one agent sees them.
 
 use bruit::wire::State;
-use bruit_agent::control::{Request, parse};
-use bruit_agent::view::{Counts, Member, Members};
+use bruit_agent::protocol::view::{Counts, Member, Members};
+use bruit_agent::protocol::{Request, parse};
 use bruit_config::key_value;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BOLD, Cell, DIM, Paint, Table, micros};

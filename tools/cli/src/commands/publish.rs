@@ -1,8 +1,7 @@
 //! `bruit publish`: publishes a rumor to all subscribers of a topic.
 
-use bruit_agent::control::{Client, Control, Publish, Request};
-use bruit_agent::rumor;
-use bruit_agent::view::Published;
+use bruit_agent::protocol::view::Published;
+use bruit_agent::protocol::{Client, Control, Publish, Request, hex};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
@@ -34,7 +33,7 @@ pub struct Args {
 /// Sends the request and prints the result.
 pub fn run(args: Args) -> Result<(), Failure> {
     let payload = input::given(args.payload, "rumor")?;
-    let (payload, payload_hex) = rumor::payload_fields(payload);
+    let (payload, payload_hex) = hex::payload_fields(payload);
     let mut client = Client::connect(&args.control)?;
     let request = Request::Publish(Publish { topic: args.topic, class: args.class, payload, payload_hex });
     let published: Published = client.ask(&request)?;

@@ -1,7 +1,7 @@
 //! `bruit remove`: removes a dead member or a lost zone from the cluster.
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::view::{Removed, RemovedZone};
+use bruit_agent::protocol::view::{Removed, RemovedZone};
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 

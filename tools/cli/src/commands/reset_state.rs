@@ -4,9 +4,9 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, bytes, micros};
 
 use super::set::millis;
-use bruit_agent::control::{ANSWER_WITHIN, Client, Control, Request};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::Reset;
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::Reset;
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request};
 
 /// Make every member rebuild its copy of the replicated state
 ///

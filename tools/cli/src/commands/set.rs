@@ -9,10 +9,10 @@ use bruit_terminal::output;
 use crate::holding::{self, Holding};
 use crate::input;
 use crate::keys::key;
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::state::asked::{self, Rule};
-use bruit_agent::state::documents::{Said, Written};
-use bruit_agent::state::spelling::{Spelled, shown};
+use bruit_agent::protocol::state::asked::{self, Rule};
+use bruit_agent::protocol::state::documents::{Said, Written};
+use bruit_agent::protocol::state::spelling::{Spelled, shown};
+use bruit_agent::protocol::{Client, Control, Request};
 
 /// Write a shared key, or with --mine an attribute of this agent
 ///

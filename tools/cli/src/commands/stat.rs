@@ -1,7 +1,7 @@
 //! `bruit stat`: shows what an agent has counted and measured since its start.
 
-use bruit_agent::control::Request;
-use bruit_agent::view::{Distribution, Pairs, Stat};
+use bruit_agent::protocol::Request;
+use bruit_agent::protocol::view::{Distribution, Pairs, Stat};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{Cell, DOUBTFUL, Paint, Table, micros};
 

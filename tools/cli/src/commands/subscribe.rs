@@ -1,13 +1,13 @@
 //! `bruit subscribe`: prints the rumors that an agent receives, as they arrive.
 
 use std::io::IsTerminal;
-use std::time::{Duration, Instant};
 
-use bruit_agent::control::{Client, Control, Next, Request, RumorOrder, parse};
-use bruit_agent::rumor;
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::protocol::{Client, Control, Request, RumorOrder, parse, rumor};
+use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DIM, Paint};
 use serde_json::Value;
+
+use crate::follow::Limits;
 
 /// Print the rumors of one topic, or of all topics, as they arrive at an agent
 ///
@@ -37,7 +37,7 @@ pub struct Args {
 
 /// Subscribes to the rumors and prints them, until the agent ends or one of the given limits is reached.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let end = args.timeout.map(|time| Instant::now() + *time);
+    let limits = Limits::start(args.count, args.timeout);
     let mut client = Client::connect(&args.control)?;
     let subscribed = client.ask_raw(&Request::Subscribe { topic: args.topic.clone(), order: args.order })?;
     if args.json {
@@ -46,19 +46,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         let what = args.topic.as_ref().map_or_else(|| "all topics".to_owned(), |topic| format!("`{topic}`"));
         eprintln!("{}", Paint::stderr().paint(DIM, &format!("listening for rumors on {what}")));
     }
-    let mut heard = 0;
-    while args.count != Some(heard) {
-        let patience = end.map(|end| end.saturating_duration_since(Instant::now()));
-        if patience == Some(Duration::ZERO) {
-            return over(args, heard);
-        }
-        match client.next_within(patience)? {
-            Next::Line(line) => heard += u64::from(show(&line, args.json)?),
-            Next::Closed => return Err(client.closed()),
-            Next::Nothing => return over(args, heard),
-        }
-    }
-    Ok(())
+    let seen = limits.follow(&mut client, |line| show(line, args.json))?;
+    limits.require_count(seen, "rumor").map_err(|no| no.advise("`bruit stat` counts the rumors of all topics"))
 }
 
 /// Prints a line that the agent has sent. Returns whether the line contains a rumor.
@@ -67,13 +56,4 @@ fn show(line: &str, json: bool) -> Result<bool, Failure> {
     let text = if json { line.to_owned() } else { rumor::line(&doc, Paint::stdout()) };
     output::print(&format!("{text}\n"))?;
     Ok(doc["event"] == "rumor")
-}
-
-fn over(args: &Args, heard: u64) -> Result<(), Failure> {
-    let (Some(count), Some(timeout)) = (args.count, args.timeout) else { return Ok(()) };
-    Err(Failure::new(
-        Code::NotMet,
-        format_args!("received {} and not {count} within {timeout}", output::count(heard, "rumor")),
-    )
-    .advise("`bruit stat` counts the rumors of all topics"))
 }

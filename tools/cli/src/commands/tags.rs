@@ -1,7 +1,7 @@
 //! `bruit tags`: lists and changes the tags of an agent.
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::view::Tags;
+use bruit_agent::protocol::view::Tags;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_config::key_value;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;

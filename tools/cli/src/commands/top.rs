@@ -3,8 +3,8 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use bruit_agent::control::{Client, Control, Request, parse};
-use bruit_agent::status::{Member, Severity, Status};
+use bruit_agent::protocol::status::{Member, Severity, Status};
+use bruit_agent::protocol::{Client, Control, Request, parse};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{
     self, BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, PLAIN, Paint, Table, bytes, micros, three_digits,

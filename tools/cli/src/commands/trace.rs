@@ -5,10 +5,10 @@ use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table}
 
 use super::set::millis;
 use crate::keys::key;
-use bruit_agent::control::{ANSWER_WITHIN, Client, Control, Request, parse};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::{Trace, Traced};
-use bruit_agent::state::spelling::Spelled;
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::{Trace, Traced};
+use bruit_agent::protocol::state::spelling::Spelled;
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request, parse};
 
 /// Show which members hold the last write of a key
 ///

@@ -5,10 +5,10 @@ use bruit_terminal::output;
 
 use crate::holding::{self, Holding};
 use crate::keys::key;
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::Unset;
-use bruit_agent::state::spelling::Spelled;
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::Unset;
+use bruit_agent::protocol::state::spelling::Spelled;
+use bruit_agent::protocol::{Client, Control, Request};
 
 /// Remove the value of a shared key, or with --mine of an attribute of this agent
 ///

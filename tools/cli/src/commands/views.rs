@@ -4,9 +4,9 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
 use super::set::millis;
-use bruit_agent::control::{ANSWER_WITHIN, Client, Control, Request, parse};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::{View, Views};
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::{View, Views};
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request, parse};
 
 /// Compare the data of all members by their fingerprints of membership, rumors and state
 ///

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use bruit::Standing;
 use bruit::wire::State;
-use bruit_agent::control::{Client, Control, NOT_STARTED, Next, Request};
-use bruit_agent::view::{Info, Members};
+use bruit_agent::protocol::view::{Info, Members};
+use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
@@ -93,7 +93,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     loop {
         let line = client.ask_raw(&Request::Members {})?;
-        let doc: Members = bruit_agent::control::parse(&line)?;
+        let doc: Members = bruit_agent::protocol::parse(&line)?;
         let Some(missing) = missing(args, &doc, &mut client)? else {
             return if args.json { output::print(&format!("{line}\n")) } else { Ok(()) };
         };

@@ -1,16 +1,15 @@
 //! `bruit watch`: prints the present values of keys, and then every change.
 
-use std::time::{Duration, Instant};
-
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::Key;
+use bruit_agent::protocol::state::spelling::{Spelled, shown};
+use bruit_agent::protocol::{Client, Control, Request, parse};
+use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, Paint};
 use serde_json::Value;
 
 use super::keys;
-use bruit_agent::control::{Client, Control, Next, Request, parse};
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::Key;
-use bruit_agent::state::spelling::{Spelled, shown};
+use crate::follow::Limits;
 
 /// Print keys, and every change from now on
 ///
@@ -38,26 +37,15 @@ pub struct Args {
 
 /// Watches the keys and prints the changes, until the agent ends or one of the given limits is reached.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let end = args.timeout.map(|time| Instant::now() + *time);
+    let limits = Limits::start(args.count, args.timeout);
     let mut client = Client::connect(&args.control)?;
     let (prefix, prefix_hex) = args.prefix.fields();
     let subscribed = client.ask_raw(&Request::Watch(asked::Watch { prefix, prefix_hex }))?;
     if args.json {
         output::print(&format!("{subscribed}\n"))?;
     }
-    let mut seen = 0;
-    while args.count != Some(seen) {
-        let patience = end.map(|end| end.saturating_duration_since(Instant::now()));
-        if patience == Some(Duration::ZERO) {
-            return over(args, seen);
-        }
-        match client.next_within(patience)? {
-            Next::Line(line) => seen += u64::from(show(&line, args.json)?),
-            Next::Closed => return Err(client.closed()),
-            Next::Nothing => return over(args, seen),
-        }
-    }
-    Ok(())
+    let seen = limits.follow(&mut client, |line| show(line, args.json))?;
+    limits.require_count(seen, "change").map_err(|no| no.advise("`bruit keys` lists all keys"))
 }
 
 /// Prints a line that the agent has sent. Returns whether the line reports a change.
@@ -103,13 +91,4 @@ fn key(key: &Key, removed: bool, paint: Paint) -> String {
         false => format!("= {}", keys::value(key)),
     };
     format!("{}  {name} {what}", paint.paint(DIM, owner))
-}
-
-fn over(args: &Args, seen: u64) -> Result<(), Failure> {
-    let (Some(count), Some(timeout)) = (args.count, args.timeout) else { return Ok(()) };
-    Err(Failure::new(
-        Code::NotMet,
-        format_args!("received {} and not {count} within {timeout}", output::count(seen, "change")),
-    )
-    .advise("`bruit keys` lists all keys"))
 }

@@ -1,7 +1,7 @@
 //! `bruit zones`: lists the zones of the cluster, as one agent sees them.
 
-use bruit_agent::control::Request;
-use bruit_agent::view::{Zone, Zones};
+use bruit_agent::protocol::Request;
+use bruit_agent::protocol::view::{Zone, Zones};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table, bytes};
 

@@ -12,7 +12,7 @@ use bruit::net::Handle;
 use bruit::wire::State;
 use bruit::{Event, Name};
 use bruit_agent::allocations;
-use bruit_agent::view::Distribution;
+use bruit_agent::protocol::view::Distribution;
 use bruit_nodes::{LOOPBACK, Nodes};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, micros};

@@ -1,7 +1,7 @@
 //! The results of the demo: figures of all nodes together, as a document and as tables.
 
 use bruit::net::Handle;
-use bruit_agent::view::{Distribution, Pairs};
+use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_terminal::output::{BAD, BOLD, Cell, DIM, GOOD, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 

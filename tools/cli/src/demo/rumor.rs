@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Delivery, Handle};
 use bruit::{Class, Histogram, Order, Topic};
-use bruit_agent::view::Distribution;
+use bruit_agent::protocol::view::Distribution;
 
 /// How a rumor reached a reader.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 //! cluster have measured them, each agent sends only a sketch: a summary from which quantiles are estimated.
 
 use bruit::Sketch;
-use bruit_agent::view::Distribution;
+use bruit_agent::protocol::view::Distribution;
 
 /// The curve of the ages by percentile has this many points from 50 % to 75 %, as many from 75 % to 87.5 %, and so on.
 const POINTS_PER_DOUBLING: i32 = 8;

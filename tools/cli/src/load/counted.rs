@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bruit::net::Stats;
 use bruit::wire::Kind;
-use bruit_agent::load::Figures;
-use bruit_agent::view::{Distribution, Stat};
+use bruit_agent::protocol::load::Figures;
+use bruit_agent::protocol::view::{Distribution, Stat};
 
 /// The summed counters of all nodes, either since their start or between two moments.
 #[derive(Debug, Default)]

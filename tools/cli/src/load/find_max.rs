@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
+use bruit_nodes::search::Search;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, BOLD, GOOD, Paint, micros, three_digits};
 use bruit_terminal::plot;
 use serde::Serialize;
 
 use super::report::Report;
-use super::search::Search;
 use super::{Load, Show, here, picture};
 
 /// The lowest rate that the search may try is the first rate divided by this number.
@@ -96,7 +96,7 @@ pub fn play(load: &Load, bounds: &Bounds, show: &Show) -> Result<(), Failure> {
 
 fn search(load: &Load, bounds: &Bounds, show: &Show) -> Result<Found, Failure> {
     let least = load.rate.div_ceil(FALL_MAX).max(load.duration.as_secs_f64().recip().ceil() as u32);
-    let mut search = Search::new(load.rate, least, bounds.most);
+
     let mut steps = Vec::new();
     let paint = Paint::stdout();
     if !show.json {
@@ -110,14 +110,20 @@ fn search(load: &Load, bounds: &Bounds, show: &Show) -> Result<Found, Failure> {
         }
         Ok(step)
     };
-    while let Some(rate) = search.next() {
+    let max = within(least, bounds.most).run(load.rate, |rate| {
         let step = try_at(rate)?;
-        search.record(step.broke.is_none());
+        let held = step.broke.is_none().then_some(rate);
         steps.push(step);
-    }
-    let beyond = go_beyond(&steps, search.max(), bounds.most, try_at)?;
+        Ok::<_, Failure>(held)
+    })?;
+    let beyond = go_beyond(&steps, max, bounds.most, try_at)?;
     let max_p99_us = u64::try_from(bounds.max_p99.as_micros()).unwrap_or(u64::MAX);
-    Ok(Found { schema: 1, max_loss: bounds.max_loss, max_p99_us, steps, max: search.max(), beyond })
+    Ok(Found { schema: 1, max_loss: bounds.max_loss, max_p99_us, steps, max, beyond })
+}
+
+/// Returns a search that tries a failed rate a second time, and finds the highest rate to within 5 %.
+const fn within(least: u32, most: u32) -> Search {
+    Search { least, most, trials: 2, ratio: 1.05 }
 }
 
 /// Runs the load test at twice the rate `max`, at four times that rate, and so on. Stops when the number of arriving
@@ -171,7 +177,7 @@ impl Step {
 
     fn row(&self, paint: Paint) -> String {
         let r = &self.report;
-        let age = |of: fn(&bruit_agent::view::Distribution) -> u64| r.age_us.as_ref().map_or(0, of);
+        let age = |of: fn(&bruit_agent::protocol::view::Distribution) -> u64| r.age_us.as_ref().map_or(0, of);
         let columns = [
             self.rate().to_string(),
             three_digits(r.arrived_per_s.unwrap_or_default()),
@@ -203,5 +209,57 @@ impl Found {
         });
         let max = paint.paint(BOLD, &format!("{max} rumors a second held"));
         format!("\n{max}: at most {loss} % lost, and at most {p99} old at p99\n{most}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs a search in a cluster that can handle every rate up to `bears`. Returns all rates that were tried, and the
+    /// result.
+    fn found(first: u32, bears: u32) -> (Vec<u32>, Option<u32>) {
+        let mut tried = Vec::new();
+        let max = within(10, 1_000_000).run(first, |rate| {
+            tried.push(rate);
+            assert!(tried.len() < 100, "{tried:?}");
+            Ok::<_, ()>((rate <= bears).then_some(rate))
+        });
+        (tried, max.expect("no trial has an error"))
+    }
+
+    #[test]
+    fn search_doubles_then_bisects() {
+        let (tried, max) = found(1_000, 5_000);
+        assert_eq!(tried[..6], [1_000, 2_000, 4_000, 8_000, 8_000, 5_657]);
+        assert!(max.is_some_and(|max| (4_762..=5_000).contains(&max)), "{max:?}: {tried:?}");
+    }
+
+    #[test]
+    fn search_respects_both_bounds() {
+        let cases = [
+            // Each case has the highest rate that the cluster can handle, the expected result, and what the case shows.
+            (400, Some(386..=400), "the rate is halved twice, then raised"),
+            (9, None, "no rate below the lowest is tried"),
+            (10, Some(10..=10), "the lowest rate may be the result"),
+            (u32::MAX, Some(1_000_000..=1_000_000), "no rate above the highest is tried"),
+        ];
+        for (bears, range, because) in cases {
+            let (tried, max) = found(1_000, bears);
+            assert_eq!(max.is_some(), range.is_some(), "{because}: {tried:?}");
+            assert!(range.is_none_or(|range| max.is_some_and(|max| range.contains(&max))), "{because}: {max:?}");
+        }
+    }
+
+    #[test]
+    fn one_failure_is_forgiven() {
+        // Every rate fails once, and then passes.
+        let mut tried = Vec::new();
+        let max = within(1, 400).run(100, |rate| {
+            let is_second = tried.contains(&rate);
+            tried.push(rate);
+            Ok::<_, ()>(is_second.then_some(rate))
+        });
+        assert_eq!((tried, max), (vec![100, 100, 200, 200, 400, 400], Ok(Some(400))));
     }
 }

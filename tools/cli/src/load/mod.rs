@@ -19,7 +19,6 @@ mod picture;
 mod publisher;
 mod reader;
 mod report;
-mod search;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit_agent::view::{Distribution, Pairs};
+use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 

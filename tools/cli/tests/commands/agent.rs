@@ -6,7 +6,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process::Stdio;
 
-use bruit_agent::control::{Client, Request};
+use bruit_agent::protocol::{Client, Request};
 use serde_json::{Value, json};
 
 use crate::support::{Agent, PATIENCE, TIMEOUT, bruit, command, end_of, run, scratch, until};

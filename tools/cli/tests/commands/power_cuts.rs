@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use bruit_agent::control::{Client, Request};
-use bruit_agent::state::asked::{Rule, Set};
-use bruit_agent::state::documents::Written;
+use bruit_agent::protocol::state::asked::{Rule, Set};
+use bruit_agent::protocol::state::documents::Written;
+use bruit_agent::protocol::{Client, Request};
 
 use crate::data_folder::start;
 use crate::support::{Agent, PATIENCE, scratch, until};

@@ -2,45 +2,12 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, bruit, cluster, command, end_of, run, scratch, until};
-
-/// A running `bruit subscribe --json` whose subscription has started.
-struct Listener {
-    child: Child,
-    lines: BufReader<ChildStdout>,
-}
-
-impl Listener {
-    fn start(agent: &Agent, args: &[&str]) -> Self {
-        let args = [&["subscribe", "--json", "--control", &agent.control], args].concat();
-        let mut child = command(&args).stdout(Stdio::piped()).spawn().expect("the binary runs");
-        let mut listener = Self { lines: BufReader::new(child.stdout.take().expect("a pipe")), child };
-        assert_eq!(listener.next()["event"], "subscribed");
-        listener
-    }
-
-    fn next(&mut self) -> Value {
-        let mut line = String::new();
-        self.lines.read_line(&mut line).expect("a line");
-        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
-    }
-
-    fn end(&mut self) -> Option<i32> {
-        end_of(&mut self.child, PATIENCE)
-    }
-}
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        // These calls fail only if the listener has already ended.
-        let _ = (self.child.kill(), self.child.wait());
-    }
-}
+use crate::support::{Agent, PATIENCE, Subscription, bruit, cluster, command, end_of, run, scratch, until};
 
 fn topics_subscribed(agent: &Agent) -> Value {
     agent.ask(&["info", "--json"]).json()["limits"]["topics"]["used"].clone()
@@ -50,7 +17,8 @@ fn topics_subscribed(agent: &Agent) -> Value {
 fn subscriptions_outlast_pauses_of_the_agent() {
     let dir = scratch("paused-subscriptions");
     let a = Agent::start(&dir, "a", &[]);
-    let mut listeners: Vec<Listener> = (0..6).map(|n| Listener::start(&a, &[&format!("t{n}")])).collect();
+    let mut listeners: Vec<Subscription> =
+        (0..6).map(|n| Subscription::start("subscribe", &a, &[&format!("t{n}")])).collect();
     let before = topics_subscribed(&a);
     // The agent looks once a second, for a moment, whether an idle subscriber has gone. Some pause hits that moment.
     let pauses = format!("while read -r _; do kill -STOP {0}; kill -CONT {0}; done", a.pid());
@@ -72,8 +40,8 @@ fn subscriptions_outlast_pauses_of_the_agent() {
 fn rumors_reach_all_subscribers() {
     let dir = scratch("rumors");
     let [a, b, c] = cluster(&dir);
-    let mut named = Listener::start(&b, &["prices", "--count", "2"]);
-    let mut all = Listener::start(&c, &["--order", "origin"]);
+    let mut named = Subscription::start("subscribe", &b, &["prices", "--count", "2"]);
+    let mut all = Subscription::start("subscribe", &c, &["--order", "origin"]);
     let published = a.ask(&["publish", "prices", "up 3", "--class", "urgent", "--json"]).json();
     let (origin, boot) = (&a.started["id"], a.started["boot_id"].as_str().expect("an id")[8..].to_owned());
     let id = format!("{}.{boot}.1", origin.as_str().expect("an id"));
@@ -116,7 +84,7 @@ fn several_event_loops_deliver_to_one_subscriber() {
     let reader = Agent::start_with(&dir, "reader", &[&publishers[0].addr], &["--loops", "3", "--pin-loops"]);
     assert_eq!(reader.ask(&["info", "--json"]).json()["loops"], 3);
     reader.wait(&["--members", "4"]);
-    let mut listener = Listener::start(&reader, &["prices", "--count", "3"]);
+    let mut listener = Subscription::start("subscribe", &reader, &["prices", "--count", "3"]);
     for publisher in &publishers {
         assert_eq!(publisher.ask(&["publish", "prices", "up", "--class", "urgent"]).code, 0);
     }
@@ -130,7 +98,7 @@ fn several_event_loops_deliver_to_one_subscriber() {
 fn pipelined_requests_are_answered_in_order() {
     let dir = scratch("rumors-ahead");
     let [a, b] = cluster(&dir);
-    let mut listener = Listener::start(&b, &["--order", "origin", "--count", "3"]);
+    let mut listener = Subscription::start("subscribe", &b, &["--order", "origin", "--count", "3"]);
     let asked = [
         r#"{"cmd":"publish","topic":"t","payload":"1"}"#,
         r#"{"cmd":"publish","topic":"t","payload":"x","payload_hex":"00"}"#,
@@ -217,8 +185,8 @@ fn unmet_counts_exit_with_4() {
 fn killed_listeners_lose_their_subscription() {
     let dir = scratch("rumor-killed");
     let [a, b] = cluster(&dir);
-    let mut stays = Listener::start(&b, &["t"]);
-    let mut killed = Listener::start(&b, &["of its own"]);
+    let mut stays = Subscription::start("subscribe", &b, &["t"]);
+    let mut killed = Subscription::start("subscribe", &b, &["of its own"]);
     until("two topics are subscribed to", || topics_subscribed(&b) == json!(2));
     killed.child.kill().expect("our child");
     killed.end();
@@ -276,7 +244,7 @@ fn paused_listeners_stay_subscribed() {
     const N: u64 = 4_000;
     let dir = scratch("rumor-paused");
     let [a, b] = cluster(&dir);
-    let mut paused = Listener::start(&b, &["t"]);
+    let mut paused = Subscription::start("subscribe", &b, &["t"]);
     signal(&paused.child, "-STOP");
     let stopped = Instant::now();
     let stream = UnixStream::connect(&a.control).expect("the socket");

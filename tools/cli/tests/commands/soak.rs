@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use bruit_lab::progress::Progress;
 use bruit_lab::soak::features::{Feature, Features, Layout};
 use bruit_lab::soak::{Outcome, Plan, run};
+use bruit_terminal::progress::Line;
 
 fn soak(features: Features) -> Outcome {
     let plan = Plan {
@@ -19,7 +19,7 @@ fn soak(features: Features) -> Outcome {
         older: Vec::new(),
         journal: None,
     };
-    let outcome = run(&plan, &mut Progress::new()).expect("the agents run");
+    let outcome = run(&plan, &Line::direct()).expect("the agents run");
     let rumors = &outcome.rumors;
     assert!(rumors.published > 100 && rumors.received > 0, "{outcome:?}");
     assert_eq!((rumors.repeated, rumors.missing, rumors.false_losses), (0, 0, 0), "{outcome:?}");

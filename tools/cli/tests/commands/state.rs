@@ -2,12 +2,12 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, TIMEOUT, bruit, command, end_of, run, scratch, until};
+use crate::support::{Agent, PATIENCE, Subscription, TIMEOUT, bruit, command, end_of, run, scratch, until};
 
 /// Starts three agents, the last one in another zone, and waits until they see each other.
 fn three(dir: &Path) -> [Agent; 3] {
@@ -37,40 +37,6 @@ fn held_by_all(agent: &Agent, args: &[&str]) -> Value {
     let doc = json_of(agent, &[args, &["--wait", "100%", "--timeout", TIMEOUT]].concat());
     assert_eq!((&doc["held"]["held"], &doc["held"]["of"]), (&json!(3), &json!(3)), "{doc}");
     doc
-}
-
-/// A running `bruit watch --json` whose watch has started.
-struct Watcher {
-    child: Child,
-    lines: BufReader<ChildStdout>,
-}
-
-impl Watcher {
-    fn start(agent: &Agent, args: &[&str]) -> Self {
-        let args = [&["watch", "--json", "--control", &agent.control], args].concat();
-        let mut child = command(&args).stdout(Stdio::piped()).spawn().expect("the binary runs");
-        let mut watcher = Self { lines: BufReader::new(child.stdout.take().expect("a pipe")), child };
-        assert_eq!(watcher.next()["event"], "subscribed");
-        watcher
-    }
-
-    fn next(&mut self) -> Value {
-        let mut line = String::new();
-        self.lines.read_line(&mut line).expect("a line");
-        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
-    }
-
-    fn signal(&self, name: &str) {
-        let status = Command::new("kill").args([&format!("-{name}"), &self.child.id().to_string()]).status();
-        assert!(status.expect("kill(1)").success());
-    }
-}
-
-impl Drop for Watcher {
-    fn drop(&mut self) {
-        // These calls fail only if the watcher has already ended.
-        let _ = (self.child.kill(), self.child.wait());
-    }
 }
 
 #[test]
@@ -193,7 +159,7 @@ fn concurrent_writes_conflict_until_overwritten() {
         done(agent, &["set", "way", value]);
     }
     assert_eq!(done(&a, &["conflicts"]), "no shared key is in conflict\n");
-    let mut watcher = Watcher::start(&b, &["way"]);
+    let mut watcher = Subscription::start("watch", &b, &["way"]);
     assert_eq!((&watcher.next()["value"], &watcher.next()["event"]), (&json!("right"), &json!("current")));
     let mut events = command(&["events", "--control", &b.control]).stdout(Stdio::piped()).spawn().expect("it runs");
     let mut lines = BufReader::new(events.stdout.take().expect("a pipe")).lines();
@@ -310,7 +276,7 @@ fn binary_keys_are_escaped_everywhere() {
         assert_eq!(json_of(&b, &["agg", key])["sum"], 2.0);
         assert_eq!(json_of(&b, &["trace", key, "--timeout", TIMEOUT])["writes"][0]["held"], 3);
     }
-    let mut watcher = Watcher::start(&b, &["\\xff"]);
+    let mut watcher = Subscription::start("watch", &b, &["\\xff"]);
     let state = watcher.next();
     assert_eq!((&state["key"], &state["key_hex"]), (&json!("\\xffraw\\x00"), &json!("ff72617700")));
     until("the text shows the key", || {
@@ -336,8 +302,8 @@ fn watchers_see_state_then_changes() {
     let [a, b, mut c] = three(&dir);
     held_by_all(&b, &["set", "load", "1", "--mine"]);
     held_by_all(&c, &["set", "load", "2", "--mine"]);
-    let mut watcher = Watcher::start(&a, &["lo"]);
-    let mut other = Watcher::start(&a, &["x"]);
+    let mut watcher = Subscription::start("watch", &a, &["lo"]);
+    let mut other = Subscription::start("watch", &a, &["x"]);
     let there = [watcher.next(), watcher.next()].map(|line| (line["event"].clone(), line["owner"].clone()));
     assert_eq!(there[0].0, "state");
     assert!(there.iter().any(|(_, owner)| owner == "b") && there.iter().any(|(_, owner)| owner == "c"), "{there:?}");
@@ -377,7 +343,7 @@ fn watchers_get_the_attributes_of_an_owner_that_was_gone_at_their_start() {
     until("a has the attribute", || a.ask(&["get", "load", "--of", "b"]).code == 0);
     b.signal("STOP");
     a.log("failed");
-    let mut watcher = Watcher::start(&a, &["lo"]);
+    let mut watcher = Subscription::start("watch", &a, &["lo"]);
     assert_eq!(watcher.next()["keys"], 0);
     b.signal("CONT");
     a.log("refuted");
@@ -392,10 +358,10 @@ fn slow_watchers_resume_with_current_state() {
     const KEYS: u32 = 40;
     let dir = scratch("state-slow");
     let [a, _b, _c] = three(&dir);
-    let mut slow = Watcher::start(&a, &[]);
+    let mut slow = Subscription::start("watch", &a, &[]);
     slow.signal("STOP");
     let stopped = Instant::now();
-    let mut quick = Watcher::start(&a, &["last"]);
+    let mut quick = Subscription::start("watch", &a, &["last"]);
     assert_eq!(quick.next()["event"], "current");
     let padding = "x".repeat(900);
     let mut stream = std::os::unix::net::UnixStream::connect(&a.control).expect("the socket");
@@ -559,7 +525,7 @@ fn invalid_state_commands_are_explained() {
     let early = alone.ask(&["set", "k", "x"]);
     assert_eq!((early.code, early.stderr.contains("has not joined the cluster yet")), (1, true), "{early:?}");
     // A watcher ends after `--count` changes.
-    let mut counted = Watcher::start(&a, &["n", "--count", "1"]);
+    let mut counted = Subscription::start("watch", &a, &["n", "--count", "1"]);
     done(&a, &["set", "n", "--add", "1"]);
     assert_eq!(end_of(&mut counted.child, PATIENCE), Some(0));
 }

@@ -265,3 +265,41 @@ pub fn cluster<const N: usize>(dir: &Path) -> [Agent; N] {
     agents.iter().for_each(|agent| agent.wait(&["--members", &n]));
     agents.try_into().unwrap_or_else(|_| panic!("as many as were started"))
 }
+
+/// A running `bruit subscribe --json` or `bruit watch --json` whose subscription has started.
+pub struct Subscription {
+    pub child: Child,
+    pub lines: BufReader<ChildStdout>,
+}
+
+impl Subscription {
+    pub fn start(name: &str, agent: &Agent, args: &[&str]) -> Self {
+        let args = [&[name, "--json", "--control", &agent.control], args].concat();
+        let mut child = command(&args).stdout(Stdio::piped()).spawn().expect("the binary runs");
+        let mut subscription = Self { lines: BufReader::new(child.stdout.take().expect("a pipe")), child };
+        assert_eq!(subscription.next()["event"], "subscribed");
+        subscription
+    }
+
+    pub fn next(&mut self) -> Value {
+        let mut line = String::new();
+        self.lines.read_line(&mut line).expect("a line");
+        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
+    }
+
+    pub fn signal(&self, name: &str) {
+        let status = Command::new("kill").args([&format!("-{name}"), &self.child.id().to_string()]).status();
+        assert!(status.expect("kill(1)").success());
+    }
+
+    pub fn end(&mut self) -> Option<i32> {
+        end_of(&mut self.child, PATIENCE)
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        // These calls fail only if the command has already ended.
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}

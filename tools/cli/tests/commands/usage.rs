@@ -27,6 +27,21 @@ fn invalid_command_lines_exit_with_2() {
 }
 
 #[test]
+fn help_lists_the_commands_in_groups() {
+    let help = bruit(&["--help"], "").stdout;
+    for part in
+        ["<COMMAND>\n\nEveryday commands:\n  agent ", "\n\nMembership:\n  join ", "\n\nOptions:\n", "Exit codes"]
+    {
+        assert!(help.contains(part), "{part}: {help}");
+    }
+    for other in [bruit(&["-h"], "").stdout, bruit(&["help"], "").stdout, bruit(&[], "").stderr] {
+        assert_eq!(other, help);
+    }
+    let out = bruit(&["help", "members"], "");
+    assert!(out.code == 0 && out.stdout.starts_with("List the members"), "{out:?}");
+}
+
+#[test]
 fn invalid_configurations_exit_with_5() {
     let dir = scratch("config");
     let file = dir.join("bruit.toml");

@@ -5,7 +5,7 @@ use bruit::wire::{
     LogDigest, RawStateListing, RawStateSpan, RawStateSums, RawStateWalk, RawSurvey, RawSurveyed, StateEntry,
     StateHead, StatePoint, StateWant,
 };
-use bruit_agent::state::spelling::spelled;
+use bruit_agent::protocol::state::spelling::spelled;
 
 use super::{Record, nonce};
 

@@ -14,12 +14,12 @@ use std::time::{Duration, Instant};
 
 use bruit::Profile;
 use bruit::wire::State;
+use bruit_terminal::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
 use super::{Cluster, LABEL, member, name};
-use crate::failure::Failure;
 use crate::folder::Folder;
 use crate::interrupt;
 use crate::views::{ViewChange, ViewReport};
@@ -162,19 +162,19 @@ impl Agents {
                 break status;
             }
             if began.elapsed() > within {
-                return Err(Failure::new(format_args!("{} has not ended within {within:?}", doing())));
+                return Err(Failure::because(format_args!("{} has not ended within {within:?}", doing())));
             }
             interrupt::sleep(Duration::from_millis(100), |_| passed(began.elapsed()))?;
         };
         let read = |path: &PathBuf| fs::read_to_string(path).unwrap_or_default();
         if !status.success() {
-            return Err(Failure::new(format_args!("{}: {}", doing(), read(&stderr_path).trim())));
+            return Err(Failure::because(format_args!("{}: {}", doing(), read(&stderr_path).trim())));
         }
         serde_json::from_str(&read(&stdout_path)).map_err(Failure::doing(doing()))
     }
 
     fn agent(&self, member: usize) -> Result<&Agent, Failure> {
-        self.agents[member].as_ref().ok_or_else(|| Failure::new(format_args!("{} does not run", name(member))))
+        self.agents[member].as_ref().ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))
     }
 
     fn spawn(&self, member: usize, seeds: &[String]) -> Result<Agent, Failure> {
@@ -189,7 +189,7 @@ impl Agents {
         let out = child.stdout.take();
         // Create this value before anything can fail. Dropping it on an error then kills the process.
         let mut agent = Agent { child, control, addr: String::new() };
-        let out = out.ok_or_else(|| Failure::new("an agent has no standard output"))?;
+        let out = out.ok_or_else(|| Failure::because("an agent has no standard output"))?;
         let (first, started) = channel();
         let report = self.report.clone();
         let work = move || read(member, out, &first, &report);
@@ -197,7 +197,7 @@ impl Agents {
         let errors = || fs::read_to_string(&stderr_path).unwrap_or_default();
         agent.addr = started
             .recv_timeout(ANSWER_WITHIN)
-            .map_err(|_| Failure::new(format_args!("{name} has not started: {}", errors().trim())))?;
+            .map_err(|_| Failure::because(format_args!("{name} has not started: {}", errors().trim())))?;
         Ok(agent)
     }
 
@@ -313,12 +313,13 @@ impl Cluster for Agents {
 
     fn probes(&mut self, member: usize) -> Result<u64, Failure> {
         let probes = self.request(member, "stat")?["counters"]["probes"].as_u64();
-        probes.ok_or_else(|| Failure::new(format_args!("{} reports no counter `probes`", name(member))))
+        probes.ok_or_else(|| Failure::because(format_args!("{} reports no counter `probes`", name(member))))
     }
 
     fn crash(&mut self, member: usize) -> Result<(), Failure> {
-        let mut agent =
-            self.agents[member].take().ok_or_else(|| Failure::new(format_args!("{} does not run", name(member))))?;
+        let mut agent = self.agents[member]
+            .take()
+            .ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))?;
         agent.kill().map_err(Failure::doing(format_args!("killing {}", name(member))))
     }
 

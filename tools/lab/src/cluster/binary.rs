@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::failure::Failure;
+use bruit_terminal::failure::Failure;
 
 /// The file name of the program that runs one node.
 const FILE: &str = "bruit";
@@ -23,7 +23,7 @@ pub fn find(given: Option<&Path>) -> Result<PathBuf, Failure> {
         return Ok(path);
     }
     let path = path.display();
-    Err(Failure::new(format_args!(
+    Err(Failure::because(format_args!(
         "no agent at {path}; build it with `cargo build --release -p bruit-cli`, or give --bin"
     )))
 }

@@ -14,10 +14,10 @@ use bruit::net::{self, Handle, Loop, Options, StartError};
 use bruit::wire::State;
 use bruit::{Config, Event, Limits, MemberRef, Name, Params};
 use bruit_nodes::{LOOPBACK, Nodes, Prepared, Setup};
+use bruit_terminal::failure::Failure;
 use nix::sched::{CloneFlags, setns};
 
 use super::{Cluster, LABEL, PREFIX, member, name};
-use crate::failure::Failure;
 use crate::views::{ViewChange, ViewReport};
 
 /// A node's queue of unread events has room for this many, plus four for each member.
@@ -45,15 +45,15 @@ impl Location {
 
     /// Calls `start` in the network namespace of this node. The sockets that `start` creates remain in that namespace.
     fn enter<T: Send>(&self, start: impl FnOnce() -> Result<T, StartError> + Send) -> Result<T, Failure> {
-        let Some(path) = &self.namespace else { return start().map_err(Failure::new) };
+        let Some(path) = &self.namespace else { return start().map_err(Failure::because) };
         let file = File::open(path).map_err(Failure::doing(path.display()))?;
         let work = || {
             setns(file, CloneFlags::CLONE_NEWNET).map_err(Failure::doing("entering a network namespace"))?;
-            start().map_err(Failure::new)
+            start().map_err(Failure::because)
         };
         // Only this short-lived thread changes its namespace, so that no thread has to return to the old one.
         let entered = thread::scope(|scope| scope.spawn(work).join());
-        entered.unwrap_or_else(|_| Err(Failure::new("the thread of a loop has ended")))
+        entered.unwrap_or_else(|_| Err(Failure::because("the thread of a loop has ended")))
     }
 }
 
@@ -104,17 +104,17 @@ impl Loops {
         let mut nodes = Nodes::new(Setup {
             cluster: LABEL,
             tags: &[],
-            params: Params::new(config, limits).map_err(Failure::new)?,
+            params: Params::new(config, limits).map_err(Failure::because)?,
             options: Options { events: EVENTS + 4 * locations.len(), ..Options::default() },
             loops: net::Loops::ONE,
             run,
         });
         let mut prepared: Vec<Option<Prepared>> = (0..loops).map(|_| None).collect();
         for (member, location) in locations.iter().enumerate() {
-            let name = Name::new(&name(member)).ok_or_else(|| Failure::new("the name of a node is not valid"))?;
+            let name = Name::new(&name(member)).ok_or_else(|| Failure::because("the name of a node is not valid"))?;
             location.enter(|| nodes.prepare(name, location.bind, &mut prepared[member % loops]))?;
         }
-        nodes.run(prepared.into_iter().flatten()).map_err(Failure::new)?;
+        nodes.run(prepared.into_iter().flatten()).map_err(Failure::because)?;
         Ok(Self { locations, nodes, began: Instant::now() })
     }
 
@@ -142,7 +142,7 @@ impl Loops {
     }
 
     fn handle(&self, member: usize) -> Result<&Handle, Failure> {
-        self.nodes.get(member).ok_or_else(|| Failure::new(format_args!("{} does not run", name(member))))
+        self.nodes.get(member).ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))
     }
 }
 

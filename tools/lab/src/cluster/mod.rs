@@ -6,8 +6,8 @@ pub mod binary;
 pub mod loops;
 
 use bruit::wire::State;
+use bruit_terminal::failure::Failure;
 
-use crate::failure::Failure;
 use crate::views::ViewReport;
 
 /// The prefix of the names of all nodes.

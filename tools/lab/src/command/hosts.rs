@@ -5,18 +5,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Config, Profile};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::Value;
 
 use super::{join_all, profile, seconds, settling};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::binary;
-use crate::failure::Failure;
 use crate::figures::{millis, rounded};
 use crate::machine::Machine;
 use crate::network::{HOSTS_MAX, Link, Network};
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::watch::Watch;
 
 /// The settings of the agents: room for the rumors of several seconds, and send limits that are higher than what the
@@ -83,7 +84,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         return Ok(Report::skipped("hosts", &why));
     }
     let machine = Machine::describe();
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let setup = Setup {
         binary: binary::find(args.bin.as_deref())?,
         profile: args.profile,
@@ -94,7 +95,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let network = Network::make(args.hosts, &Link { loss: args.loss, delay: args.delay })?;
     let location = |host| Location { bind: network.addr(host), namespace: Some(network.namespace(host)) };
     let mut watch = Watch::new(Agents::start(setup, (0..args.hosts).map(location).collect())?);
-    join_all(&mut watch, settling(Config::new(args.profile).probe_interval), &mut progress)?;
+    join_all(&mut watch, settling(Config::new(args.profile).probe_interval), &progress)?;
     let before = network.lost()?;
     let load = ["load", "--cluster", "--json", "--rate", &args.rate.to_string(), "--size", &args.size.to_string()];
     let duration = format!("{}s", args.seconds);
@@ -125,32 +126,32 @@ fn report(args: &Args, machine: &Machine, (network, dropped): (&Network, u64), l
     let sum = |key: &str| hosts().filter_map(|host| host[key].as_u64()).sum::<u64>();
     let (missing, silent) = (sum("missing"), load["silent"].as_array().map_or(0, Vec::len));
 
-    let mut ages = Table::new(&["age", "p50", "p99", "p99.9", "max"]);
+    let mut ages = Table::new(&["age", ">p50", ">p99", ">p99.9", ">max"]);
     let row = |name: &str, age: &Value| {
         let at = |key: &str| millis(age[key].as_f64().unwrap_or_default() / 1e3);
         [name.to_owned(), at("p50"), at("p99"), at("p999"), at("max")]
     };
-    ages.row(row("all hosts", &load["age_us"]));
+    ages.text_row(row("all hosts", &load["age_us"]));
     let p99 = |host: &&Value| host["age_us"]["p99"].as_u64();
     if let Some(worst) = hosts().filter(|host| p99(host).is_some()).max_by_key(p99) {
-        ages.row(row(worst["name"].as_str().unwrap_or("?"), &worst["age_us"]));
+        ages.text_row(row(worst["name"].as_str().unwrap_or("?"), &worst["age_us"]));
     }
     report.table(&ages);
 
-    let mut figures = Table::new(&["", "all hosts"]);
+    let mut figures = Table::new(&["", ">all hosts"]);
     let (mean, megabytes) = (|n: u64| n as f64 / args.hosts as f64, |bytes: f64| format!("{:.2} MB", bytes / 1e6));
-    figures.row(["published".to_owned(), number("published").to_string()]);
-    figures.row(["refused".to_owned(), number("refused").to_string()]);
-    figures.row(["delivered".to_owned(), number("delivered").to_string()]);
-    figures.row(["reported as lost".to_owned(), (number("lost") + number("unread")).to_string()]);
-    figures.row(["neither".to_owned(), missing.to_string()]);
-    figures.row(["sent, per host".to_owned(), megabytes(mean(sum("sent_bytes")))]);
-    figures.row(["received, per host".to_owned(), megabytes(mean(sum("received_bytes")))]);
+    figures.text_row(["published".to_owned(), number("published").to_string()]);
+    figures.text_row(["refused".to_owned(), number("refused").to_string()]);
+    figures.text_row(["delivered".to_owned(), number("delivered").to_string()]);
+    figures.text_row(["reported as lost".to_owned(), (number("lost") + number("unread")).to_string()]);
+    figures.text_row(["neither".to_owned(), missing.to_string()]);
+    figures.text_row(["sent, per host".to_owned(), megabytes(mean(sum("sent_bytes")))]);
+    figures.text_row(["received, per host".to_owned(), megabytes(mean(sum("received_bytes")))]);
     let overhead = load["overhead"]["bytes"].as_f64().unwrap_or_default();
-    figures.row(["for questions and reports, per host".to_owned(), megabytes(overhead)]);
-    figures.row(["cores busy".to_owned(), format!("{:.2}", load["cores_busy"].as_f64().unwrap_or_default())]);
-    figures.row(["datagrams lost on purpose".to_owned(), dropped.to_string()]);
-    figures.row(["lost because this machine was too busy".to_owned(), network.missed().to_string()]);
+    figures.text_row(["for questions and reports, per host".to_owned(), megabytes(overhead)]);
+    figures.text_row(["cores busy".to_owned(), format!("{:.2}", load["cores_busy"].as_f64().unwrap_or_default())]);
+    figures.text_row(["datagrams lost on purpose".to_owned(), dropped.to_string()]);
+    figures.text_row(["lost because this machine was too busy".to_owned(), network.missed().to_string()]);
     report.table(&figures);
     report.line(&format!("delayed by: {}", network.delayed_by().unwrap_or("nothing")));
     if let Some(why) = load["refused_because"].as_str() {

@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bruit::{Config, Profile, Rng};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::one_by_one::{Measured, Plan, random_member};
@@ -12,12 +15,10 @@ use super::{millis_of, nodes, or_never, profile, runs, settling};
 use crate::cluster::agents::{self, Agents};
 use crate::cluster::loops::{self, Loops};
 use crate::cluster::{Cluster, binary};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
-use crate::progress::Progress;
 use crate::reference;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::views::Views;
 use crate::watch::{TICK, Watch};
 
@@ -65,7 +66,7 @@ struct Run {
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let config = Config { kernel_evidence: !args.no_evidence, ..Config::new(args.profile) };
     let plan = Plan { what: "crash", runs: args.runs, seed: args.seed, probe_interval: config.probe_interval };
     let mut moments = Moments::new(args.runs);
@@ -78,12 +79,12 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
             settings: Vec::new(),
         };
         let locations = vec![agents::Location::loopback(); args.nodes];
-        plan.carry_out(Agents::start(setup, locations)?, &mut progress, |watch, rng| {
+        plan.carry_out(Agents::start(setup, locations)?, &progress, |watch, rng| {
             crash(watch, &config, &mut moments, rng)
         })?
     } else {
         let locations = vec![loops::Location::loopback(); args.nodes];
-        plan.carry_out(Loops::start(&config, locations)?, &mut progress, |watch, rng| {
+        plan.carry_out(Loops::start(&config, locations)?, &progress, |watch, rng| {
             crash(watch, &config, &mut moments, rng)
         })?
     };
@@ -157,18 +158,18 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
         args.profile.name(),
     );
     let mut report = Report::new("kill", &title, machine);
-    let mut table = Table::new(&["run", "killed", "first knows", "all know", "restarted, all see all"]);
+    let mut table = Table::new(&["run", ">killed", ">first knows", ">all know", ">restarted, all see all"]);
     for (run, number) in m.runs.iter().zip(1..) {
         let times = [run.first_ms, run.all_ms, run.back_ms].map(or_never);
-        table.row([number.to_string(), run.victim.to_string()].into_iter().chain(times));
+        table.text_row([number.to_string(), run.victim.to_string()].into_iter().chain(times));
     }
     report.table(&table);
     let spread = |of: fn(&Run) -> Option<f64>| Spread::of(m.runs.iter().filter_map(of));
     let (first, all, back) = (spread(|run| run.first_ms), spread(|run| run.all_ms), spread(|run| run.back_ms));
-    let mut table = Table::new(&["", "median", "least", "most"]);
+    let mut table = Table::new(&["", ">median", ">least", ">most"]);
     for (what, spread) in [("first knows", first), ("all know", all), ("restarted, all see all", back)] {
         let times = [spread.map(|s| s.median), spread.map(|s| s.min), spread.map(|s| s.max)].map(or_never);
-        table.row([what.to_owned()].into_iter().chain(times));
+        table.text_row([what.to_owned()].into_iter().chain(times));
     }
     report.table(&table);
     report.add_view_errors(&m.view_errors);

@@ -18,12 +18,12 @@ pub mod strangers;
 use std::time::Duration;
 
 use bruit::Profile;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 
 use crate::cluster::Cluster;
-use crate::failure::Failure;
 use crate::figures;
-use crate::progress::Progress;
 use crate::report::Report;
 use crate::watch::Watch;
 
@@ -119,7 +119,7 @@ fn seconds() -> RangedU64ValueParser<u64> {
 }
 
 /// Waits until all members see all others. Then waits for `settle` more, so that the traffic of the joins has ended.
-fn join_all<C: Cluster>(watch: &mut Watch<C>, settle: Duration, progress: &mut Progress) -> Result<(), Failure> {
+fn join_all<C: Cluster>(watch: &mut Watch<C>, settle: Duration, progress: &Line) -> Result<(), Failure> {
     let joined = watch.until(JOIN_WITHIN, |views| {
         let (alive, all) = views.pairs_alive();
         progress.show(format_args!("joining: {alive} of {all} pairs see each other"));
@@ -127,7 +127,7 @@ fn join_all<C: Cluster>(watch: &mut Watch<C>, settle: Duration, progress: &mut P
     })?;
     if joined.is_none() {
         let (alive, all) = watch.views.pairs_alive();
-        return Err(Failure::new(format_args!(
+        return Err(Failure::because(format_args!(
             "only {alive} of {all} pairs see each other alive {} s after the start",
             JOIN_WITHIN.as_secs()
         )));

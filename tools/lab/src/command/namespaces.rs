@@ -5,17 +5,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Config, Profile};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 
 use super::{profile, seconds};
 use crate::cluster::agents::{self, Agents};
 use crate::cluster::binary;
 use crate::cluster::loops::{self, Loops};
-use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::network::{HOSTS_MAX, Link, Network};
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::scenario::{Outcome, Plan, lose_cut_and_heal};
 use crate::views::ViewErrors;
 use crate::watch::Watch;
@@ -49,7 +50,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         return Ok(Report::skipped("namespaces", &why));
     }
     let machine = Machine::describe();
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let binary = if args.loops { None } else { Some(binary::find(args.bin.as_deref())?) };
     // The network is declared before the nodes, so that it is dropped after them.
     let network = Network::make(args.hosts, &Link { loss: f64::from(args.loss) / 100.0, ..Link::default() })?;
@@ -61,12 +62,12 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         let locations = hosts
             .map(|host| agents::Location { bind: network.addr(host), namespace: Some(network.namespace(host)) })
             .collect();
-        lose_cut_and_heal(&mut Watch::new(Agents::start(setup, locations)?), &network, &config, &plan, &mut progress)?
+        lose_cut_and_heal(&mut Watch::new(Agents::start(setup, locations)?), &network, &config, &plan, &progress)?
     } else {
         let locations = hosts
             .map(|host| loops::Location { bind: network.addr(host), namespace: Some(network.file(host)) })
             .collect();
-        lose_cut_and_heal(&mut Watch::new(Loops::start(&config, locations)?), &network, &config, &plan, &mut progress)?
+        lose_cut_and_heal(&mut Watch::new(Loops::start(&config, locations)?), &network, &config, &plan, &progress)?
     };
     Ok(report(args, &machine, &outcome))
 }
@@ -79,9 +80,9 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
         args.profile.name()
     );
     let mut report = Report::new("namespaces", &title, machine);
-    let mut table = Table::new(&["step", "after", "<"]);
+    let mut table = Table::new(&["step", ">after", ""]);
     for step in &outcome.steps {
-        table.row([step.name.to_owned(), super::or_never(step.took_ms), step.note.clone()]);
+        table.text_row([step.name.to_owned(), super::or_never(step.took_ms), step.note.clone()]);
     }
     report.table(&table);
     let Outcome { steps, view_errors, carried_over, lost } = outcome;

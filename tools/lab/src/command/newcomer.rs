@@ -5,16 +5,17 @@ use std::time::{Duration, Instant};
 
 use bruit::net::Handle;
 use bruit::{Class, Config, Limits, Phase, Profile, Write};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{join_all, millis_of, nodes, or_never, profile, runs, settling};
 use crate::cluster::Cluster;
 use crate::cluster::loops::{Location, Loops};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded, three_digits};
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::watch::Watch;
 
 /// The lengths of each value and of each key, such as `key00000`, in bytes.
@@ -64,17 +65,17 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let bytes = u32::try_from(total * (KEY + VALUE)).map_err(Failure::doing("counting the bytes"))?;
     // Allow a quarter more keys and bytes than the members write.
     let limits = Limits { state_keys: all + all / 4, state_bytes: bytes + bytes / 4, ..Loops::limits(members) };
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let mut watch =
         Watch::new(Loops::start_with(&config, &limits, vec![Location::loopback(); args.nodes], args.nodes)?);
-    join_all(&mut watch, settling(config.probe_interval), &mut progress)?;
+    join_all(&mut watch, settling(config.probe_interval), &progress)?;
     let writers: Vec<Handle> = watch.cluster.handles().take(args.nodes - 1).cloned().collect();
     write(&writers, args.keys)?;
     progress.show(format_args!("writing {total} keys"));
     let began = Instant::now();
     while !writers.iter().all(|handle| holds(handle, total)) {
         if began.elapsed() > WRITTEN_WITHIN {
-            return Err(Failure::new(format_args!(
+            return Err(Failure::because(format_args!(
                 "not all members hold the {total} keys after {} s",
                 WRITTEN_WITHIN.as_secs()
             )));
@@ -115,7 +116,7 @@ fn join(watch: &mut Watch<Loops>, total: usize) -> Result<Run, Failure> {
     let member = watch.cluster.members() - 1;
     let began = Instant::now();
     watch.cluster.restart(member)?;
-    let newcomer = watch.cluster.handles().last().cloned().ok_or_else(|| Failure::new("no member is running"))?;
+    let newcomer = watch.cluster.handles().last().cloned().ok_or_else(|| Failure::because("no member is running"))?;
     let mut held_ms = None;
     while held_ms.is_none() && began.elapsed() < HELD_WITHIN {
         std::thread::sleep(CHECK_EVERY);
@@ -134,10 +135,10 @@ fn report(args: &Args, machine: &Machine, (total, own): (usize, u32), runs: &[Ru
         args.profile.name()
     );
     let mut report = Report::new("newcomer", &title, machine);
-    let mut table = Table::new(&["run", "time to hold all keys", "bytes", "times the state"]);
+    let mut table = Table::new(&["run", ">time to hold all keys", ">bytes", ">times the state"]);
     let times = |bytes: u64| bytes as f64 / f64::from(own);
     for (run, number) in runs.iter().zip(1..) {
-        table.row([
+        table.text_row([
             i32::to_string(&number),
             or_never(run.held_ms),
             run.bytes.to_string(),

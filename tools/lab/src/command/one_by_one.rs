@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use bruit::Rng;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::progress::Line;
 
 use super::{join_all, settling};
 use crate::cluster::Cluster;
-use crate::failure::Failure;
-use crate::progress::Progress;
 use crate::views::ViewErrors;
 use crate::watch::Watch;
 
@@ -35,7 +35,7 @@ impl Plan {
     pub(super) fn carry_out<C: Cluster, R>(
         &self,
         cluster: C,
-        progress: &mut Progress,
+        progress: &Line,
         mut each: impl FnMut(&mut Watch<C>, &mut Rng) -> Result<R, Failure>,
     ) -> Result<Measured<R>, Failure> {
         let mut watch = Watch::new(cluster);

@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 
 use bruit::wire::State;
 use bruit::{Config, Profile, Rng};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -13,11 +16,9 @@ use super::one_by_one::{Measured, Plan, random_member};
 use super::{millis_of, nodes, or_never, profile, runs, seconds, settling};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::{Cluster, binary};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::views::{ViewChange, ViewReport};
 use crate::watch::Watch;
 
@@ -63,13 +64,13 @@ struct Run {
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let binary = binary::find(args.bin.as_deref())?;
     let setup = Setup { binary, profile: args.profile, kernel_evidence: true, settings: Vec::new() };
     let config = Config::new(args.profile);
     let plan = Plan { what: "pause", runs: args.runs, seed: args.seed, probe_interval: config.probe_interval };
     let agents = Agents::start(setup, vec![Location::loopback(); args.nodes])?;
-    let measured = plan.carry_out(agents, &mut progress, |watch, rng| pause(watch, args, &config, rng))?;
+    let measured = plan.carry_out(agents, &progress, |watch, rng| pause(watch, args, &config, rng))?;
     Ok(report(args, &config, &machine, &measured))
 }
 
@@ -113,10 +114,11 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
         args.profile.name(),
     );
     let mut report = Report::new("pause", &title, machine);
-    let mut table = Table::new(&["run", "paused", "suspected by", "declared dead by", "all see all, after SIGCONT"]);
+    let mut table =
+        Table::new(&["run", ">paused", ">suspected by", ">declared dead by", ">all see all, after SIGCONT"]);
     for (run, number) in m.runs.iter().zip(1..) {
         let counts = [number, run.paused, run.suspected_by, run.dead_for].map(|n| n.to_string());
-        table.row(counts.into_iter().chain([or_never(run.back_ms)]));
+        table.text_row(counts.into_iter().chain([or_never(run.back_ms)]));
     }
     report.table(&table);
     let back = Spread::of(m.runs.iter().filter_map(|run| run.back_ms));

@@ -6,15 +6,16 @@ use std::time::{Duration, Instant};
 
 use bruit::net::Handle;
 use bruit::{Config, Profile};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::json;
 
 use super::{join_all, loops, loops_or, nodes, profile, seconds, settling};
 use crate::cluster::loops::{Location, Loops};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded, three_digits};
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::usage::{self, Usage, Used};
 use crate::views::ViewErrors;
 use crate::watch::Watch;
@@ -108,11 +109,11 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 }
 
 fn measure(args: &Args) -> Result<Measured, Failure> {
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let config = Config::new(args.profile);
     let loops = args.loops();
     let mut watch = Watch::new(Loops::start_sharing(&config, vec![Location::loopback(); args.nodes], loops)?);
-    join_all(&mut watch, settling(config.probe_interval), &mut progress)?;
+    join_all(&mut watch, settling(config.probe_interval), &progress)?;
 
     let before = Counted::read(&watch.cluster);
     let (threads, allocated_before) = (usage::threads(Loops::thread_prefix()), bruit_allocations::counted());
@@ -219,12 +220,12 @@ fn report(args: &Args, machine: &Machine, m: &Measured) -> Report {
 }
 
 fn table(m: &Measured) -> Table {
-    let mut table = Table::new(&["", "bruit", "goal", "memberlist"]);
+    let mut table = Table::new(&["", ">bruit", ">goal", ">memberlist"]);
     let p = &m.per_node;
     let of = |figure: f64| three_digits(figure);
     let bytes = reference::QUIET_BYTES;
     let row = |table: &mut Table, what: &str, bruit: String, goal: &str, memberlist: String| {
-        table.row([what.to_owned(), bruit, goal.to_owned(), memberlist]);
+        table.text_row([what.to_owned(), bruit, goal.to_owned(), memberlist]);
     };
     let none = String::new;
     row(&mut table, "CPU (us)", of(p.cpu_us), "<= 50", of(reference::QUIET_CPU_US));

@@ -5,17 +5,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::Profile;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use super::{JOIN_WITHIN, profile, seconds};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::binary;
-use crate::failure::Failure;
 use crate::machine::Machine;
-use crate::progress::Progress;
 use crate::reference;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::watch::Watch;
 
 /// The arguments of `bruit-lab rss`.
@@ -52,7 +53,7 @@ struct Memory {
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let setup = Setup {
         binary: binary::find(args.bin.as_deref())?,
         profile: args.profile,
@@ -75,7 +76,7 @@ fn memory(agents: &Agents, member: usize) -> Result<Memory, Failure> {
     let figure = |key: &str| {
         let rest = status.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));
         let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
-        number.ok_or_else(|| Failure::new(format_args!("the kernel does not report {key}")))
+        number.ok_or_else(|| Failure::because(format_args!("the kernel does not report {key}")))
     };
     let info = agents.request(member, "info")?;
     Ok(Memory {
@@ -91,13 +92,20 @@ fn memory(agents: &Agents, member: usize) -> Result<Memory, Failure> {
 fn report(args: &Args, machine: &Machine, memory: &[Memory]) -> Report {
     let title = format!("{} agent process(es), profile {}, default limits", args.nodes, args.profile.name());
     let mut report = Report::new("rss", &title, machine);
-    let mut table =
-        Table::new(&["agent", "resident", "at most", "own pages", "program file", "threads", "allocated by the node"]);
+    let mut table = Table::new(&[
+        "agent",
+        ">resident",
+        ">at most",
+        ">own pages",
+        ">program file",
+        ">threads",
+        ">allocated by the node",
+    ]);
     let mb = |bytes: u64| format!("{:.2} MB", bytes as f64 / 1e6);
     for (m, member) in memory.iter().zip(0..) {
         let sizes = [m.resident, m.peak, m.anonymous, m.file].map(|kib| mb(kib * 1_024));
         let rest = [m.threads.to_string(), mb(m.declared_bytes)];
-        table.row([u64::to_string(&member)].into_iter().chain(sizes).chain(rest));
+        table.text_row([u64::to_string(&member)].into_iter().chain(sizes).chain(rest));
     }
     report.table(&table);
     report.line(&format!("for comparison, memberlist: {} MB resident", reference::RESIDENT_MB));

@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use bruit::net::Handle;
 use bruit::{Class, Config, Order, Profile, Rng};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{join_all, loops, loops_or, millis_of, nodes, or_never, profile, runs, settling};
 use crate::cluster::Cluster;
 use crate::cluster::loops::{Location, Loops};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded, three_digits};
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::rumor_spread::{BYTES, CHECK_EVERY, RumorSpread};
 use crate::views::ViewErrors;
 use crate::watch::Watch;
@@ -75,14 +76,14 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 }
 
 fn measure(args: &Args, config: &Config) -> Result<Measured, Failure> {
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let locations = vec![Location::loopback(); args.nodes];
     let mut watch = Watch::new(Loops::start_sharing(config, locations, loops_or(args.loops, args.nodes, args.nodes))?);
     let handles: Vec<Handle> = watch.cluster.handles().cloned().collect();
     for handle in &handles {
         handle.subscribe(None, Order::Arrival).map_err(Failure::doing("subscribing"))?;
     }
-    join_all(&mut watch, settling(config.probe_interval), &mut progress)?;
+    join_all(&mut watch, settling(config.probe_interval), &progress)?;
     let mut rng = Rng::from_seed(args.seed);
     let (mut origins, mut runs) = (Vec::new(), [const { Vec::new() }; CLASSES.len()]);
     let mut numbers = 0..;
@@ -131,11 +132,11 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured) -> Repo
         args.profile.name()
     );
     let mut report = Report::new("rumor", &title, machine);
-    let mut table = Table::new(&["run", "from", "half have it", "all have it", "by rounds: half", "all"]);
+    let mut table = Table::new(&["run", ">from", ">half have it", ">all have it", ">by rounds: half", ">all"]);
     let [urgent, rounds] = &m.runs;
     for (((u, r), origin), number) in urgent.iter().zip(rounds).zip(&m.origins).zip(1..) {
         let times = [u.half_ms, u.all_ms, r.half_ms, r.all_ms].map(or_never);
-        table.row([i32::to_string(&number), origin.to_string()].into_iter().chain(times));
+        table.text_row([i32::to_string(&number), origin.to_string()].into_iter().chain(times));
     }
     report.table(&table);
     let sums = [Summary::of(urgent), Summary::of(rounds)];
@@ -180,11 +181,11 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured) -> Repo
 }
 
 fn summary_table(sums: &[Summary; CLASSES.len()]) -> Table {
-    let mut table = Table::new(&["all have it", "median", "least", "most", "hops at most", "copies a node"]);
+    let mut table = Table::new(&["all have it", ">median", ">least", ">most", ">hops at most", ">copies a node"]);
     for (what, sum) in ["urgent, by eager push", "normal, by gossip rounds alone"].into_iter().zip(sums) {
         let times = [sum.all.map(|s| s.median), sum.all.map(|s| s.min), sum.all.map(|s| s.max)].map(or_never);
         let counts = [sum.hops.to_string(), format!("{:.2}", sum.copies)];
-        table.row([what.to_owned()].into_iter().chain(times).chain(counts));
+        table.text_row([what.to_owned()].into_iter().chain(times).chain(counts));
     }
     table
 }

@@ -7,17 +7,18 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bruit::{Config, Profile};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 
 use super::{JOIN_WITHIN, join_all, loops, millis_of, nodes, runs};
 use crate::cluster::agents::{self, Agents, Setup};
 use crate::cluster::binary;
 use crate::cluster::loops::{Location, Loops};
-use crate::failure::Failure;
 use crate::figures::{Spread, millis};
 use crate::interrupt;
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::watch::Watch;
 
 /// The pause before each scrape. The agent's threads fall asleep meanwhile, as they do between real scrapes.
@@ -48,17 +49,17 @@ pub struct Args {
 /// # Errors
 /// If the cluster does not start, or the agent does not answer.
 pub fn run(args: &Args) -> Result<Report, Failure> {
-    let (machine, mut progress) = (Machine::describe(), Progress::new());
+    let (machine, progress) = (Machine::describe(), Line::direct());
     let binary = binary::find(args.bin.as_deref())?;
     let others = args.nodes - 1;
     let locations = vec![Location::loopback(); others];
     let mut watch = Watch::new(Loops::start_sharing(&Config::new(Profile::Lan), locations, args.loops.min(others))?);
-    join_all(&mut watch, Duration::ZERO, &mut progress)?;
-    let seed = watch.cluster.handles().next().ok_or_else(|| Failure::new("no node runs"))?.addr();
+    join_all(&mut watch, Duration::ZERO, &progress)?;
+    let seed = watch.cluster.handles().next().ok_or_else(|| Failure::because("no node runs"))?.addr();
     let settings = vec![("BRUIT_JOIN", seed.to_string()), ("BRUIT_HTTP", "127.0.0.1:0".to_owned())];
     let setup = Setup { binary, profile: Profile::Lan, kernel_evidence: true, settings };
     let agent = Agents::start_named(setup, vec![agents::Location::loopback()], others)?;
-    let http = wait_for_members(&agent, args.nodes, &mut progress)?;
+    let http = wait_for_members(&agent, args.nodes, &progress)?;
 
     let (mut times, mut bytes) = (Vec::new(), 0);
     for run in 1..=args.runs {
@@ -67,7 +68,7 @@ pub fn run(args: &Args) -> Result<Report, Failure> {
         let answer = scrape(&http).map_err(Failure::doing(format_args!("fetching the metrics from {http}")))?;
         times.push(millis_of(began.elapsed()));
         if !answer.ends_with("# EOF\n") {
-            return Err(Failure::new(format_args!("the agent has answered with {answer:.100}")));
+            return Err(Failure::because(format_args!("the agent has answered with {answer:.100}")));
         }
         bytes = answer.len();
     }
@@ -76,7 +77,7 @@ pub fn run(args: &Args) -> Result<Report, Failure> {
 }
 
 /// Waits until the agent sees all members alive. Returns its HTTP address.
-fn wait_for_members(agent: &Agents, members: usize, progress: &mut Progress) -> Result<String, Failure> {
+fn wait_for_members(agent: &Agents, members: usize, progress: &Line) -> Result<String, Failure> {
     let began = Instant::now();
     loop {
         let info = agent.request(0, "info")?;
@@ -85,7 +86,7 @@ fn wait_for_members(agent: &Agents, members: usize, progress: &mut Progress) -> 
             return Ok(info["http"].as_str().unwrap_or_default().to_owned());
         }
         if began.elapsed() > JOIN_WITHIN {
-            return Err(Failure::new(format_args!("the agent sees only {alive} of {members} members alive")));
+            return Err(Failure::because(format_args!("the agent sees only {alive} of {members} members alive")));
         }
         interrupt::sleep(PAUSE, |_| progress.show(format_args!("the agent sees {alive} of {members} members")))?;
     }
@@ -107,9 +108,9 @@ fn report(args: &Args, machine: &Machine, mut times: Vec<f64>, bytes: usize, all
     times.sort_by(f64::total_cmp);
     if let Some(spread) = Spread::of(times.iter().copied()) {
         let p90 = times[times.len() * 9 / 10];
-        let mut table = Table::new(&["", "fastest", "median", "90 %", "slowest"]);
+        let mut table = Table::new(&["", ">fastest", ">median", ">90 %", ">slowest"]);
         let figures = [spread.min, spread.median, p90, spread.max].map(millis);
-        table.row(["from connecting to the last byte".to_owned()].into_iter().chain(figures));
+        table.text_row(["from connecting to the last byte".to_owned()].into_iter().chain(figures));
         report.table(&table);
         report.key("scrape_ms", spread.json());
         report.key("scrape_p90_ms", crate::figures::rounded(p90));

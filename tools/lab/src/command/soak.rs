@@ -4,15 +4,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::ValueEnum;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use crate::cluster::binary;
-use crate::failure::Failure;
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::soak::features::{self, Feature, Features, Layout};
 use crate::soak::{Memory, Outcome, Plan, run as soak};
 
@@ -87,7 +88,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         older: args.older.clone(),
         journal: args.journal.clone(),
     };
-    let outcome = soak(&plan, &mut Progress::new())?;
+    let outcome = soak(&plan, &Line::direct())?;
     Ok(report(args, &machine, &outcome))
 }
 
@@ -95,79 +96,128 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
     let Args { nodes, seconds, seed, .. } = args;
     let title = format!("{nodes} agents under random use and faults for {seconds} s, seed {seed}");
     let mut report = Report::new("soak", &title, machine);
-    let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, differences, counter, counted, .. } = outcome;
     let features = args.features();
     // The value of a counter can be wrong after a partition, and a restarted agent begins with new memory.
     let judges_counter = ![Feature::Cuts, Feature::LostSite, Feature::Retentions].iter().any(|it| features.has(*it));
     let judges_memory = *seconds >= MEMORY_FROM && !features.has(Feature::Rolling);
     let [allocated, resident] =
         [|m: &Memory| m.allocated, |m: &Memory| m.resident].map(|of| halves(&outcome.memory, of));
-    let mut table = Table::new(&["what", "figure", "required"]);
-    let mut row = |what: &str, figure: String, promised: &str| table.row([what, &figure, promised]);
-    row("rumors published", rumors.published.to_string(), "");
-    row("deliveries", rumors.received.to_string(), "");
-    row("repeated deliveries", rumors.repeated.to_string(), "0");
-    row("missing deliveries", rumors.missing.to_string(), "0");
-    row("of these: publisher ended, subscriber away for the retention", rumors.missing_after_retention.to_string(), "");
-    row("reports of a loss that did not happen", rumors.false_losses.to_string(), "0");
-    row("other reports of a loss", rumors.losses.to_string(), "");
-    if !args.older.is_empty() {
-        row("missing or wrongly reported at older agents", rumors.at_older.to_string(), "");
+    let findings = Findings { args, outcome, features, judges_counter, judges_memory, allocated, resident };
+    report.table(&findings.table());
+    findings.add_details(&mut report);
+    findings.add_conditions(&mut report);
+    findings.add_keys(&mut report);
+    report
+}
+
+/// The outcome of a soak test, with the figures that are derived from it.
+struct Findings<'a> {
+    args: &'a Args,
+    outcome: &'a Outcome,
+    features: Features,
+    judges_counter: bool,
+    judges_memory: bool,
+    /// The bytes that the first agent has allocated: half way, and at the end.
+    allocated: (u64, u64),
+    /// Its resident memory at the same moments.
+    resident: (u64, u64),
+}
+
+impl Findings<'_> {
+    fn table(&self) -> Table {
+        let Self { args, outcome, ref features, judges_counter, judges_memory, allocated, resident } = *self;
+        let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, counter, counted, .. } = outcome;
+        let mut table = Table::new(&["what", ">figure", ">required"]);
+        let mut row = |what: &str, figure: String, promised: &str| table.text_row([what, &figure, promised]);
+        row("rumors published", rumors.published.to_string(), "");
+        row("deliveries", rumors.received.to_string(), "");
+        row("repeated deliveries", rumors.repeated.to_string(), "0");
+        row("missing deliveries", rumors.missing.to_string(), "0");
+        row(
+            "of these: publisher ended, subscriber away for the retention",
+            rumors.missing_after_retention.to_string(),
+            "",
+        );
+        row("reports of a loss that did not happen", rumors.false_losses.to_string(), "0");
+        row("other reports of a loss", rumors.losses.to_string(), "");
+        if !args.older.is_empty() {
+            row("missing or wrongly reported at older agents", rumors.at_older.to_string(), "");
+        }
+        row("living members declared dead", false_deaths.len().to_string(), "0");
+        if features.has(Feature::Fences) {
+            row("valid fences seen during cuts", outcome.fences_seen.to_string(), "");
+            row("valid fences on different sides", fence_overlaps.len().to_string(), "0");
+        }
+        row("shared keys that all must have kept", outcome.kept_keys.to_string(), "");
+        row(
+            "all agree after",
+            agreed_after.map_or("never".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())),
+            "",
+        );
+        let range = format!("{} to {}{}", counter.0, counter.1, if judges_counter { "" } else { ", not judged" });
+        row("counter at each agent", spread(counted), &range);
+        row("memory allocated by the first, half way", megabytes(allocated.0), "");
+        row(
+            "memory allocated by the first, at the end",
+            megabytes(allocated.1),
+            if judges_memory { "the same" } else { "" },
+        );
+        row("resident memory of the first, half way", megabytes(resident.0), "");
+        row("resident memory of the first, at the end", megabytes(resident.1), "");
+        table
     }
-    row("living members declared dead", false_deaths.len().to_string(), "0");
-    if features.has(Feature::Fences) {
-        row("valid fences seen during cuts", outcome.fences_seen.to_string(), "");
-        row("valid fences on different sides", fence_overlaps.len().to_string(), "0");
+
+    /// Adds the lines below the table: the features, the faults, examples of errors, and refused requests.
+    fn add_details(&self, report: &mut Report) {
+        let Self { args, outcome, features, .. } = self;
+        let Outcome { rumors, false_deaths, fence_overlaps, differences, .. } = outcome;
+        let (names, zones) = (features.names(), features::name(&features.layout));
+        let on = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        report.line(&format!("features: {on}; zones: {zones}; older programs: {}", args.older.len()));
+        let acts: Vec<String> = outcome.acts.iter().map(|(act, times)| format!("{act} {times}")).collect();
+        report.line(&format!("done: {}", acts.join(", ")));
+        for example in rumors
+            .examples
+            .iter()
+            .chain(false_deaths.iter().take(12))
+            .chain(fence_overlaps.iter().take(12))
+            .chain(differences)
+        {
+            report.line(example);
+        }
+        let mut refusals: Vec<(&String, &u64)> = outcome.refusals.iter().collect();
+        refusals.sort_unstable();
+        for (refusal, times) in &refusals {
+            report.line(&format!("refused {times} times: {refusal}"));
+        }
     }
-    row("shared keys that all must have kept", outcome.kept_keys.to_string(), "");
-    row("all agree after", agreed_after.map_or("never".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())), "");
-    let range = format!("{} to {}{}", counter.0, counter.1, if judges_counter { "" } else { ", not judged" });
-    row("counter at each agent", spread(counted), &range);
-    row("memory allocated by the first, half way", megabytes(allocated.0), "");
-    row(
-        "memory allocated by the first, at the end",
-        megabytes(allocated.1),
-        if judges_memory { "the same" } else { "" },
-    );
-    row("resident memory of the first, half way", megabytes(resident.0), "");
-    row("resident memory of the first, at the end", megabytes(resident.1), "");
-    report.table(&table);
-    let (names, zones) = (features.names(), features::name(&features.layout));
-    let on = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    report.line(&format!("features: {on}; zones: {zones}; older programs: {}", args.older.len()));
-    let acts: Vec<String> = outcome.acts.iter().map(|(act, times)| format!("{act} {times}")).collect();
-    report.line(&format!("done: {}", acts.join(", ")));
-    for example in rumors
-        .examples
-        .iter()
-        .chain(false_deaths.iter().take(12))
-        .chain(fence_overlaps.iter().take(12))
-        .chain(differences)
-    {
-        report.line(example);
+
+    fn add_conditions(&self, report: &mut Report) {
+        let Self { outcome, judges_counter, judges_memory, allocated, .. } = *self;
+        let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, counter, counted, .. } = outcome;
+        report.require(rumors.repeated == 0, format_args!("{} rumors were delivered again", rumors.repeated));
+        report.require(rumors.missing == 0, format_args!("{} rumors did not arrive", rumors.missing));
+        report.require(rumors.false_losses == 0, format_args!("{} losses were reported wrongly", rumors.false_losses));
+        report.require(rumors.unread == 0, format_args!("{} lines were not read in time", rumors.unread));
+        report
+            .require(false_deaths.is_empty(), format_args!("{} living members were declared dead", false_deaths.len()));
+        report.require(fence_overlaps.is_empty(), "fences were valid on different sides of a cut");
+        report.require(agreed_after.is_some(), "the agents do not agree");
+        let counts = !judges_counter || counted.iter().all(|value| (counter.0..=counter.1).contains(value));
+        report.require(counts, format_args!("the counter has {}, not {} to {}", spread(counted), counter.0, counter.1));
+        report.require(
+            !judges_memory || allocated.1 * 100 <= allocated.0 * 101,
+            format_args!("memory grew from {} to {}", megabytes(allocated.0), megabytes(allocated.1)),
+        );
     }
-    let mut refusals: Vec<(&String, &u64)> = outcome.refusals.iter().collect();
-    refusals.sort_unstable();
-    for (refusal, times) in &refusals {
-        report.line(&format!("refused {times} times: {refusal}"));
-    }
-    report.require(rumors.repeated == 0, format_args!("{} rumors were delivered again", rumors.repeated));
-    report.require(rumors.missing == 0, format_args!("{} rumors did not arrive", rumors.missing));
-    report.require(rumors.false_losses == 0, format_args!("{} losses were reported wrongly", rumors.false_losses));
-    report.require(rumors.unread == 0, format_args!("{} lines were not read in time", rumors.unread));
-    report.require(false_deaths.is_empty(), format_args!("{} living members were declared dead", false_deaths.len()));
-    report.require(fence_overlaps.is_empty(), "fences were valid on different sides of a cut");
-    report.require(agreed_after.is_some(), "the agents do not agree");
-    let counts = !judges_counter || counted.iter().all(|value| (counter.0..=counter.1).contains(value));
-    report.require(counts, format_args!("the counter has {}, not {} to {}", spread(counted), counter.0, counter.1));
-    report.require(
-        !judges_memory || allocated.1 * 100 <= allocated.0 * 101,
-        format_args!("memory grew from {} to {}", megabytes(allocated.0), megabytes(allocated.1)),
-    );
-    report.key("nodes", *nodes);
-    report.key("seconds", *seconds);
-    report.key("seed", *seed);
-    report.key(
+
+    fn add_keys(&self, report: &mut Report) {
+        let Self { args, outcome, features, allocated, resident, .. } = self;
+        let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, differences, counter, counted, .. } = outcome;
+        report.key("nodes", args.nodes);
+        report.key("seconds", args.seconds);
+        report.key("seed", args.seed);
+        report.key(
         "rumors",
         json!({
             "published": rumors.published, "untold": rumors.unsent, "received": rumors.received, "repeated": rumors.repeated,
@@ -175,20 +225,23 @@ fn report(args: &Args, machine: &Machine, outcome: &Outcome) -> Report {
             "missing_after_retention": rumors.missing_after_retention, "losses": rumors.losses, "at_older": rumors.at_older,
         }),
     );
-    report.key("features", names);
-    report.key("zones", zones);
-    report.key("older", args.older.len());
-    report.key("fences", json!({ "seen": outcome.fences_seen, "overlaps": fence_overlaps }));
-    report.key("kept_keys", outcome.kept_keys);
-    report.key("differences", differences.clone());
-    report.key("false_deaths", false_deaths.clone());
-    report.key("agreed_after_ms", agreed_after.map(super::millis_of));
-    report.key("counter", json!({ "least": counter.0, "most": counter.1, "counted": counted }));
-    report.key("allocated_bytes", json!({ "half_way": allocated.0, "end": allocated.1 }));
-    report.key("resident_bytes", json!({ "half_way": resident.0, "end": resident.1 }));
-    report.key("acts", outcome.acts.iter().map(|(act, times)| (*act, *times)).collect::<Value>());
-    report.key("refusals", refusals.iter().map(|(refusal, times)| (refusal.as_str(), **times)).collect::<Value>());
-    report
+        report.key("features", features.names());
+        report.key("zones", features::name(&features.layout));
+        report.key("older", args.older.len());
+        report.key("fences", json!({ "seen": outcome.fences_seen, "overlaps": fence_overlaps }));
+        report.key("kept_keys", outcome.kept_keys);
+        report.key("differences", differences.clone());
+        report.key("false_deaths", false_deaths.clone());
+        report.key("agreed_after_ms", agreed_after.map(super::millis_of));
+        report.key("counter", json!({ "least": counter.0, "most": counter.1, "counted": counted }));
+        report.key("allocated_bytes", json!({ "half_way": allocated.0, "end": allocated.1 }));
+        report.key("resident_bytes", json!({ "half_way": resident.0, "end": resident.1 }));
+        report.key("acts", outcome.acts.iter().map(|(act, times)| (*act, *times)).collect::<Value>());
+        report.key(
+            "refusals",
+            outcome.refusals.iter().map(|(refusal, times)| (refusal.as_str(), *times)).collect::<Value>(),
+        );
+    }
 }
 
 /// Returns two medians of a figure: one over the samples from the middle tenth of the run, and one over those from the

@@ -4,16 +4,17 @@
 use std::time::Duration;
 
 use bruit::{Config, Profile};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{JOIN_WITHIN, loops, loops_or, millis_of, nodes, or_never, profile, runs, seconds};
 use crate::cluster::loops::{Location, Loops};
-use crate::failure::Failure;
 use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
-use crate::progress::Progress;
 use crate::reference;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::views::ViewErrors;
 use crate::watch::Watch;
 
@@ -61,13 +62,13 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     if args.pin {
         crate::cores::limit_to(0..1)?;
     }
-    let mut progress = Progress::new();
-    let run = |number| storm(args, number, &mut progress);
+    let progress = Line::direct();
+    let run = |number| storm(args, number, &progress);
     let runs = (1..=args.runs).map(run).collect::<Result<Vec<_>, _>>()?;
     Ok(report(args, &machine, &runs))
 }
 
-fn storm(args: &Args, number: usize, progress: &mut Progress) -> Result<Run, Failure> {
+fn storm(args: &Args, number: usize, progress: &Line) -> Result<Run, Failure> {
     let config = Config::new(args.profile);
     let locations = vec![Location::loopback(); args.nodes];
     let mut watch = Watch::new(Loops::start_sharing(&config, locations, loops_or(args.loops, args.nodes, args.nodes))?);
@@ -106,18 +107,18 @@ fn report(args: &Args, machine: &Machine, runs: &[Run]) -> Report {
     let mut report = Report::new("storm", &title, machine);
     let mut table = Table::new(&[
         "run",
-        "half of pairs",
-        "all see all",
-        "suspicions",
-        "accusations",
-        "false deaths",
-        "datagrams",
-        "kernel drops",
+        ">half of pairs",
+        ">all see all",
+        ">suspicions",
+        ">accusations",
+        ">false deaths",
+        ">datagrams",
+        ">kernel drops",
     ]);
     for (run, number) in runs.iter().zip(1..) {
         let counts = [run.suspicions, run.accusations, run.view_errors.deaths, run.datagrams, run.kernel_drops];
         let times = [number.to_string(), or_never(run.half_ms), or_never(run.all_ms)];
-        table.row(times.into_iter().chain(counts.map(|n| n.to_string())));
+        table.text_row(times.into_iter().chain(counts.map(|n| n.to_string())));
     }
     report.table(&table);
     let all = Spread::of(runs.iter().filter_map(|run| run.all_ms));

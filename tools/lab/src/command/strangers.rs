@@ -11,20 +11,21 @@ use std::time::{Duration, Instant};
 
 use bruit::seal::{Key, Keyring};
 use bruit::{Config, Profile, Rng};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use super::{JOIN_WITHIN, join_all, profile, settling};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::{LABEL, binary};
-use crate::failure::Failure;
 use crate::figures::rounded;
 use crate::folder::Folder;
 use crate::guest::Guest;
 use crate::interrupt;
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::views::ViewErrors;
 use crate::watch::Watch;
 
@@ -179,7 +180,7 @@ pub fn run(args: &Args) -> Result<Report, Failure> {
 }
 
 fn measure(args: &Args) -> Result<Measured, Failure> {
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let config = Config::new(args.profile);
     let binary = binary::find(args.bin.as_deref())?;
     let folder = Folder::make("lab-keys")?;
@@ -188,14 +189,14 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
     let settings = vec![("BRUIT_KEY_FILE", file)];
     let setup = Setup { binary, profile: args.profile, kernel_evidence: true, settings };
     let mut watch = Watch::new(Agents::start(setup, vec![Location::loopback(); args.nodes])?);
-    join_all(&mut watch, Duration::ZERO, &mut progress)?;
+    join_all(&mut watch, Duration::ZERO, &progress)?;
 
     let to: SocketAddr = watch.cluster.addr(0)?.parse().map_err(Failure::doing("reading an agent's address"))?;
     progress.show(format_args!("recording a member for {} s", RECORD.as_secs()));
     let foreign = Guest::new("another", &config, other_keys, to)?.record(RECORD);
     let mut guest = Guest::new(LABEL, &config, keys, to)?;
     if !guest.joins(JOIN_WITHIN) || foreign.is_empty() {
-        return Err(Failure::new("the member to record has not joined"));
+        return Err(Failure::because("the member to record has not joined"));
     }
     let recorded = guest.record(RECORD);
     let mut strangers = Strangers { recorded, foreign, rng: Rng::from_seed(1), next_bit: (0, 0) };
@@ -203,7 +204,7 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
     std::thread::scope(|scope| {
         // The guest stays, so that the repeated datagrams are those of a living member.
         scope.spawn(|| guest.run(&ended));
-        let measured = trouble(args, &mut watch, to, &mut strangers, &mut progress, settling(config.probe_interval));
+        let measured = trouble(args, &mut watch, to, &mut strangers, &progress, settling(config.probe_interval));
         ended.store(true, Ordering::Relaxed);
         measured
     })
@@ -214,7 +215,7 @@ fn make_key(binary: &Path, file: &Path, options: &[&str]) -> Result<(String, Key
     let made = Command::new(binary).arg("keygen").arg(file).args(options).output();
     let made = made.map_err(Failure::doing("making a key"))?;
     if !made.status.success() {
-        return Err(Failure::new(format_args!("making a key: {}", String::from_utf8_lossy(&made.stderr).trim())));
+        return Err(Failure::because(format_args!("making a key: {}", String::from_utf8_lossy(&made.stderr).trim())));
     }
     let text = fs::read_to_string(file).map_err(Failure::doing(file.display()))?;
     let key: Key = text.lines().last().unwrap_or_default().parse().map_err(Failure::doing(file.display()))?;
@@ -227,7 +228,7 @@ fn trouble(
     watch: &mut Watch<Agents>,
     to: SocketAddr,
     strangers: &mut Strangers,
-    progress: &mut Progress,
+    progress: &Line,
     settle: Duration,
 ) -> Result<Measured, Failure> {
     let bind = |n| UdpSocket::bind((Ipv4Addr::new(127, 0, n, 1), 0)).map_err(Failure::doing("making sockets"));
@@ -285,9 +286,9 @@ fn report(args: &Args, machine: &Machine, m: &Measured) -> Report {
     let since = |reason: &String, n: &u64| n - m.before.drops.get(reason).copied().unwrap_or_default();
     let drops: BTreeMap<&String, u64> =
         m.after.drops.iter().map(|(reason, n)| (reason, since(reason, n))).filter(|(_, n)| *n > 0).collect();
-    let mut table = Table::new(&["dropped because", "datagrams"]);
+    let mut table = Table::new(&["dropped because", ">datagrams"]);
     for (reason, n) in &drops {
-        table.row([(*reason).clone(), n.to_string()]);
+        table.text_row([(*reason).clone(), n.to_string()]);
     }
     report.table(&table);
     let (received, dropped) = (m.after.received - m.before.received, drops.values().sum::<u64>());

@@ -8,6 +8,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use bruit::Rng;
+use bruit_terminal::failure::Failure;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -16,7 +17,6 @@ use super::features::Feature;
 use super::process::{Launch, Process, Report, command, output};
 use super::program::Program;
 use super::record::Record;
-use crate::failure::Failure;
 use crate::folder::Folder;
 use crate::network::Network;
 
@@ -117,16 +117,18 @@ impl<'a> Fleet<'a> {
         let encrypts = plan.features.has(Feature::Encryption);
         if let Some(program) = programs.iter().find(|program| encrypts && !program.knows("key_file")) {
             let path = program.path.display();
-            return Err(Failure::new(format_args!("{path} cannot encrypt; leave it out, or add --without encryption")));
+            return Err(Failure::because(format_args!(
+                "{path} cannot encrypt; leave it out, or add --without encryption"
+            )));
         }
         if plan.agents < plan.older.len() * OLDER_ONE_IN {
             let needed = plan.older.len() * OLDER_ONE_IN;
-            return Err(Failure::new(format_args!(
+            return Err(Failure::because(format_args!(
                 "every fourth agent is an older one, so give --nodes {needed} or more"
             )));
         }
         let network = match plan.features.has(Feature::Cuts).then(Network::unavailable_because) {
-            Some(Some(why)) => return Err(Failure::new(format_args!("no cuts: {why}; or add --without cuts"))),
+            Some(Some(why)) => return Err(Failure::because(format_args!("no cuts: {why}; or add --without cuts"))),
             Some(None) => Some(Network::one_host()?),
             None => None,
         };

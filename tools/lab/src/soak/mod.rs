@@ -30,11 +30,11 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use bruit::{Config, Limits, Rng};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
 use crate::interrupt;
-use crate::progress::Progress;
 use agreement::View;
 use deaths::Party;
 use faults::Schedule;
@@ -42,11 +42,10 @@ use features::{Feature, Features};
 use fences::{Fences, Promise};
 use fleet::{FIRST, Fleet, SHORT_RUMOR_RETENTION};
 use ledger::Verdict;
+pub use process::Memory;
 use process::Report;
 use record::Record;
 use requests::{COUNTER, KEPT, Requests, boot};
-
-pub use process::Memory;
 
 /// The pause between two rounds of the test's loop. Each round does the publications, writes and faults that are due.
 const STEP: Duration = Duration::from_millis(20);
@@ -149,7 +148,7 @@ struct Soak<'a> {
 ///
 /// # Errors
 /// On Ctrl-C, if the features cannot be had, or if an agent does not start or answer.
-pub fn run(plan: &Plan, progress: &mut Progress) -> Result<Outcome, Failure> {
+pub fn run(plan: &Plan, progress: &Line) -> Result<Outcome, Failure> {
     let (report, reports) = channel();
     let mut record = Record::new(plan)?;
     let mut soak = Soak {
@@ -169,7 +168,7 @@ pub fn run(plan: &Plan, progress: &mut Progress) -> Result<Outcome, Failure> {
 
 impl Soak<'_> {
     /// Makes requests and causes faults until the time is up.
-    fn run_with_faults(&mut self, progress: &mut Progress) -> Result<(), Failure> {
+    fn run_with_faults(&mut self, progress: &Line) -> Result<(), Failure> {
         let (plan, began) = (self.fleet.plan, self.record.now());
         let end = began + plan.time;
         let is_steady = !plan.features.has(Feature::Traffic);
@@ -256,7 +255,7 @@ impl Soak<'_> {
 
     /// Ends all faults and completes all procedures. Then waits until all rumors have arrived and the agents are one
     /// cluster, or until [`AGREE_WITHIN`] has passed.
-    fn heal(&mut self, progress: &mut Progress) -> Result<(), Failure> {
+    fn heal(&mut self, progress: &Line) -> Result<(), Failure> {
         let healed = self.record.now();
         self.record.note(format_args!("the faults end"));
         loop {

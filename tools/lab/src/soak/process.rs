@@ -9,11 +9,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
-
-use crate::failure::Failure;
 
 /// How long an agent may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
@@ -94,7 +93,7 @@ impl Process {
         let errors = File::create(&stderr_path).map_err(Failure::doing(stderr_path.display()))?;
         let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
         let mut child = spawned.map_err(Failure::doing(binary.display()))?;
-        let log = child.stdout.take().ok_or_else(|| Failure::new("an agent has no standard output"))?;
+        let log = child.stdout.take().ok_or_else(|| Failure::because("an agent has no standard output"))?;
         forward(instance, "log", log, reports)?;
         let connection = match connect(&control, &mut child) {
             Ok(stream) => BufReader::new(stream),
@@ -103,7 +102,7 @@ impl Process {
                 let _ = child.kill();
                 let _ = child.wait();
                 let errors = fs::read_to_string(&stderr_path).unwrap_or_default();
-                return Err(Failure::new(format_args!("{name} has not started: {error} {}", errors.trim())));
+                return Err(Failure::because(format_args!("{name} has not started: {error} {}", errors.trim())));
             }
         };
         let mut process =
@@ -128,7 +127,7 @@ impl Process {
         let mut line = String::new();
         let asked = self.connection.get_mut().write_all(format!("{request}\n").as_bytes());
         if let Err(error) = asked.and_then(|()| self.connection.read_line(&mut line)) {
-            return Err(Failure::new(format_args!("{}: {error}{}", doing(), self.last_errors())));
+            return Err(Failure::because(format_args!("{}: {error}{}", doing(), self.last_errors())));
         }
         serde_json::from_str(&line).map_err(Failure::doing(doing()))
     }
@@ -179,7 +178,7 @@ impl Process {
         let figure = |name: &str| {
             let of = |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.split_whitespace().next()?.parse().ok();
             let kib: Option<u64> = status.lines().find_map(of);
-            kib.map(|kib| kib * 1_024).ok_or_else(|| Failure::new(format_args!("{path} has no {name}")))
+            kib.map(|kib| kib * 1_024).ok_or_else(|| Failure::because(format_args!("{path} has no {name}")))
         };
         Ok(Memory { allocated: figure("VmData")?, resident: figure("VmRSS")? })
     }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use bruit_terminal::failure::Failure;
 use serde_json::Value;
 
 use super::process::{command, output};
-use crate::failure::Failure;
 
 /// A program that runs agents.
 #[derive(Debug)]

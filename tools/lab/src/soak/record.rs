@@ -6,12 +6,12 @@ use std::fs::File;
 use std::io::{LineWriter, Write};
 use std::time::{Duration, Instant};
 
+use bruit_terminal::failure::Failure;
 use serde_json::Value;
 
 use super::Plan;
 use super::cut::Cut;
 use super::ledger::Ledger;
-use crate::failure::Failure;
 
 /// The history of a soak test.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bruit::Rng;
+use bruit_terminal::failure::Failure;
 use serde_json::{Value, json};
 
 use super::Plan;
@@ -10,7 +11,6 @@ use super::features::Feature;
 use super::fleet::Fleet;
 use super::ledger::Ledger;
 use super::record::Record;
-use crate::failure::Failure;
 
 /// The key of the shared counter to which all agents add.
 pub const COUNTER: &str = "soak/counter";

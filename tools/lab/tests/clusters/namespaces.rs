@@ -7,9 +7,9 @@ use std::time::Duration;
 use bruit::{Config, Profile};
 use bruit_lab::cluster::loops::{Location, Loops};
 use bruit_lab::network::{Link, Network};
-use bruit_lab::progress::Progress;
 use bruit_lab::scenario::{Plan, lose_cut_and_heal};
 use bruit_lab::watch::Watch;
+use bruit_terminal::progress::Line;
 
 const HOSTS: usize = 3;
 const LOSS: f64 = 0.2;
@@ -25,7 +25,7 @@ fn cluster_survives_loss_and_partition() {
     let location = |host| Location { bind: network.addr(host), namespace: Some(network.file(host)) };
     let loops = Loops::start(&config, (0..HOSTS).map(location).collect()).expect("addresses of our own");
     let plan = Plan { lossy: Duration::from_secs(2), cut: HOSTS - 1 };
-    let outcome = lose_cut_and_heal(&mut Watch::new(loops), &network, &config, &plan, &mut Progress::new());
+    let outcome = lose_cut_and_heal(&mut Watch::new(loops), &network, &config, &plan, &Line::direct());
     let outcome = outcome.expect("the tools work");
     assert!(outcome.steps.iter().all(|step| step.took_ms.is_some()), "{outcome:?}");
     assert!(outcome.lost > 0, "no datagram was lost: {outcome:?}");

@@ -1,6 +1,6 @@
 //! Sorts the problems that the agent itself reports into checks.
 
-use bruit_agent::status::{Problem, Status};
+use bruit_agent::protocol::status::{Problem, Status};
 use bruit_terminal::output::{count, micros};
 
 use super::Check;

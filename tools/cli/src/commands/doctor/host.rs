@@ -3,7 +3,7 @@
 use std::fs;
 
 use bruit::net::Options;
-use bruit_agent::view::Info;
+use bruit_agent::protocol::view::Info;
 use bruit_terminal::output::bytes;
 
 use super::Check;
@@ -84,7 +84,7 @@ fn clock_source(source: &str) -> Check {
 
 #[cfg(test)]
 mod tests {
-    use bruit_agent::status::Severity;
+    use bruit_agent::protocol::status::Severity;
 
     use super::*;
 

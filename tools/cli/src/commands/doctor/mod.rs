@@ -7,10 +7,10 @@ mod settings;
 
 use std::time::Duration;
 
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::examination::Examination;
-use bruit_agent::status::{Severity, Status};
-use bruit_agent::view::Info;
+use bruit_agent::protocol::examination::Examination;
+use bruit_agent::protocol::status::{Severity, Status};
+use bruit_agent::protocol::view::Info;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, GOOD, Paint, count};
 use bruit_terminal::screen::printable;

@@ -2,7 +2,7 @@
 //! sent.
 
 use bruit::wire::MIN_MAX_DATAGRAM;
-use bruit_agent::examination::{Examination, LongValue, Route};
+use bruit_agent::protocol::examination::{Examination, LongValue, Route};
 use bruit_terminal::output::{count, named};
 
 use super::Check;

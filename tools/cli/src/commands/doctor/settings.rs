@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit_agent::examination::{Comparison, Difference, Examination, Group};
-use bruit_agent::status::Severity;
+use bruit_agent::protocol::examination::{Comparison, Difference, Examination, Group};
+use bruit_agent::protocol::status::Severity;
 use bruit_terminal::output::{count, named};
 
 use super::Check;

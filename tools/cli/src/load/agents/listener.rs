@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use bruit_agent::control::{Client, Next, Request, RumorOrder, parse};
-use bruit_agent::view::Info;
+use bruit_agent::protocol::view::Info;
+use bruit_agent::protocol::{Client, Next, Request, RumorOrder, parse};
 use bruit_terminal::failure::Failure;
 use serde::Deserialize;
 

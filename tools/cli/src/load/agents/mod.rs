@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use bruit_agent::control::{Client, Request};
-use bruit_agent::view::{Info, Members, Stat};
+use bruit_agent::protocol::view::{Info, Members, Stat};
+use bruit_agent::protocol::{Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 

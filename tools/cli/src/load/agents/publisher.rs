@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bruit_agent::control::{ANSWER_WITHIN, Client, Next, Publish, Refused, Request, Sender, line, parse};
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Next, Publish, Refused, Request, Sender, line, parse};
 use bruit_terminal::failure::Failure;
 use serde::Deserialize;
 

@@ -2,8 +2,8 @@
 //! have not reported.
 
 use bruit::Sketch;
-use bruit_agent::load::{Figures, Published};
-use bruit_agent::view::{Distribution, Stat};
+use bruit_agent::protocol::load::{Figures, Published};
+use bruit_agent::protocol::view::{Distribution, Stat};
 use bruit_terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 

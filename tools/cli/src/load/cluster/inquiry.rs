@@ -1,7 +1,7 @@
 //! Asks the agents of a cluster to take part in a load test (a run), and afterwards to report what they have counted.
 //!
 //! The publishing agent writes the question into one of its attributes, which are keys that only their owner can write.
-//! Every other agent writes its reply into an attribute of its own ([`bruit_agent::load`]). Only some agents are asked
+//! Every other agent writes its reply into an attribute of its own ([`bruit_agent::protocol::load`]). Only some agents are asked
 //! at the same time. When half of them have replied, further ones are asked. The results list the agents that do not
 //! reply in time, with the reason if it is known.
 
@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use bruit::NodeId;
-use bruit_agent::control::{Client, Control, Next, Request, line, parse};
-use bruit_agent::load::{self, Phase, Publishing, REPLY_KEY, RUN_KEY, Reply, Run, TTL};
-use bruit_agent::rumor::from_hex;
-use bruit_agent::state::asked;
-use bruit_agent::state::documents::{Key, Keys};
-use bruit_agent::view::{Info, Member, Members, Stat};
+use bruit_agent::protocol::hex::from_hex;
+use bruit_agent::protocol::load::{self, Phase, Publishing, REPLY_KEY, RUN_KEY, Reply, Run, TTL};
+use bruit_agent::protocol::state::asked;
+use bruit_agent::protocol::state::documents::{Key, Keys};
+use bruit_agent::protocol::view::{Info, Member, Members, Stat};
+use bruit_agent::protocol::{Client, Control, Next, Request, line, parse};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;

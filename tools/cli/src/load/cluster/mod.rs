@@ -10,9 +10,9 @@ mod inquiry;
 use std::time::{Duration, Instant};
 
 use bruit::Sketch;
-use bruit_agent::control::{Client, Control, Request};
-use bruit_agent::load::{Figures, Published as Told, Publishing};
-use bruit_agent::view::Stat;
+use bruit_agent::protocol::load::{Figures, Published as Told, Publishing};
+use bruit_agent::protocol::view::Stat;
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
@@ -96,7 +96,7 @@ fn nobody(silent: &[Silent]) -> Failure {
 /// Makes the agent that `control` names publish all rumors. Shows the progress.
 fn publish(inquiry: &mut Inquiry, control: &Control, publishing: Publishing) -> Result<Told, Failure> {
     let mut client = Client::connect(control)?;
-    client.sender()?.send(bruit_agent::control::line(&Request::Load(publishing)).as_bytes())?;
+    client.sender()?.send(bruit_agent::protocol::line(&Request::Load(publishing)).as_bytes())?;
     let line = Line::new("load");
     inquiry::published(&mut client, |told| {
         let number = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);

@@ -9,10 +9,10 @@ use bruit::net::Handle;
 use bruit::wire::{Binding, Header, Rumor, Writer};
 use bruit::{Class, ClusterKey, NodeId, RumorId, Topic};
 use bruit_nodes::LOOPBACK;
+use bruit_terminal::failure::Failure;
 use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg};
 
 use super::{CLUSTER, PAYLOAD};
-use crate::failure::Failure;
 
 /// The number of rumors in a datagram of 1,200 bytes.
 const IN_DATAGRAM: usize = 11;

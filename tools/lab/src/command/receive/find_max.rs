@@ -15,25 +15,25 @@ use std::time::{Duration, Instant};
 use bruit::net::{Delivery, Loops, RumorReader};
 use bruit::{Order, Topic};
 use bruit_nodes::Nodes;
+use bruit_nodes::search::Search;
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::feed::{self, Feed, RUMORS_IN_MESSAGE, TIMED};
 use super::{Args, PAYLOAD, RATE_MIN, start, wait_for_rumors};
-use crate::failure::Failure;
 use crate::figures::{millis, rounded, three_digits};
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
+use crate::report::Report;
 use crate::{cores, interrupt};
 
 /// The time between two rumors of a feed whose ages are measured.
 const SAMPLE_EVERY: Duration = Duration::from_millis(2);
 /// The highest rate that is tried, in rumors a second.
 const RATE_MAX: u64 = 1 << 30;
-/// The search ends when the lowest failed rate exceeds the highest passed one by at most this fraction of it: 1/32.
-const PRECISION_PART: u64 = 32;
-/// The number of trials that must fail before a rate counts as too high. One may fail because of other work.
-const TRIALS: usize = 3;
+/// Tries a rate up to three times, and finds the highest one to within 1/32.
+const SEARCH: Search = Search { least: RATE_MIN as u32, most: RATE_MAX as u32, trials: 3, ratio: 1.0 + 1.0 / 32.0 };
 /// How long the rumors may take to arrive after the last one was sent.
 const LAST_WITHIN: Duration = Duration::from_millis(500);
 
@@ -59,7 +59,7 @@ impl Receivers {
     fn all(all_loops: &[Loops], separate: bool) -> Result<Vec<Self>, Failure> {
         let mut all: Vec<Self> = all_loops.iter().map(|&loops| Self { nodes: 1, loops }).collect();
         for loops in all_loops.iter().filter(|loops| separate && loops.count() > 1) {
-            all.push(Self { nodes: loops.count(), loops: Loops::new(1).map_err(Failure::new)? });
+            all.push(Self { nodes: loops.count(), loops: Loops::new(1).map_err(Failure::because)? });
         }
         Ok(all)
     }
@@ -78,46 +78,19 @@ impl fmt::Display for Receivers {
 /// on the machine disturbs them alike.
 pub(super) fn run(args: &Args, all_loops: &[Loops], machine: &Machine) -> Result<Report, Failure> {
     let limit = Duration::from_secs_f64(args.age_ms / 1e3);
-    let mut progress = Progress::new();
+    let progress = Line::direct();
     let mut found: Vec<_> = Receivers::all(all_loops, args.separate)?.into_iter().map(|to| (to, Vec::new())).collect();
     for run in 1..=args.runs {
         for (receivers, best) in &mut found {
-            best.extend(search(args.rate, |rate| {
+            best.extend(SEARCH.run(args.rate as u32, |rate| {
                 progress.show(format_args!("run {run} of {}, {receivers}: {rate} rumors a second", args.runs));
-                Ok(trial(args, *receivers, rate)?.filter(|passed| passed.p99 <= limit))
+                Ok::<_, Failure>(trial(args, *receivers, rate.into())?.filter(|passed| passed.p99 <= limit))
             })?);
             best.sort_unstable_by_key(|passed| passed.rate);
         }
     }
     drop(progress);
     Ok(report(args, machine, &found))
-}
-
-/// Doubles the rate until it fails, or halves it until it passes. Then halves the distance between the two. Returns
-/// `None` if even [`RATE_MIN`] fails.
-fn search(
-    first: u64,
-    mut trial: impl FnMut(u64) -> Result<Option<Passed>, Failure>,
-) -> Result<Option<Passed>, Failure> {
-    let (mut best, mut failed, mut rate) = (None, RATE_MAX, first);
-    loop {
-        let mut passed = None;
-        for _ in 0..TRIALS {
-            passed = trial(rate)?;
-            if passed.is_some() {
-                break;
-            }
-        }
-        match passed {
-            Some(_) => best = passed,
-            None => failed = rate,
-        }
-        rate = match best.map(|best| best.rate) {
-            None if failed > RATE_MIN => (failed / 2).max(RATE_MIN),
-            Some(highest) if failed - highest > highest / PRECISION_PART => (highest * 2).min(highest.midpoint(failed)),
-            _ => return Ok(best),
-        };
-    }
 }
 
 /// Sends new nodes rumors at a rate. Returns `None` if they could not be sent in time, or if any is lost.
@@ -262,7 +235,7 @@ fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) ->
     );
     let mut report = Report::new("receive", &title, machine);
     let mut table =
-        Table::new(&["event loops", "rumors a second, median", "least", "most", "ratio", "age, p50", "age, p99"]);
+        Table::new(&["event loops", ">rumors a second, median", ">least", ">most", ">ratio", ">age, p50", ">age, p99"]);
     let median = |all: &[Passed]| all.get(all.len() / 2).copied();
     let first = found.first().and_then(|(_, all)| median(all));
     let ms = |age: Duration| age.as_secs_f64() * 1e3;
@@ -279,7 +252,7 @@ fn report(args: &Args, machine: &Machine, found: &[(Receivers, Vec<Passed>)]) ->
         let ratio = first.map_or_else(|| "-".to_owned(), |first| three_digits(rate as f64 / first.rate as f64));
         let (loops, is_one_node) = (receivers.nodes * receivers.loops.count(), receivers.nodes == 1);
         let label = if is_one_node { loops.to_string() } else { receivers.to_string() };
-        table.row([label].into_iter().chain(rates).chain([ratio, millis(ms(p50)), millis(ms(p99))]));
+        table.text_row([label].into_iter().chain(rates).chain([ratio, millis(ms(p50)), millis(ms(p99))]));
         let rates: Vec<u64> = all.iter().map(|passed| passed.rate).collect();
         let list = if is_one_node { &mut runs } else { &mut separate };
         list.push(json!({ "loops": loops, "rate": rate, "rates": rates, "p50_ms": rounded(ms(p50)), "p99_ms": rounded(ms(p99)) }));
@@ -344,17 +317,13 @@ mod tests {
         for (first, (limit, is_found)) in [RATE_MIN, 100_000_000].into_iter().flat_map(|at| limits.map(|to| (at, to))) {
             // Other work spoils two of three trials.
             let mut trials = 0;
-            let best = search(first, |rate| {
+            let best = SEARCH.run(first as u32, |rate| {
                 trials += 1;
-                let passed = Passed { rate, p50: Duration::ZERO, p99: Duration::ZERO };
-                Ok((rate <= limit && trials % TRIALS == 0).then_some(passed))
+                Ok::<_, Failure>(Some(u64::from(rate)).filter(|rate| *rate <= limit && trials % 3 == 0))
             });
-            let rate = best.expect("no trial has an error").map(|passed| passed.rate);
+            let rate = best.expect("no trial has an error");
             assert_eq!(rate.is_some(), is_found, "{limit}");
-            assert!(
-                rate.is_none_or(|rate| rate <= limit && limit - rate <= rate / PRECISION_PART),
-                "{rate:?} of {limit}"
-            );
+            assert!(rate.is_none_or(|rate| rate <= limit && limit - rate <= rate / 32), "{rate:?} of {limit}");
         }
     }
 }

@@ -12,18 +12,18 @@ use std::time::{Duration, Instant};
 use bruit::net::{Handle, Loops, Options};
 use bruit::{Config, Limits, Name, Params, Profile};
 use bruit_nodes::{LOOPBACK, Nodes, Setup};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output::Table;
+use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use self::feed::{Feed, RUMORS_IN_MESSAGE};
 use super::{runs, seconds};
-use crate::failure::Failure;
 use crate::figures::{rounded, three_digits};
-use crate::interrupt;
 use crate::machine::Machine;
-use crate::progress::Progress;
-use crate::report::{Report, Table};
-use crate::usage;
+use crate::report::Report;
+use crate::{interrupt, usage};
 
 /// The label of the cluster.
 const CLUSTER: &str = "receive";
@@ -109,20 +109,20 @@ impl Received {
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     let machine = Machine::describe();
     let asked = if args.loops.is_empty() {
-        [1, 2].into_iter().map(Loops::new).collect::<Result<_, _>>().map_err(Failure::new)?
+        [1, 2].into_iter().map(Loops::new).collect::<Result<_, _>>().map_err(Failure::because)?
     } else {
         args.loops.clone()
     };
     if args.find_max {
         return find_max::run(args, &asked, &machine);
     }
-    let mut progress = Progress::new();
-    let all = asked.iter().map(|loops| measure(args, *loops, &mut progress)).collect::<Result<Vec<_>, _>>()?;
+    let progress = Line::direct();
+    let all = asked.iter().map(|loops| measure(args, *loops, &progress)).collect::<Result<Vec<_>, _>>()?;
     drop(progress);
     Ok(report(args, &machine, &all))
 }
 
-fn measure(args: &Args, loops: Loops, progress: &mut Progress) -> Result<Received, Failure> {
+fn measure(args: &Args, loops: Loops, progress: &Line) -> Result<Received, Failure> {
     let nodes = start(loops, false)?;
     let (receiver, sender) = (&nodes[0], &nodes[1]);
     let mut feeds = Feed::all(receiver, sender, args.publishers, loops.count())?;
@@ -181,18 +181,18 @@ fn start(loops: Loops, reads_all: bool) -> Result<Nodes, Failure> {
     let setup = Setup {
         cluster: CLUSTER,
         tags: &[],
-        params: Params::new(&config, &limits).map_err(Failure::new)?,
+        params: Params::new(&config, &limits).map_err(Failure::because)?,
         options: Options { recv_buffer: 64 << 20, rumors, ..Options::default() },
         loops: loops.pinned(),
         run: |event_loop| drop(event_loop.run()),
     };
     let mut nodes = Nodes::new(setup);
     for name in [RECEIVER, SENDER] {
-        let name = Name::new(name).ok_or_else(|| Failure::new("the name of a node is too long"))?;
+        let name = Name::new(name).ok_or_else(|| Failure::because("the name of a node is too long"))?;
         nodes.start(name, LOOPBACK).map_err(Failure::doing("starting a node"))?;
     }
     if !nodes.iter().all(|node| node.wait_joined(JOIN_WITHIN)) {
-        return Err(Failure::new("the two nodes have not joined"));
+        return Err(Failure::because("the two nodes have not joined"));
     }
     Ok(nodes)
 }
@@ -204,11 +204,11 @@ fn report(args: &Args, machine: &Machine, all: &[Received]) -> Report {
     );
     let mut report = Report::new("receive", &title, machine);
     let mut table =
-        Table::new(&["event loops", "received", "busiest loop, per rumor", "rumors a second and core", "ratio"]);
+        Table::new(&["event loops", ">received", ">busiest loop, per rumor", ">rumors a second and core", ">ratio"]);
     let first = all.first().map_or(f64::NAN, Received::busiest_ns);
     for received in all {
         let ns = received.busiest_ns();
-        table.row([
+        table.text_row([
             received.loops.to_string(),
             format!("{:.2} %", 100.0 * received.new as f64 / received.sent as f64),
             format!("{} ns", three_digits(ns)),

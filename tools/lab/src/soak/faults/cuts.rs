@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
+
 use super::super::cut::{Cut, Shape};
 use super::super::fleet::ip;
 use super::resizing::EXTRA_MAX;
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 #[derive(Debug)]
 struct Cutting {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
+
 use super::super::fleet::{FIRST, Stop};
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 /// The agents return this long after their removal.
 const BACK_AFTER: Duration = Duration::from_secs(5);

@@ -10,12 +10,12 @@ mod stops;
 use std::time::Duration;
 
 use bruit::Rng;
+use bruit_terminal::failure::Failure;
 
 use super::Plan;
 use super::features::Feature;
 use super::fleet::Fleet;
 use super::record::Record;
-use crate::failure::Failure;
 
 /// The pause between two steps of a fault that is under way.
 const STEP: Duration = Duration::from_millis(200);

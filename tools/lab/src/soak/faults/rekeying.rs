@@ -4,12 +4,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use bruit_terminal::failure::Failure;
 use serde_json::json;
 
 use super::super::fleet::{FIRST, Fleet};
 use super::super::process::{command, output};
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 #[derive(Debug)]
 struct Rekeying {
@@ -52,7 +52,8 @@ pub fn begin(scene: &mut Scene<'_, '_>) -> Result<Option<Box<dyn Fault>>, Failur
         return Ok(None);
     }
     let new = keys(scene.fleet, FIRST)?.into_iter().flatten().find(|key| *key != old);
-    let new = new.ok_or_else(|| Failure::new("`bruit keyring install` has succeeded, but the agent has no new key"))?;
+    let new =
+        new.ok_or_else(|| Failure::because("`bruit keyring install` has succeeded, but the agent has no new key"))?;
     scene.record.note(format_args!("the key {new} is to replace {old}"));
     Ok(Some(Box::new(Rekeying { file, old, new, stage: Stage::Install(Vec::new()) })))
 }

@@ -4,10 +4,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
+
 use super::super::features::Feature;
 use super::super::fleet::{FIRST, Stop, VOTERS_MIN};
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 /// The most agents beyond the planned number.
 pub const EXTRA_MAX: usize = 2;

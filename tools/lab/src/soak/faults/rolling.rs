@@ -7,11 +7,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
+use bruit_terminal::failure::Failure;
 use nix::sched::{CloneFlags, setns};
 
 use super::super::fleet::{FENCE_TTL, SEEDS};
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 /// How long an agent may take to answer a health check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);

@@ -1,8 +1,9 @@
 //! Makes single agents crash, pause or leave for a while.
 
+use bruit_terminal::failure::Failure;
+
 use super::super::fleet::{FIRST, Stop};
 use super::{Fault, Scene};
-use crate::failure::Failure;
 
 /// Stops one random agent, but never the first one. Does nothing if that agent is not running, or if at least a third
 /// of all agents are not.

@@ -1,0 +1,69 @@
+//! Reads the file with the keys that all agents of a cluster share. `key_text.rs` has the format of its text.
+
+use std::io::Read;
+use std::path::Path;
+
+use bruit::seal::{Keyring, Sealing};
+use bruit_config::Settings;
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::Input;
+use bruit_terminal::text;
+use zeroize::Zeroizing;
+
+use super::private_file;
+pub use crate::keys::key_text::{parse, write};
+
+/// A key file. One with four keys has 400 bytes.
+const KEY_FILE: Input<'_> =
+    Input { what: "key file", max: 64 << 10, advice: "`bruit keygen FILE` makes a key file", code: Code::Invalid };
+
+/// Returns the keys with which the agent encrypts its datagrams, and how it uses them. Returns `None` if it has no key
+/// file.
+///
+/// # Errors
+/// [`Code::Invalid`] if others could have read the file, or if it has no valid keys.
+pub fn sealing(settings: &Settings) -> Result<Option<Sealing>, Failure> {
+    let Some(path) = &settings.key_file else { return Ok(None) };
+    let sealing = Sealing::new(read(path)?);
+    Ok(Some(sealing.accept_unsealed(settings.accept_unsealed).send_unsealed(settings.send_unsealed)))
+}
+
+/// Reads the keys from a file.
+///
+/// # Errors
+/// [`Code::Invalid`] if others could have read the file, or if it has no valid keys.
+pub fn read(path: &Path) -> Result<Keyring, Failure> {
+    let text = read_text(path)?;
+    let invalid = |wrong| Failure::new(Code::Invalid, format_args!("{}: {wrong}", path.display()));
+    parse(&text).map_err(|wrong| invalid(wrong).advise("`bruit keygen` makes keys"))
+}
+
+/// Reads the text of a key file.
+///
+/// # Errors
+/// [`Code::Invalid`] if others could have read the file, or if it is no text.
+pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
+    let name = path.display();
+    let mut opened = KEY_FILE.open(path)?;
+    // Read first: a device or a file of another kind must not get the advice to change its mode.
+    let text = text_of(&mut opened, &name.to_string())?;
+    let invalid = |what: String| Failure::new(Code::Invalid, what);
+    let about = opened.file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
+    if let Some(mode) = private_file::exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
+        return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))
+            .advise(format_args!("run `chmod 600 {name}`, and replace the key if others may have read it")));
+    }
+    Ok(text)
+}
+
+/// Reads the text of a key file from a stream, which is called `name` in error messages.
+///
+/// # Errors
+/// [`Code::Invalid`] if the stream cannot be read, or if it is no text.
+pub fn text_of(stream: impl Read, name: &str) -> Result<Zeroizing<String>, Failure> {
+    let invalid = |what: String| Failure::new(Code::Invalid, what);
+    // Allocate for the longest file at once. A vector that grows would leave copies of the keys in memory.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_FILE.max + 1));
+    KEY_FILE.read_into(stream, name, &mut bytes)?;
+    Ok(Zeroizing::new(text::decode(&bytes).map_err(|wrong| invalid(format!("{name}: {wrong}")))?))
+}

@@ -1,0 +1,102 @@
+//! The text of a key file: one key in each line, as 64 hexadecimal digits. A key for AES-256-GCM has `aes-256-gcm` before
+//! them. Empty lines are skipped, and so is everything after a `#`.
+//!
+//! A node encrypts its datagrams with the first key. It accepts datagrams that are encrypted with any of the keys.
+
+use bruit::seal::{Cipher, Key, Keyring, KeyringError};
+use zeroize::Zeroizing;
+
+/// Returns the lines of a key file for a key: a comment with its id, and the key, which has these bytes.
+#[must_use]
+pub fn write(key: &Key, bytes: &[u8; 32]) -> Zeroizing<String> {
+    // There is room for all of the text. A string that grows would leave copies of the key in memory.
+    let mut text = Zeroizing::new(String::with_capacity(128));
+    text.push_str(&format!("# key {}\n", key.id()));
+    // Earlier builds cannot read the name of a cipher, so the default one is not written.
+    if key.cipher() != Cipher::Aegis128L {
+        text.push_str(key.cipher().name());
+        text.push(' ');
+    }
+    for byte in bytes {
+        for digit in [byte >> 4, byte & 15] {
+            text.extend(char::from_digit(digit.into(), 16));
+        }
+    }
+    text.push('\n');
+    text
+}
+
+/// Reads the keys from the text of a key file.
+///
+/// # Errors
+/// A sentence that names the line with the mistake, but never has its text. If the text has no key at all, it names no
+/// line.
+pub fn parse(text: &str) -> Result<Keyring, String> {
+    let mut keys: Vec<Key> = Vec::new();
+    let mut ring = Err(KeyringError::Empty);
+    for (number, line) in text.lines().enumerate() {
+        let word = line.split('#').next().unwrap_or_default().trim();
+        if word.is_empty() {
+            continue;
+        }
+        let wrong = |error: &dyn std::fmt::Display| format!("line {}: {error}", number + 1);
+        let key = word.parse().map_err(|error| wrong(&error))?;
+        if !keys.contains(&key) {
+            keys.push(key);
+            ring = Ok(Keyring::new(keys.iter().cloned()).map_err(|error| wrong(&error))?);
+        }
+    }
+    ring.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+#[path = "../../../../fuzz/body/key_file.rs"]
+mod fuzz;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEYS: [&str; 2] = [
+        "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f",
+        "f00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f",
+    ];
+
+    #[test]
+    fn key_files_are_read_as_people_save_them() {
+        let [new, old] = KEYS;
+        let ids = |text: &str| parse(text).map(|ring| ring.ids().collect::<Vec<_>>());
+        let both = ids(&format!("{new}\n{old}\n")).expect("two keys");
+        assert_eq!(both.len(), 2);
+        let texts = [
+            format!("{new}\n{old}"),
+            format!("# the new key\r\n{new}\r\n\r\n  {old}  # until Friday\r\n"),
+            format!("\t{}\n{old}\n{new}\n", new.to_uppercase()),
+        ];
+        for text in texts {
+            assert_eq!(ids(&text).as_ref(), Ok(&both), "{text}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line() {
+        let [new, old] = KEYS;
+        let five = (b'1'..=b'5').map(|byte| format!("# new\n{byte:02x}{}\n", &old[2..]));
+        let cases = [
+            ("# nothing yet\n".to_owned(), "there is no key"),
+            (format!("{new}\n\n{}\n", &old[1..]), "line 3: a key has 64 hexadecimal digits, not 63 characters"),
+            (five.collect(), "line 10: there are more than 4 keys; remove those that no node seals with"),
+        ];
+        for (text, error) in cases {
+            assert_eq!(parse(&text).map(drop), Err(error.to_owned()));
+        }
+    }
+
+    #[test]
+    fn fuzz_corpus_passes() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus/key_file");
+        let files = std::fs::read_dir(folder).expect("a corpus").map(|file| file.expect("a file").path());
+        let valid: Vec<bool> = files.map(|file| fuzz::run(&std::fs::read(file).expect("a readable file"))).collect();
+        assert!(valid.contains(&true) && valid.contains(&false), "{valid:?}");
+    }
+}

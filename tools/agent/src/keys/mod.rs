@@ -1,0 +1,6 @@
+//! The file with the encryption keys of a cluster: its format, and how it is read and changed.
+
+pub mod key_edit;
+pub mod key_file;
+pub(crate) mod key_text;
+pub mod private_file;

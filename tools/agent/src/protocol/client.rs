@@ -1,0 +1,297 @@
+//! The client of the control socket: finds an agent, sends requests, and reads the answers.
+
+use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::request::{NOT_A_REQUEST, Refused, Request};
+use super::sockets::{self, Stream};
+
+/// Which agent to talk to.
+#[derive(Debug, clap::Args)]
+pub struct Control {
+    /// The agent's control socket. It can be left out if this user runs only one agent
+    #[arg(long, value_name = "PATH", env = "BRUIT_CONTROL")]
+    control: Option<PathBuf>,
+}
+
+impl Control {
+    /// Selects the agent whose control socket is at `path`. Without a path, selects the one that `BRUIT_CONTROL` names,
+    /// or else the only agent of this user.
+    pub fn at(path: Option<PathBuf>) -> Self {
+        Self { control: path.or_else(|| std::env::var_os("BRUIT_CONTROL").map(PathBuf::from)) }
+    }
+
+    /// Whether no agent listens on the socket yet.
+    fn is_silent(&self) -> bool {
+        match &self.control {
+            Some(path) => sockets::connect(path, ANSWER_WITHIN)
+                .is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused)),
+            None => sockets::find(&sockets::folders(), ANSWER_WITHIN).iter().all(|found| found.error.is_some()),
+        }
+    }
+}
+
+/// How long the agent may take to answer. It needs little time, since it answers from memory.
+pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// The result of waiting for a line from the agent.
+#[derive(Debug)]
+pub enum Next {
+    /// One line.
+    Line(String),
+    /// No line came in the given time.
+    Nothing,
+    /// The agent has closed the connection.
+    Closed,
+}
+
+/// A connection to an agent.
+#[derive(Debug)]
+pub struct Client {
+    reader: BufReader<Stream>,
+    /// The beginning of a line whose end had not arrived within the time limit.
+    begun: Vec<u8>,
+    path: PathBuf,
+}
+
+impl Client {
+    /// Connects to the agent that `control` names, or else to the only agent of this user.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`] if no agent listens there.
+    pub fn connect(control: &Control) -> Result<Self, Failure> {
+        Self::open(control.control.clone().map_or_else(|| only_socket(&sockets::folders()), Ok)?)
+    }
+
+    /// Connects to an agent that may still be starting. Waits for its socket until `end`.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`] if no agent listens there by then.
+    pub fn connect_until(control: &Control, end: Instant) -> Result<Self, Failure> {
+        while control.is_silent() && Instant::now() < end {
+            std::thread::sleep(Duration::from_millis(200));
+        }
+        Self::connect(control)
+    }
+
+    /// Connects to the agent that listens at `path`.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`] if no agent listens there.
+    pub fn open(path: PathBuf) -> Result<Self, Failure> {
+        let stream = sockets::connect(&path, ANSWER_WITHIN).map_err(|error| unreachable(&path, &error))?;
+        if let Some(user) = sockets::stranger(&stream).map_err(|error| unreachable(&path, &error))? {
+            if sockets::anybody_could_make(&path) {
+                return Err(strange(&path, user));
+            }
+        }
+        stream.set_write_timeout(Some(ANSWER_WITHIN)).map_err(|error| unreachable(&path, &error))?;
+        let client = Self { reader: BufReader::new(stream), begun: Vec::new(), path };
+        client.patience(Some(ANSWER_WITHIN))?;
+        Ok(client)
+    }
+
+    /// Sets how long to wait for each line from the agent. With `None`, there is no time limit.
+    pub fn patience(&self, time: Option<Duration>) -> Result<(), Failure> {
+        let stream = self.reader.get_ref();
+        stream.set_read_timeout(time).map_err(|error| unreachable(&self.path, &error))
+    }
+
+    /// Sends a request and returns the answer as one unparsed line.
+    ///
+    /// # Errors
+    /// The agent's refusal, or [`Code::Unreachable`].
+    pub fn ask_raw(&mut self, request: &Request) -> Result<String, Failure> {
+        if let Err(error) = self.sender()?.send(line(request).as_bytes()) {
+            // If the agent refuses this client, it may have closed the connection already. Its reason still waits here.
+            return Err(self.read().err().unwrap_or(error));
+        }
+        self.line()
+    }
+
+    /// Returns a second handle for sending requests without waiting for the answers. The answers come in the order of
+    /// the requests.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`] if the system gives no second file descriptor.
+    pub fn sender(&self) -> Result<Sender, Failure> {
+        let stream = self.reader.get_ref().try_clone().map_err(|error| unreachable(&self.path, &error))?;
+        Ok(Sender { stream, path: self.path.clone() })
+    }
+
+    /// Sends a request and parses the answer.
+    ///
+    /// # Errors
+    /// The agent's refusal, [`Code::Unreachable`] if the agent does not answer, or [`Code::Failed`] if its answer
+    /// cannot be parsed.
+    pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
+        parse(&self.ask_raw(request)?)
+    }
+
+    /// Returns the next line from the agent, within the time limit that [`Client::patience`] sets.
+    ///
+    /// # Errors
+    /// The agent's refusal, or [`Code::Unreachable`] if no line comes in time or the agent has gone.
+    fn line(&mut self) -> Result<String, Failure> {
+        match self.read()? {
+            Next::Line(line) => Ok(line),
+            Next::Closed => Err(self.closed()),
+            Next::Nothing => Err(silent(&self.path)),
+        }
+    }
+
+    /// Returns the next line of a stream, if one comes within `time`.
+    ///
+    /// # Errors
+    /// The agent's refusal, or [`Code::Unreachable`].
+    pub fn next_within(&mut self, time: Option<Duration>) -> Result<Next, Failure> {
+        self.patience(time)?;
+        self.read()
+    }
+
+    fn read(&mut self) -> Result<Next, Failure> {
+        match self.read_any()? {
+            Next::Line(line) => match serde_json::from_str::<Refused>(&line) {
+                Ok(no) if no.error.starts_with(NOT_A_REQUEST) => Err(earlier(&self.path)),
+                Ok(no) => Err(no.into()),
+                Err(_) => Ok(Next::Line(line)),
+            },
+            end @ (Next::Nothing | Next::Closed) => Ok(end),
+        }
+    }
+
+    /// Returns the next line if one comes within `time`. A refusal is returned as a line too, not as an error.
+    pub fn answer_within(&mut self, time: Duration) -> Result<Next, Failure> {
+        self.patience(Some(time))?;
+        self.read_any()
+    }
+
+    fn read_any(&mut self) -> Result<Next, Failure> {
+        match self.reader.read_until(b'\n', &mut self.begun) {
+            Ok(0) => Ok(Next::Closed),
+            Ok(_) => Ok(Next::Line(String::from_utf8_lossy(&std::mem::take(&mut self.begun)).trim_end().to_owned())),
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => Ok(Next::Nothing),
+            Err(error) => Err(unreachable(&self.path, &error)),
+        }
+    }
+
+    /// Returns the failure for a connection that the agent has closed too early.
+    pub fn closed(&self) -> Failure {
+        Failure::new(Code::Unreachable, format_args!("the agent at {} has closed the connection", self.path.display()))
+            .advise("the agent has ended, or this client did not read its lines in time")
+    }
+
+    /// Returns the failure for a request that the agent does not answer.
+    pub fn silent(&self) -> Failure {
+        silent(&self.path)
+    }
+}
+
+/// The sending half of a connection.
+#[derive(Debug)]
+pub struct Sender {
+    stream: Stream,
+    path: PathBuf,
+}
+
+impl Sender {
+    /// Sends requests that were formatted with [`line()`].
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`] if the agent has gone or does not read.
+    pub fn send(&mut self, requests: &[u8]) -> Result<(), Failure> {
+        self.stream.write_all(requests).map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => silent(&self.path),
+            _ => unreachable(&self.path, &error),
+        })
+    }
+}
+
+/// Returns a request as it is sent: one line of JSON.
+pub fn line(request: &Request) -> String {
+    format!("{}\n", output::json(request))
+}
+
+/// Parses a document that the agent sent.
+pub fn parse<'a, T: Deserialize<'a>>(line: &'a str) -> Result<T, Failure> {
+    serde_json::from_str(line).map_err(|error| {
+        Failure::new(Code::Failed, format_args!("cannot parse the agent's answer: {error}"))
+            .advise("the agent and this command may have different versions; see `bruit info --json`")
+    })
+}
+
+/// Returns the failure for a request that the agent does not know. All requests of this program are valid, so the agent
+/// must be of an earlier version.
+fn earlier(path: &Path) -> Failure {
+    let cause = format!("the agent at {} is of an earlier version, and does not know this request", path.display());
+    Failure::new(Code::Failed, cause).advise("restart the agent with this version, or use the `bruit` of its version")
+}
+
+fn silent(path: &Path) -> Failure {
+    Failure::new(Code::Unreachable, format_args!("the agent at {} does not answer", path.display()))
+        .advise("it may be stopped or overloaded; check its process")
+}
+
+fn unreachable(path: &Path, error: &std::io::Error) -> Failure {
+    let advice = match error.kind() {
+        ErrorKind::NotFound => {
+            "no agent has this socket; start one with `bruit agent`, or name its socket with --control"
+        }
+        ErrorKind::ConnectionRefused => "the agent that created this socket has ended; start it again",
+        ErrorKind::PermissionDenied => {
+            "the socket belongs to another user; run the command as that user, for example with `sudo -u USER`"
+        }
+        _ => "check that the agent is running",
+    };
+    Failure::new(Code::Unreachable, format_args!("cannot reach an agent at {}: {error}", path.display())).advise(advice)
+}
+
+/// Returns the failure for a socket of another user in a folder where every user can create one. That user may be
+/// trying to receive requests that are meant for an agent.
+fn strange(path: &Path, user: u32) -> Failure {
+    let cause = format!("{} is a socket of user {user}, in a folder where every user can create one", path.display());
+    Failure::new(Code::Unreachable, cause).advise(format_args!(
+        "run the command as that user, with `sudo -u '#{user}'`, or start the agent with --control in another folder"
+    ))
+}
+
+/// Returns the control socket to use if the user named none. This is an error unless exactly one agent can be reached.
+fn only_socket(folders: &[PathBuf]) -> Result<PathBuf, Failure> {
+    let found = sockets::find(folders, ANSWER_WITHIN);
+    let alive: Vec<&PathBuf> = found.iter().filter(|found| found.error.is_none()).map(|found| &found.path).collect();
+    let foreign = found.iter().find(|found| found.error == Some(ErrorKind::PermissionDenied));
+    match (&alive[..], foreign) {
+        ([one], _) => Ok((*one).clone()),
+        ([], Some(foreign)) => Err(unreachable(&foreign.path, &ErrorKind::PermissionDenied.into())),
+        ([], None) => {
+            let folders: Vec<String> = folders.iter().map(|folder| folder.display().to_string()).collect();
+            let cause = format!("no agent has a control socket in {}", folders.join(" or "));
+            Err(Failure::new(Code::Unreachable, cause)
+                .advise("start one with `bruit agent`, or name its socket with --control or BRUIT_CONTROL"))
+        }
+        ([_, ..], _) => {
+            let list: Vec<String> = alive.iter().map(|p| format!("--control {}", p.display())).collect();
+            Err(Failure::new(Code::Unreachable, format_args!("{} agents run here; choose one:", alive.len()))
+                .advise(list.join("\n  ")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_read_exactly() {
+        for text in ["1.25e32", "1.2500000000000001e32", "0.30000000000000004", "2.2250738585072011e-308"] {
+            let exact: f64 = text.parse().expect("a number");
+            assert_eq!(parse::<f64>(text).expect("a number").to_bits(), exact.to_bits(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Hexadecimal digits, the form in which JSON carries bytes that are not text.
+
+/// Returns bytes as pairs of hexadecimal digits.
+pub fn to_hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Parses pairs of hexadecimal digits. Returns `None` if the text contains anything else.
+pub fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|d| d as u8)).collect();
+    let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
+    Some(digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+}
+
+/// Returns the two payload fields of a request: text if the payload is UTF-8, and hexadecimal digits otherwise.
+pub fn payload_fields(payload: Vec<u8>) -> (Option<String>, Option<String>) {
+    match String::from_utf8(payload) {
+        Ok(text) => (Some(text), None),
+        Err(error) => (None, Some(to_hex(error.as_bytes()))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hex_requires_pairs_of_digits() {
+        assert_eq!(from_hex("00fF"), Some(vec![0, 255]));
+        assert_eq!((from_hex("0"), from_hex("0g"), from_hex("")), (None, None, Some(Vec::new())));
+        assert_eq!(payload_fields(vec![0x80]), (None, Some("80".to_owned())));
+    }
+}

@@ -1,0 +1,188 @@
+//! The keys with which the agents of a cluster encrypt, as the commands `bruit keyring` show and change them.
+//!
+//! Each agent writes an attribute that says which keys it has. Two kinds of shared keys carry the commands of
+//! operators: one names the encryption key that all agents shall use, and others name those that they shall forget.
+//! Only ids of encryption keys travel this way. The keys themselves are never sent: they come from a file on each host.
+//! The shared keys expire after a day ([`TTL`]). So an agent that starts later still follows them, and they do not
+//! contradict files that are changed by hand long after.
+
+use std::time::Duration;
+
+use bruit::seal::KeyId;
+use bruit_terminal::failure::{Code, Failure};
+use serde::{Deserialize, Serialize};
+
+/// The attribute in which an agent describes its keys, as [`Held`].
+pub const HELD: &str = "bruit.keyring";
+/// The prefix of the shared keys that carry the commands of operators.
+pub const WANTED: &str = "bruit.keyring.";
+/// The shared key that names the encryption key to use. Its value is the id of that key, a space, and a number that is
+/// different for each request.
+pub const USE: &str = "bruit.keyring.use";
+/// The prefix of the shared keys that name encryption keys to forget. The id follows.
+pub const REMOVE: &str = "bruit.keyring.remove.";
+/// The time to live of a command. During this time, it also reaches agents that start later or were cut off.
+pub const TTL: Duration = Duration::from_secs(86_400);
+
+/// The keys of one agent, by their ids. The other agents receive this as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Held {
+    /// The keys that the agent has. It encrypts with the first one.
+    pub keys: Vec<String>,
+    /// Whether the agent does not encrypt yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unsealed: bool,
+    /// The keys in the agent's file, if they are others or have another order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub file: Vec<String>,
+}
+
+/// The answer to `bruit keyring list`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Keyring {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The name of the agent that answers.
+    #[serde(rename = "self")]
+    pub own: String,
+    /// The key file of the agent.
+    pub file: String,
+    /// How many members are up.
+    pub members: usize,
+    /// All keys that a member or its file has, sorted by id.
+    pub keys: Vec<Use>,
+    /// The members that do not say which keys they have, because they have no key file or an earlier version.
+    pub unknown: Vec<String>,
+    /// The ids of keys that an operator has removed lately. A new key must have another id.
+    pub removed: Vec<String>,
+    /// The members that are dead or cannot be reached. No other field counts them.
+    #[serde(default)]
+    pub unreachable: Vec<String>,
+}
+
+/// The use of one key in the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Use {
+    /// The id of the key.
+    pub key: String,
+    /// The name of the cipher for which the key was made. `None` if the agent that answers does not have the key, or has
+    /// an earlier version.
+    #[serde(default)]
+    pub cipher: Option<String>,
+    /// How many members have the key, and so accept datagrams that are encrypted with it.
+    pub held: usize,
+    /// How many members encrypt with the key.
+    pub encrypting: usize,
+    /// The names of the members that are known not to have the key.
+    pub missing: Vec<String>,
+    /// The names of the members that do not encrypt with the key now, but will after a restart, because their files
+    /// begin with it.
+    pub first_in_file: Vec<String>,
+    /// The names of the members that have forgotten the key, but will accept it again after a restart, because their
+    /// files still have it.
+    pub only_in_file: Vec<String>,
+}
+
+/// Parses the id of a key, such as `7a`.
+pub fn id(text: &str) -> Option<KeyId> {
+    let digits = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if digits { KeyId::new(u8::from_str_radix(text, 16).ok()?) } else { None }
+}
+
+/// Parses the id of a key that a person has given.
+///
+/// # Errors
+/// [`Code::Usage`] if it is no id. The error does not repeat the text, which may be the key itself.
+pub fn given_id(text: &str) -> Result<KeyId, Failure> {
+    id(text).ok_or_else(|| {
+        Failure::new(Code::Usage, "the id of a key has two hexadecimal digits, from 01 to ff")
+            .advise("`bruit keyring list` shows the ids")
+    })
+}
+
+impl Keyring {
+    /// Returns the document for these members, each with its name and the keys that it says it has. The ciphers of the
+    /// keys are not known yet.
+    pub fn new(own: String, file: String, members: &[(String, Option<Held>)], removed: Vec<String>) -> Self {
+        let known = || members.iter().filter_map(|(name, held)| Some((name, held.as_ref()?)));
+        let mut ids: Vec<&String> = known().flat_map(|(_, held)| held.keys.iter().chain(&held.file)).collect();
+        ids.sort();
+        ids.dedup();
+        let names = |is: &dyn Fn(&Held) -> bool| {
+            known().filter(|(_, held)| is(held)).map(|(name, _)| name.clone()).collect::<Vec<_>>()
+        };
+        let row = |key: &String| {
+            let encrypts = |held: &Held| !held.unsealed && held.keys.first() == Some(key);
+            Use {
+                key: key.clone(),
+                cipher: None,
+                held: names(&|held| held.keys.contains(key)).len(),
+                encrypting: names(&encrypts).len(),
+                missing: names(&|held| !held.keys.contains(key)),
+                first_in_file: names(&|held| held.file.first() == Some(key) && held.keys.first() != Some(key)),
+                only_in_file: names(&|held| held.file.contains(key) && !held.keys.contains(key)),
+            }
+        };
+        let unknown = members.iter().filter(|(_, held)| held.is_none()).map(|(name, _)| name.clone()).collect();
+        let keys = ids.into_iter().map(row).collect();
+        Self { schema: 1, own, file, members: members.len(), keys, unknown, removed, unreachable: Vec::new() }
+    }
+
+    /// Returns the use of the key with this id, or `None` if no member has it.
+    pub fn key(&self, id: &str) -> Option<&Use> {
+        self.keys.iter().find(|key| key.key == id)
+    }
+}
+
+impl Held {
+    /// Parses the attribute of another agent. Leaves out everything that is no id.
+    pub fn parse(json: &[u8]) -> Option<Self> {
+        let mut held: Self = serde_json::from_slice(json).ok()?;
+        for ids in [&mut held.keys, &mut held.file] {
+            ids.retain(|text| id(text).is_some());
+        }
+        Some(held)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_have_two_digits() {
+        assert_eq!(id("7a").map(|id| id.to_string()), Some("7a".to_owned()));
+        assert_eq!([id("00"), id("7"), id("07a"), id("+7"), id("é")], [None; 5]);
+        let held = Held::parse(br#"{"keys":["7a","\u001b[2J"],"more":1}"#).expect("it has keys");
+        assert_eq!(held, Held { keys: vec!["7a".to_owned()], ..Held::default() });
+        assert_eq!(Held::parse(b"7a"), None);
+    }
+
+    #[test]
+    fn members_are_counted_for_each_key() {
+        let held = |keys: &[&str], file: &[&str]| {
+            let ids = |ids: &[&str]| ids.iter().map(ToString::to_string).collect();
+            Some(Held { keys: ids(keys), unsealed: false, file: ids(file) })
+        };
+        let members = [
+            ("a", held(&["02", "01"], &["01", "02"])),
+            ("b", held(&["02"], &["02", "01"])),
+            ("c", held(&["01"], &[])),
+            ("d", None),
+        ];
+        let members = members.map(|(name, held)| (name.to_owned(), held));
+        let doc = Keyring::new("a".to_owned(), "/k".to_owned(), &members, Vec::new());
+        let one = |name: &str| vec![name.to_owned()];
+        let old = Use {
+            key: "01".to_owned(),
+            cipher: None,
+            held: 2,
+            encrypting: 1,
+            missing: one("b"),
+            first_in_file: one("a"),
+            only_in_file: one("b"),
+        };
+        let new = Use { key: "02".to_owned(), held: 2, encrypting: 2, missing: one("c"), ..Use::default() };
+        assert_eq!((doc.members, doc.unknown, doc.keys), (4, one("d"), vec![old, new]));
+    }
+}

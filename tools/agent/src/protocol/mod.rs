@@ -1,0 +1,32 @@
+//! The control protocol: requests, answers, and a client. Nothing here imports the running agent.
+//!
+//! Both sides send one JSON object per line over a Unix socket.
+//!
+//! ```text
+//! $ nc -U /run/user/1000/bruit-a.sock
+//! {"cmd":"members"}
+//! {"schema":1,"self":"a","members":[…],"membership_fingerprint":"…"}
+//! ```
+//! A request that fails is answered with `{"schema":1,"error":…,"advice":…,"code":…}`, where the code is the exit code
+//! of the command line. A connection may send any number of requests without waiting for the answers, which come in the
+//! same order. Several `publish` requests that are sent this way are handled together. After `events`, `subscribe` or
+//! `watch`, a connection takes no further requests.
+
+mod client;
+pub mod event;
+pub mod examination;
+pub mod framing;
+pub mod hex;
+pub mod keyring;
+pub mod load;
+pub(crate) mod names;
+pub(crate) mod notice;
+mod request;
+pub mod rumor;
+pub mod sockets;
+pub mod state;
+pub mod status;
+pub mod view;
+
+pub use client::{ANSWER_WITHIN, Client, Control, Next, Sender, line, parse};
+pub use request::{NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};

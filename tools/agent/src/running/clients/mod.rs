@@ -1,0 +1,10 @@
+//! The resources of connected clients: connection slots, queues of lines, memory for answers, and subscriptions.
+
+pub mod asker;
+pub mod lines;
+pub mod quotas;
+pub mod rumor_subscriptions;
+pub mod slots;
+pub mod stream;
+pub mod subscribers;
+pub mod unread;

@@ -1,0 +1,87 @@
+//! Converts values and errors of the library into the forms that the agent's answers have.
+
+use std::time::Duration;
+
+use bruit::net::{CommandError, Handle};
+use bruit::{Phase, Refusal};
+use bruit_terminal::failure::{Code, Failure};
+
+use crate::protocol::view::{Fence, Zone};
+
+/// Turns the error of a command that the node has refused into an error message with an exit code.
+pub fn refused(error: CommandError) -> Failure {
+    let code = match error {
+        CommandError::Refused(
+            Refusal::NotRunning
+            | Refusal::UnknownMember
+            | Refusal::StillAlive
+            | Refusal::TooManySeeds { .. }
+            | Refusal::NotJoined
+            | Refusal::PayloadTooLong { .. }
+            | Refusal::RumorsWait { .. }
+            | Refusal::TooManyOrigins { .. }
+            | Refusal::TooManyTopics { .. }
+            | Refusal::NotANumber
+            | Refusal::TooManyAverages { .. }
+            | Refusal::KeyLength { .. }
+            | Refusal::ReservedKey
+            | Refusal::ValueTooLong { .. }
+            | Refusal::NoSuchKey
+            | Refusal::StateFull { .. }
+            | Refusal::OtherRule { .. }
+            | Refusal::ClockBehind { .. }
+            | Refusal::CounterOverflow
+            | Refusal::TooManyWatches { .. },
+        ) => Code::Failed,
+        CommandError::QueueFull | CommandError::NoAnswer | CommandError::Stopped => Code::Unreachable,
+    };
+    Failure::new(code, error)
+}
+
+/// Converts a duration to milliseconds.
+pub fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the name of the phase that a node is in, such as `joining`.
+pub const fn phase(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Idle => "idle",
+        Phase::Joining => "joining",
+        Phase::Joined => "joined",
+        Phase::Leaving => "leaving",
+        Phase::Left => "left",
+    }
+}
+
+/// Returns the description of a zone.
+pub fn zone(zone: bruit::net::Zone) -> Zone {
+    Zone {
+        zone: zone.name,
+        alive: zone.alive,
+        suspect: zone.suspect,
+        dead: zone.dead,
+        unreachable: zone.unreachable,
+        unreachable_ms: zone.unreachable_for.map(millis),
+        through: zone.through.map(|name| name.to_string()),
+        bridges: zone.bridges.iter().map(ToString::to_string).collect(),
+        sent_datagrams: zone.traffic.sent_datagrams,
+        sent_bytes: zone.traffic.sent_bytes,
+        received_datagrams: zone.traffic.received_datagrams,
+        received_bytes: zone.traffic.received_bytes,
+    }
+}
+
+/// Returns the JSON document for a fence, which is valid while a majority of the voters answers this node.
+pub fn fence(fence: bruit::net::Fence) -> Fence {
+    let remaining = fence.remaining();
+    // Round up, so that a valid fence has at least a millisecond left.
+    Fence { valid: !remaining.is_zero(), remaining_ms: remaining.as_nanos().div_ceil(1_000_000) as u64 }
+}
+
+/// Returns the sorted names of the members that are up and speak an older version of the protocol.
+pub fn older_members(handle: &Handle) -> Vec<String> {
+    let mut names: Vec<String> = handle.older_members().iter().map(ToString::to_string).collect();
+    names.sort_unstable();
+    names
+}

@@ -1,0 +1,110 @@
+//! Dispatches the node's events and notices.
+
+use std::time::{Duration, Instant};
+
+use bruit::{Event, Notice};
+use serde_json::Value;
+
+use crate::protocol::{event, notice};
+use crate::running::inbox::Message;
+use crate::running::membership::{departures, tags};
+use crate::running::monitor::history::Monitor;
+use crate::running::shared::Shared;
+use crate::running::state;
+
+/// Takes events from the node as they come, logs them, and passes them to subscribers and to the main thread.
+pub fn events(shared: &Shared, monitor: &Monitor) {
+    let cx = &shared.cx;
+    let mut count_at: Option<Instant> = None;
+    loop {
+        let due = count_at.into_iter().chain(shared.partitions.due()).min();
+        let patience = due.map_or(Duration::from_secs(60), |at| at.saturating_duration_since(Instant::now()));
+        let event = cx.handle.next_event(patience);
+        report_partition(shared);
+        if count_at.is_some_and(|at| at <= Instant::now()) {
+            shared.standings.report(cx);
+            count_at = shared.standings.count_again();
+        }
+        let Some(event) = event else {
+            if cx.has_ended() {
+                return;
+            }
+            continue;
+        };
+        // Send the event to subscribers before it is logged. Otherwise a client that sees the event in the log, and
+        // then subscribes, would receive the same event again.
+        let several = if let Event::Resync { lost } = event { lost } else { 1 };
+        let is_of_zone = shared.partitions.note(&event, &cx.handle);
+        cx.subscribers.tell(several, || {
+            let mark = is_of_zone.then(|| ("unreachable", Value::from(matches!(event, Event::Failed(_)))));
+            event::headed(event.name(), event::fields(&event).into_iter().chain(mark))
+        });
+        shared.replica.watchers.hear(&event);
+        if !is_of_zone {
+            monitor.note(&event);
+            let (level, sentence) = event::sentence(&event);
+            cx.log.event(level, event.name(), event::fields(&event), &sentence);
+        }
+        count_at = count_at.into_iter().chain(shared.standings.count_after(&event)).min();
+        if let Event::Up(member) = &event {
+            shared.families.note_up(member.addr, &cx.handle, &cx.log);
+        }
+        // The set of members that have announced their departure can change without a reported change of a key: when
+        // this node joins and copies all keys, and when a member that has made an announcement is gone.
+        let has_announced = |id| shared.departures.announced().contains(id);
+        if match &event {
+            Event::Joined { .. } => true,
+            Event::Up(member) | Event::Left(member) | Event::Failed(member) => has_announced(&member.id),
+            _ => false,
+        } {
+            departures::refresh(&shared.departures, cx);
+        }
+        if matches!(event, Event::Joined { .. }) {
+            shared.following.wake(true);
+        }
+        if matches!(event, Event::Failed(_) | Event::Left(_)) {
+            shared.seeds.member_gone();
+        }
+        if shared.main.send(Message::Event(event)).is_err() {
+            return;
+        }
+    }
+}
+
+/// Takes notices from the node until the agent ends. Each notice is sent to subscribers and written to the log. If a
+/// notice says that members cannot reach the node, the advertised address may be changed.
+pub fn notices(shared: &Shared, monitor: &Monitor) {
+    let cx = &shared.cx;
+    while !cx.has_ended() {
+        let due = shared.partitions.due().map(|at| at.saturating_duration_since(Instant::now()));
+        let notice = cx.handle.next_notice(due.unwrap_or(Duration::from_secs(60)));
+        report_partition(shared);
+        if let Some(notice) = notice {
+            let (mut fields, mut sentence) = (notice::fields(&notice), notice::sentence(&notice));
+            if notice == Notice::TagsChanged {
+                let tags = tags::present(&cx.handle);
+                sentence = format!("this node now has the tags {}", tags::text(&tags));
+                fields
+                    .push(("tags", tags.into_iter().map(|(key, value)| (key, Value::from(value))).collect::<Value>()));
+            }
+            cx.report(notice.severity(), notice.name(), fields, &sentence);
+            monitor.note_notice(&notice, &cx.handle);
+            shared.advertising.heed(&notice, cx);
+            if matches!(notice, Notice::KeyAdopted { .. }) {
+                shared.following.wake(false);
+            }
+            if matches!(notice, Notice::ZoneUnreachable { .. } | Notice::ZoneReachable { .. } | Notice::TagsChanged) {
+                shared.standings.report(cx);
+            }
+            if let Notice::ZoneReachable { after, .. } = notice {
+                shared.partitions.zone_is_back(after.into());
+            }
+        }
+    }
+}
+
+/// Reports the end of a partition, if a report is due.
+fn report_partition(shared: &Shared) {
+    let conflicts = || state::conflicts(&shared.replica).into_iter().flatten().flatten().map(|key| key.key).collect();
+    shared.partitions.report(&shared.cx, conflicts);
+}

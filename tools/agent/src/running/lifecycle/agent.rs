@@ -1,0 +1,25 @@
+//! The state of the main thread.
+
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+
+use bruit_config::Settings;
+
+use super::args::Args;
+use super::listening::Listening;
+use crate::running::inbox::Message;
+use crate::running::log::Log;
+use crate::running::shared::Shared;
+use crate::running::system::event_program::EventProgram;
+
+/// An agent whose node runs.
+pub struct Agent {
+    pub args: Args,
+    pub settings: Settings,
+    pub shared: Arc<Shared>,
+    pub log: Log,
+    pub inbox: Receiver<Message>,
+    // The program may ask the agent until it has ended, so this field is dropped before the next one.
+    pub _program: Option<EventProgram>,
+    pub _listening: Listening,
+}

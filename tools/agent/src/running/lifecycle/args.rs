@@ -1,0 +1,169 @@
+//! The arguments of `bruit agent`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use bruit::Profile;
+use bruit::net::Loops;
+use bruit_config::{Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
+use bruit_terminal::failure::Failure;
+
+/// Run one node in the foreground
+///
+/// Each argument can also be set in a TOML file (--config), under its name with `_` in place of `-`, or in the
+/// environment, as BRUIT_NAME, BRUIT_BIND and so on. Flags take precedence over the environment, the environment over
+/// the file, and the file over the profile. `bruit config check` lists all keys. On SIGINT or SIGTERM, the agent leaves
+/// the cluster; a second signal ends it at once, or ends the delay of --leave-delay. SIGHUP reloads the configuration.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {
+    /// The node's name, unique in the cluster [default: the host's name]
+    #[arg(long)]
+    name: Option<String>,
+    /// The address to listen on. The port is 4100 if none is given [default: 0.0.0.0:4100, or [::]:4100 if
+    /// the host or the seeds have only IPv6]
+    #[arg(long, value_name = "IP:PORT", value_parser = <SocketAddr as Setting>::from_text)]
+    bind: Option<SocketAddr>,
+    /// The address at which other members reach this node. Without it, the agent chooses an address, and corrects it
+    /// when the host's interfaces change or members see another address
+    #[arg(long, value_name = "IP:PORT", value_parser = <SocketAddr as Setting>::from_text_optional)]
+    advertise: Option<SocketAddr>,
+    /// A node to join through; may be repeated. The port is 4100 if none is given. Names are resolved again while the
+    /// agent runs. Without --join, the agent founds a cluster
+    #[arg(long, value_name = "HOST:PORT")]
+    join: Vec<String>,
+    /// The cluster's label. Datagrams from nodes with another label are dropped [default: default]
+    #[arg(long, value_name = "LABEL")]
+    cluster: Option<String>,
+    /// Also accept datagrams with this label, while the cluster changes its label
+    #[arg(long, value_name = "LABEL")]
+    accept_cluster: Option<String>,
+    /// The node's zone
+    #[arg(long)]
+    zone: Option<String>,
+    /// A tag, visible to all members; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    tag: Vec<(String, String)>,
+    /// The profile that provides the protocol's parameters: lan, wan or local [default: lan]
+    #[arg(long, value_parser = named(&Profile::ALL, Profile::name), hide_possible_values = true)]
+    profile: Option<Profile>,
+    /// The path of the control socket [default: bruit-NAME.sock in $XDG_RUNTIME_DIR or the temporary folder]
+    #[arg(long, value_name = "PATH")]
+    control: Option<PathBuf>,
+    /// Keep shared keys, durable attributes, tags and the addresses of members in this folder, which is created if
+    /// necessary. Without it, a restart of all agents loses every key [default: off]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Serve a page for people, metrics for Prometheus and health checks over HTTP at this address [default: off]
+    #[arg(long, value_name = "IP:PORT", value_parser = <HttpAddr as Setting>::from_text)]
+    http: Option<HttpAddr>,
+    /// Run this shell command for each event and notice, one at a time, for 30 s at most. It reads the event as JSON
+    /// from its standard input, and `$1` is the name of the event
+    #[arg(long, value_name = "COMMAND")]
+    on_event: Option<String>,
+    /// The configuration file, in TOML
+    #[arg(long, value_name = "FILE", env = "BRUIT_CONFIG")]
+    config: Option<PathBuf>,
+    /// The log format: text on standard error, or JSON lines on standard output [default: text]
+    #[arg(long, value_enum)]
+    log_format: Option<LogFormat>,
+    /// The time limit for leaving the cluster [default: 3s]
+    #[arg(long, value_name = "TIME")]
+    leave_timeout: Option<humantime::Duration>,
+    /// Announce the departure this long before it, so that others stop using this node while it still runs. Other
+    /// agents then show it as `leaving` [default: 0s]
+    #[arg(long, value_name = "TIME")]
+    leave_delay: Option<humantime::Duration>,
+    /// Whether the agent leaves the cluster on SIGTERM and SIGINT. With `=false` it just stops, so that a restart does
+    /// not look like a departure [default: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    leave_on_term: Option<bool>,
+    /// Give up if joining does not succeed soon, instead of trying forever
+    #[arg(long)]
+    join_once: bool,
+    /// The number of members that vote. With it, the agent can tell whether it sees a majority. If members come and go,
+    /// give the highest number that can run at the same time
+    #[arg(long, value_name = "N")]
+    voters: Option<u32>,
+    /// Only members with this tag vote; needs --voters
+    #[arg(long, value_name = "KEY=VALUE")]
+    voter_tag: Option<String>,
+    /// Whether to accept writes of shared keys while the agent sees only a minority of the voters [default: accept]
+    #[arg(long, value_enum)]
+    minority_writes: Option<MinorityWrites>,
+    /// Give the agent a fence, which is valid while a majority of the voters has answered it less than this time ago;
+    /// needs --voters
+    #[arg(long, value_name = "TIME")]
+    fence_ttl: Option<humantime::Duration>,
+    /// Encrypt and authenticate all datagrams with the first key of this file, and accept those of agents that have one
+    /// of its keys. `bruit keygen` makes the file. Only its owner may be able to read it. The agent notices when
+    /// the file changes [default: off]
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+    /// Also accept datagrams without encryption, while other agents have no key yet [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    accept_unsealed: Option<bool>,
+    /// Send datagrams without encryption, while other agents have no key yet [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    send_unsealed: Option<bool>,
+    /// How many event loops work for the node: 1 to 32, or `auto` for one for each core. Further ones take over a part
+    /// of the rumors that others publish [default: 1]
+    #[arg(long, value_name = "N", value_parser = <Loops as Setting>::from_text)]
+    loops: Option<Loops>,
+    /// Give each event loop a processor core of its own [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pin_loops: Option<bool>,
+}
+
+impl Args {
+    /// Returns the agent's settings, combined from its arguments, the environment, the configuration file and the
+    /// profile.
+    ///
+    /// # Errors
+    /// If a setting is not valid. The error lists every mistake.
+    pub fn resolve(&self) -> Result<Resolved, Failure> {
+        bruit_config::resolve(&self.flags(), &bruit_config::environment(), self.config.as_deref())
+    }
+
+    fn flags(&self) -> Flags {
+        let mut flags: Flags = Vec::new();
+        macro_rules! flag {
+            ($($field:ident).+, $value:expr) => {
+                if let Some(value) = $value {
+                    flags.push((stringify!($($field).+), Box::new(move |s| s.$($field).+ = value.clone())));
+                }
+            };
+        }
+        flag!(name, self.name.clone());
+        flag!(bind, self.bind);
+        flag!(advertise, self.advertise.map(Some));
+        flag!(join, Some(self.join.clone()).filter(|list| !list.is_empty()));
+        flag!(cluster, self.cluster.clone());
+        flag!(accept_cluster, self.accept_cluster.clone().map(Some));
+        flag!(zone, self.zone.clone());
+        flag!(
+            tags,
+            Some(self.tag.iter().cloned().collect::<std::collections::BTreeMap<_, _>>()).filter(|t| !t.is_empty())
+        );
+        flag!(profile, self.profile);
+        flag!(control, self.control.clone().map(Some));
+        flag!(data_dir, self.data_dir.clone().map(Some));
+        flag!(http, self.http.map(Some));
+        flag!(on_event, self.on_event.clone().map(Some));
+        flag!(log_format, self.log_format);
+        flag!(leave_timeout, self.leave_timeout.map(|time| *time));
+        flag!(leave_delay, self.leave_delay.map(|time| *time));
+        flag!(leave_on_term, self.leave_on_term);
+        flag!(join_once, self.join_once.then_some(true));
+        flag!(voters, self.voters.map(Some));
+        flag!(voter_tag, self.voter_tag.clone().map(Some));
+        flag!(minority_writes, self.minority_writes);
+        flag!(fence_ttl, self.fence_ttl.map(|time| Some(*time)));
+        flag!(key_file, self.key_file.clone().map(Some));
+        flag!(accept_unsealed, self.accept_unsealed);
+        flag!(send_unsealed, self.send_unsealed);
+        flag!(loops, self.loops);
+        flag!(pin_loops, self.pin_loops);
+        flags
+    }
+}

@@ -1,0 +1,115 @@
+//! Waits until a seed has an address, before the node starts.
+
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::{Duration, Instant};
+
+use bruit_config::{Resolved, Seed, Settings};
+use bruit_terminal::failure::{Code, Failure};
+
+use super::args::Args;
+use crate::protocol::event::Level;
+use crate::running::inbox::{Message, Signal};
+use crate::running::log::Log;
+use crate::running::network::resolver::{Found, Resolver};
+use crate::running::network::seeds::{self, ANSWER_WITHIN, LoggedFailures, PAUSE_MAX, PAUSE_MIN};
+use crate::running::server::gate::Gate;
+use crate::running::threads::{no_thread, thread};
+
+/// Waits until a seed has an address, and returns `None` if the agent is told to end before that. A reload during this
+/// time changes the seeds at once, and the other settings when the node has started.
+pub fn until_resolved(
+    args: &Args,
+    settings: &mut Settings,
+    (gate, resolver, log): (&Gate, &Resolver, &Log),
+    (main, inbox): (&Sender<Message>, &Receiver<Message>),
+) -> Result<Option<Found>, Failure> {
+    let mut was_reloaded = false;
+    loop {
+        match first(settings, resolver, log, (main, inbox))? {
+            Ok(found) => {
+                if was_reloaded {
+                    // This cannot fail, because the caller has the receiver.
+                    let _ = main.send(Message::Signal(Signal::Reload));
+                }
+                return Ok(Some(found));
+            }
+            Err(Signal::End) => return Ok(None),
+            Err(Signal::Reload) => match args.resolve() {
+                Ok(Resolved { settings: new, .. }) => {
+                    was_reloaded = true;
+                    gate.wait_for(seeds::of(&new));
+                    settings.join = new.join;
+                    log.say(Level::Info, "reloaded: join; other changes follow when a seed has an address");
+                }
+                Err(failure) => log.say(Level::Error, &format!("the configuration is not reloaded: {failure}")),
+            },
+        }
+    }
+}
+
+/// Resolves the seeds again and again until at least one has an address. The node starts only after that, because
+/// without any seed address it would found a cluster of its own. A node with a stored snapshot does not wait, since it
+/// knows the addresses of members. Returns a signal that arrives meanwhile.
+///
+/// # Errors
+/// [`Code::Unreachable`] if `join_once` is set and no seed gets an address in time. [`Code::Invalid`] if none of the
+/// configured seeds can be parsed.
+fn first(
+    settings: &Settings,
+    resolver: &Resolver,
+    log: &Log,
+    (main, inbox): (&Sender<Message>, &Receiver<Message>),
+) -> Result<Result<Found, Signal>, Failure> {
+    let seeds = seeds::of(settings);
+    if settings.join.is_empty() {
+        return Ok(Ok(Found::default()));
+    }
+    if seeds.is_empty() {
+        // If the agent went on without a usable seed, the node would found a cluster of its own.
+        let wrong: Vec<String> = settings.join.iter().filter_map(|seed| seed.parse::<Seed>().err()).collect();
+        return Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))));
+    }
+    let began = Instant::now();
+    let mut logged = LoggedFailures::default();
+    let mut pause = PAUSE_MIN;
+    loop {
+        let (asked, of, to) = (seeds.clone(), resolver.clone(), main.clone());
+        // Ignore an error: sending fails only when the process ends, because then the main thread no longer receives.
+        let work = move || drop(to.send(Message::Resolved(of.resolve(&asked, ANSWER_WITHIN))));
+        thread("seeds", work).map_err(no_thread)?;
+        let found = loop {
+            match inbox.recv() {
+                Ok(Message::Resolved(found)) => break found,
+                Ok(Message::Signal(signal)) => return Ok(Err(signal)),
+                Ok(_) => {}
+                Err(_) => return Ok(Err(Signal::End)),
+            }
+        };
+        logged.log_new(&found, log);
+        if !found.addrs.is_empty() || has_snapshot(settings) {
+            return Ok(Ok(found));
+        }
+        let is_over = found.waiting.is_empty() || began.elapsed() >= join_patience(settings);
+        if settings.join_once && is_over {
+            let names = settings.join.join(", ");
+            return Err(Failure::new(Code::Unreachable, format_args!("no address for {names}"))
+                .advise("check the names, and whether this host's resolver answers"));
+        }
+        log.say(Level::Warn, &format!("no seed has an address; trying again in {} s", pause.as_secs()));
+        match inbox.recv_timeout(pause) {
+            Ok(Message::Signal(signal)) => return Ok(Err(signal)),
+            Ok(_) | Err(_) => pause = (pause * 2).min(PAUSE_MAX),
+        }
+    }
+}
+
+/// Whether the data folder has a snapshot. A node with one can find its cluster without a seed.
+fn has_snapshot(settings: &Settings) -> bool {
+    settings.data_dir().is_some_and(|dir| bruit::folder::FILES.iter().any(|name| dir.join(name).exists()))
+}
+
+/// Returns how long an agent with `join_once` tries to join before it gives up. This is long enough for two nodes that
+/// start a new cluster at the same time to discover each other, even if some of their messages are lost.
+pub fn join_patience(settings: &Settings) -> Duration {
+    settings.protocol.cold_start_wait * 2 + settings.protocol.hello_interval * 10
+}

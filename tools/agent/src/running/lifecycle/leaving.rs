@@ -1,0 +1,135 @@
+//! Leaves the cluster before the agent ends, and announces that to the other members.
+
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use bruit::Event;
+use bruit::net::CommandError;
+use bruit_terminal::failure::Failure;
+
+use super::agent::Agent;
+use crate::protocol::event::Level;
+use crate::protocol::view::Left;
+use crate::running::convert;
+use crate::running::inbox::{LeaveReply, Message, Signal};
+use crate::running::membership::departures;
+use crate::running::system::systemd;
+
+impl Agent {
+    /// Ends the agent because of a signal. Leaves the cluster first, unless the settings say otherwise.
+    pub fn terminate(&self) -> Result<(), Failure> {
+        if self.settings.leave_on_term {
+            self.leave(self.settings.leave_delay, self.settings.leave_timeout);
+        } else {
+            self.log.say(Level::Info, "stopping without leaving the cluster, because leave_on_term is false");
+            self.hand_over(self.settings.leave_timeout);
+        }
+        Ok(())
+    }
+
+    /// Waits until other members hold the keys of this agent, but not longer than `timeout`.
+    fn hand_over(&self, timeout: Duration) {
+        let handle = &self.shared.cx.handle;
+        if !handle.hand_over(timeout) && !timeout.is_zero() && handle.members().len() > 1 {
+            self.log
+                .say(Level::Warn, "no other member has confirmed that it holds all keys; some may end with this agent");
+        }
+    }
+
+    /// Leaves the cluster because a client has asked for it.
+    pub fn leave_asked(
+        &self,
+        timeout: Option<Duration>,
+        delay: Option<Duration>,
+        reply: &LeaveReply,
+    ) -> Result<(), Failure> {
+        let settings = &self.settings;
+        let left = self.leave(delay.unwrap_or(settings.leave_delay), timeout.unwrap_or(settings.leave_timeout));
+        answer_leave(reply, left);
+        Ok(())
+    }
+
+    /// Announces the departure, and then waits for `delay` while the node still runs. A signal ends the wait early, and
+    /// so does another request to leave. If a request has ended the wait, returns the time limit of the request and the
+    /// channel for its reply.
+    fn announce_departure(&self, delay: Duration) -> Option<(Option<Duration>, LeaveReply)> {
+        let until = Instant::now() + delay;
+        let after = humantime::format_duration(delay);
+        match departures::announce(&self.shared.cx.handle) {
+            Ok(()) => self.log.say(Level::Info, &format!("leaving in {after}; the other members have been told")),
+            Err(error) => self.log.say(
+                Level::Warn,
+                &format!("leaving in {after}, but the other members cannot be told of that yet: {error}"),
+            ),
+        }
+        loop {
+            match self.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
+                Ok(
+                    Message::Event(_) | Message::Resolved(_) | Message::ReloadKeys(_) | Message::Signal(Signal::Reload),
+                ) => {}
+                Ok(Message::Leave { timeout, reply, .. }) => return Some((timeout, reply)),
+                Ok(Message::Signal(Signal::End) | Message::Ended(_)) | Err(_) => return None,
+            }
+        }
+    }
+
+    /// Waits for `delay` after announcing the departure, and then leaves the cluster within `timeout`.
+    fn leave(&self, delay: Duration, timeout: Duration) -> Left {
+        let hurry = if delay.is_zero() {
+            departures::announce_immediate(&self.shared.cx.handle);
+            None
+        } else {
+            self.announce_departure(delay)
+        };
+        let Some((new_timeout, reply)) = hurry else { return self.leave_now(timeout) };
+        let left = self.leave_now(new_timeout.unwrap_or(timeout));
+        answer_leave(&reply, left.clone());
+        left
+    }
+
+    /// Leaves the cluster within `timeout`. A second signal ends this early.
+    fn leave_now(&self, timeout: Duration) -> Left {
+        // Tell systemd only after the delay, because systemd kills a service that takes too long to stop after this
+        // report.
+        systemd::leaving();
+        let start = Instant::now();
+        let done = |left, told| Left { schema: 1, left, told, took_ms: convert::millis(start.elapsed()) };
+        self.log.say(Level::Info, "leaving");
+        self.hand_over(timeout / 2);
+        match self.shared.cx.handle.leave() {
+            // `NoAnswer` means that the node's loop is late, but the node will still leave. `Refused` means that the
+            // node is already leaving. In both cases, `LeaveDone` follows.
+            Ok(()) | Err(CommandError::NoAnswer | CommandError::Refused(_)) => {}
+            Err(error @ (CommandError::QueueFull | CommandError::Stopped)) => {
+                self.log.say(Level::Warn, &format!("cannot leave: {error}"));
+                return done(false, 0);
+            }
+        }
+        let why = loop {
+            match self.inbox.recv_timeout((start + timeout).saturating_duration_since(Instant::now())) {
+                Ok(Message::Event(Event::LeaveDone { told })) => return done(true, told),
+                Ok(
+                    Message::Event(_)
+                    | Message::Resolved(_)
+                    | Message::ReloadKeys(_)
+                    | Message::Leave { .. }
+                    | Message::Signal(Signal::Reload),
+                ) => {}
+                Ok(Message::Signal(Signal::End)) => break "a second signal came",
+                Ok(Message::Ended(_)) | Err(RecvTimeoutError::Disconnected) => break "the loop has ended",
+                Err(RecvTimeoutError::Timeout) => break "the time limit is over",
+            }
+        };
+        self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));
+        done(false, 0)
+    }
+}
+
+/// Passes the result of leaving to the thread that serves a client, and waits until that thread has written it.
+fn answer_leave(reply: &LeaveReply, left: Left) {
+    let (token, written) = sync_channel(1);
+    if reply.try_send((left, token)).is_ok() {
+        // The thread drops the token after it has written the answer, which ends this call.
+        let _ = written.recv_timeout(Duration::from_secs(1));
+    }
+}

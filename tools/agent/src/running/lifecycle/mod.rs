@@ -1,0 +1,14 @@
+//! The main thread: reads the arguments, starts the node and all other threads, reloads the configuration, and leaves
+//! the cluster.
+
+mod agent;
+pub mod args;
+mod first_lookup;
+mod key_watch;
+mod leaving;
+mod listening;
+pub mod node_settings;
+mod reload;
+mod runner;
+mod start;
+pub mod supervise;

@@ -1,0 +1,72 @@
+//! Derives the parameters and the identity of the node from the agent's settings.
+
+use std::net::SocketAddr;
+
+use bruit::{BootId, Identity, Instant, Node, Params};
+use bruit_config::Settings;
+use bruit_terminal::failure::{Code, Failure};
+
+use crate::keys::key_file;
+use crate::running::network::address;
+use crate::running::network::interfaces::Interfaces;
+
+/// Checks whether a node could start with these settings. This includes the settings of its event loop, its name, tags
+/// and address, and the protocol's parameters.
+///
+/// # Errors
+/// [`Code::Invalid`], with the reason.
+pub fn check(settings: &Settings) -> Result<(), Failure> {
+    settings.net.check().map_err(|error| bruit_config::invalid(&error))?;
+    let mut addr = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &[]).addr;
+    if addr.port() == 0 {
+        // The kernel will choose the port. Any number stands for it in this check.
+        addr.set_port(1);
+    }
+    let tags = tags(settings);
+    let identity = identity(settings, &tags, addr, BootId::from_u64(1))?;
+    Node::new(params(settings)?, &identity, 0, Instant::ZERO).map_err(|error| bruit_config::invalid(&error)).map(drop)
+}
+
+/// Returns the parameters of the node, with the keys of the key file.
+///
+/// # Errors
+/// [`Code::Invalid`] if a setting or the key file is not valid.
+pub fn params(settings: &Settings) -> Result<Params, Failure> {
+    let mut params = settings.params()?;
+    if let Some(label) = &settings.accept_cluster {
+        params = params.with_accepted_cluster(label);
+    }
+    match key_file::sealing(settings)? {
+        Some(sealing) => params.with_sealing(sealing).map_err(|error| bruit_config::invalid(&error)),
+        None => Ok(params),
+    }
+}
+
+/// Returns the tags as pairs of key and value.
+pub fn tags(settings: &Settings) -> Vec<(&str, &str)> {
+    settings.tags.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect()
+}
+
+/// Returns the identity with which the node starts, such as its name and its tags.
+///
+/// # Errors
+/// [`Code::Invalid`] if the name is not valid.
+pub fn identity<'a>(
+    settings: &'a Settings,
+    tags: &'a [(&'a str, &'a str)],
+    addr: SocketAddr,
+    boot: BootId,
+) -> Result<Identity<'a>, Failure> {
+    let name = bruit::Name::new(&settings.name).ok_or_else(|| {
+        let max = bruit::NAME_MAX;
+        Failure::new(
+            Code::Invalid,
+            format_args!(
+                "{:?} is not a valid name: a name has 1 to {max} bytes and no control characters",
+                settings.name
+            ),
+        )
+        .advise("give one with --name")
+    })?;
+    Ok(Identity { name, cluster: &settings.cluster, addr, boot, zone: &settings.zone, tags })
+}

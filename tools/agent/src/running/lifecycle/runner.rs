@@ -1,0 +1,47 @@
+//! Runs a node on threads of its own, as the library does, but also counts its allocations.
+
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::{io, thread};
+
+use bruit::net::{Handle, Loop, Loops, Options, StartError};
+use bruit::{Identity, Params};
+
+/// Starts a node. `ended` is called on the thread of the node's first event loop when this loop has ended, for whatever
+/// reason. The others end with it.
+///
+/// # Errors
+/// If the node cannot start. The error says what to change.
+pub fn start(
+    loops: Loops,
+    params: Params,
+    identity: &Identity<'_>,
+    seeds: &[SocketAddr],
+    (options, data_dir): (&Options, Option<&Path>),
+    ended: impl FnOnce(io::Result<()>) + Send + 'static,
+) -> Result<Handle, StartError> {
+    let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    if let (Some(dir), Some(first)) = (data_dir, all.first_mut()) {
+        first.set_data_dir(dir)?;
+    }
+    let mut ended = Some(ended);
+    for event_loop in all {
+        // The first event loop takes it.
+        let ended = ended.take();
+        let work = move || {
+            let run = AssertUnwindSafe(|| crate::allocations::count(|| event_loop.run()));
+            // If the loop panics, the agent must end as well instead of going on without a node.
+            let result =
+                catch_unwind(run).unwrap_or_else(|_| Err(io::Error::other("it panicked; the message is above")));
+            if let Some(ended) = ended {
+                ended(result);
+            }
+        };
+        thread::Builder::new()
+            .name(identity.name.to_string())
+            .spawn(work)
+            .map_err(|error| StartError::Os { doing: "starting the loop's thread", error })?;
+    }
+    Ok(handle)
+}

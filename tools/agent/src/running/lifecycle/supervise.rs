@@ -1,0 +1,139 @@
+//! Runs the agent from its start to its end. The main thread waits for messages, and makes the decisions.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+use bruit::{Event, JoinRefusal};
+use bruit_config::Settings;
+use bruit_terminal::failure::{Code, Failure};
+
+use super::agent::Agent;
+use super::args::Args;
+use super::first_lookup::{self, join_patience};
+use super::key_watch::KeyWatch;
+use super::listening::Listening;
+use super::reload;
+use crate::protocol::event::{self, Level};
+use crate::running::inbox::{Message, Signal};
+use crate::running::log::Log;
+use crate::running::network::resolver::Resolver;
+use crate::running::server::gate::Gate;
+use crate::running::state::storage;
+use crate::running::system::{signals, systemd};
+use crate::running::threads::no_thread;
+
+/// Runs the agent until it has left the cluster, is stopped, or cannot go on.
+pub fn run(args: Args) -> Result<(), Failure> {
+    let mut resolved = args.resolve()?;
+    let settings = &resolved.settings;
+    settings.params()?;
+    let log = Log::start(&settings.name, settings.log_format).map_err(no_thread)?;
+    let (main, inbox) = channel();
+    signals::listen(main.clone())?;
+    let resolver = Resolver::of_system();
+    let gate = Arc::new(Gate::new(settings, resolver.clone(), log.recent(), main.clone()));
+    let listening = Listening::begin(&resolved, gate, &log)?;
+    let waiting = (&*listening.gate, &resolver, &log);
+    let Some(found) = first_lookup::until_resolved(&args, &mut resolved.settings, waiting, (&main, &inbox))? else {
+        return Ok(());
+    };
+    let agent = Agent::start(args, &resolved, (&found, resolver), listening, log, (main, inbox))?;
+    for warning in &resolved.warnings {
+        agent.log.say(Level::Warn, warning);
+    }
+    let log = agent.log.clone();
+    let result = agent.supervise();
+    log.flush(Duration::from_millis(500));
+    result
+}
+
+/// How long an agent that ends waits for its disk.
+const STORED_WITHIN: Duration = Duration::from_secs(10);
+
+impl Agent {
+    /// Handles messages until the agent ends.
+    fn supervise(mut self) -> Result<(), Failure> {
+        let mut give_up = self.settings.join_once.then(|| Instant::now() + join_patience(&self.settings));
+        let mut keys = KeyWatch::new(&self);
+        let result = loop {
+            let message = match give_up.into_iter().chain(keys.due()).min() {
+                None => self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected),
+                Some(at) => self.inbox.recv_timeout(at.saturating_duration_since(Instant::now())),
+            };
+            keys.look(&self);
+            match message {
+                Ok(Message::Signal(Signal::Reload)) => reload::reload(&mut self),
+                Ok(Message::ReloadKeys(reply)) => {
+                    // Ignore an error: the client has gone.
+                    let _ = reply.try_send(reload::reload_key_file(&self));
+                }
+                Ok(Message::Signal(Signal::End)) => break self.terminate(),
+                Ok(Message::Leave { timeout, delay, reply }) => break self.leave_asked(timeout, delay, &reply),
+                Ok(Message::Event(Event::Joined { .. })) => {
+                    give_up = None;
+                    systemd::joined();
+                }
+                Ok(Message::Event(Event::JoinRefused { reason, by })) if give_up.is_some() => {
+                    break Err(refused(reason, by));
+                }
+                Ok(Message::Event(Event::NameConflict { kept: false, theirs, .. })) if give_up.is_some() => {
+                    break Err(name_lost(theirs));
+                }
+                Ok(Message::Event(_) | Message::Resolved(_)) => {}
+                Ok(Message::Ended(result)) => break Err(loop_ended(&result)),
+                Err(RecvTimeoutError::Timeout) if give_up.is_none_or(|at| Instant::now() < at) => {}
+                Err(RecvTimeoutError::Timeout) => break Err(not_joined(&self.settings)),
+                Err(RecvTimeoutError::Disconnected) => break Err(Failure::new(Code::Failed, "all threads have ended")),
+            }
+        };
+        self.stop();
+        result
+    }
+
+    fn stop(&self) {
+        self.shared.cx.handle.stop();
+        // Do not wait longer: the process ends in any case, and the kernel then closes everything that is still open.
+        let _ = self.shared.cx.handle.wait_stopped(Duration::from_millis(500));
+        self.wait_for_last_snapshot();
+    }
+
+    /// Waits until the stopped node has stored its last snapshot. A signal ends the wait.
+    fn wait_for_last_snapshot(&self) {
+        if self.settings.data_dir().is_none() {
+            return;
+        }
+        let end = Instant::now() + STORED_WITHIN;
+        while !self.shared.cx.has_ended() {
+            let message = self.inbox.recv_timeout(end.saturating_duration_since(Instant::now()));
+            if matches!(message, Ok(Message::Signal(Signal::End)) | Err(_)) {
+                return self.log.say(Level::Warn, "ending before the disk has stored the last changes");
+            }
+        }
+        if let Some(error) = storage::described(&self.shared.cx.handle).and_then(|storage| storage.error) {
+            self.log.say(Level::Warn, &format!("the last changes are not in the data folder: {error}"));
+        }
+    }
+}
+
+fn not_joined(settings: &Settings) -> Failure {
+    let patience = humantime::format_duration(join_patience(settings));
+    Failure::new(Code::Unreachable, format_args!("not joined within {patience} through {}", settings.join.join(", ")))
+        .advise("check that a node of the same cluster label runs there and that UDP passes in both directions")
+}
+
+fn refused(reason: JoinRefusal, by: SocketAddr) -> Failure {
+    Failure::new(Code::Failed, event::sentence(&Event::JoinRefused { reason, by }).1)
+}
+
+fn name_lost(theirs: SocketAddr) -> Failure {
+    Failure::new(Code::Failed, format_args!("an older node at {theirs} has this name"))
+        .advise("give this one another --name")
+}
+
+fn loop_ended(result: &io::Result<()>) -> Failure {
+    let why = result.as_ref().err().map_or_else(|| "it gave no reason".to_owned(), ToString::to_string);
+    Failure::new(Code::Failed, format_args!("the node's loop has ended: {why}"))
+}

@@ -1,0 +1,177 @@
+//! Counts the rumors of one load test at this agent, and their ages. All memory is allocated when the count begins.
+
+use std::time::{Duration, Instant};
+
+use bruit::NodeId;
+use bruit::net::{Delivery, Handle};
+use bruit::wire::Kind;
+use bruit_terminal::processor;
+
+use crate::protocol::load::{Ages, Figures, Run, Stamp};
+
+/// If the agent reads too slowly, deliveries are lost, and it cannot tell which rumors they were. Once no rumor of the
+/// load test has arrived for this long, the agent assumes that the missing ones are among them.
+const QUIET_FOR: Duration = Duration::from_secs(1);
+
+/// The numbers that this agent has counted since the beginning of a run, which is one load test.
+#[derive(Debug)]
+pub struct Count {
+    publisher: NodeId,
+    run: u32,
+    /// The sequence number of the publisher's last rumor before the load test, and that of the last rumor of the test.
+    /// The second is `u64::MAX` until it is known.
+    sequences: (u64, u64),
+    /// The number of published rumors, once it is known.
+    published: Option<u64>,
+    heard: Figures,
+    ages: Ages,
+    /// The times at which the first and the latest rumor of the load test arrived.
+    arrived: Option<(Instant, Instant)>,
+    /// The counters of the agent when the load test began. They are subtracted from later ones.
+    before: Figures,
+}
+
+impl Count {
+    /// Begins to count the rumors that the member `publisher` publishes in a load test. `before` has the agent's
+    /// present counters.
+    pub fn new(before: Figures, publisher: NodeId, run: &Run) -> Self {
+        Self {
+            publisher,
+            run: run.run,
+            sequences: (run.after, u64::MAX),
+            published: None,
+            heard: Figures::default(),
+            ages: Ages::default(),
+            arrived: None,
+            before,
+        }
+    }
+
+    /// Begins to count traffic and processor time. `before` holds the present counters, which are subtracted from later
+    /// ones.
+    pub const fn begin(&mut self, before: Figures) {
+        self.before = before;
+    }
+
+    /// Counts a rumor of the load test that the node delivers, or a loss that it reports.
+    pub fn take(&mut self, delivery: &Delivery) {
+        match delivery {
+            Delivery::Rumor(rumor) if rumor.id.origin == self.publisher && rumor.id.sequence > self.sequences.0 => {
+                let Some(stamp) = Stamp::decode(&rumor.payload).filter(|stamp| stamp.run == self.run) else { return };
+                let now = Instant::now();
+                self.heard.delivered += 1;
+                self.arrived = Some((self.arrived.map_or(now, |(first, _)| first), now));
+                self.ages.record(u64::from(stamp.delay_us) + micros(rumor.age));
+            }
+            Delivery::Lost { origin, from, to, .. } if *origin == self.publisher => {
+                let (after, last) = self.sequences;
+                self.heard.lost += (to.min(&last) + 1).saturating_sub(*from.max(&(after + 1)));
+            }
+            Delivery::Resync { lost } => self.heard.unread += lost,
+            Delivery::Rumor(_) | Delivery::Lost { .. } | Delivery::Reread { .. } => {}
+        }
+    }
+
+    /// Stores how many rumors were published, and the sequence number of the last one, as far as `run` says so.
+    pub fn learn(&mut self, run: &Run) {
+        self.published = run.published;
+        self.sequences.1 = run.last.unwrap_or(u64::MAX);
+    }
+
+    /// Whether every published rumor has arrived or is known to be lost. `since` is the time at which this agent
+    /// learned that the publisher had finished.
+    pub fn is_complete(&self, since: Instant, now: Instant) -> bool {
+        let Some(missing) = self.missing() else { return false };
+        let last = self.arrived.map_or(since, |(_, last)| last.max(since));
+        missing == 0 || missing <= self.heard.unread && now.duration_since(last) >= QUIET_FOR
+    }
+
+    /// Returns the number of published rumors that have not arrived and were not reported as lost, once it is known how
+    /// many were published.
+    fn missing(&self) -> Option<u64> {
+        Some(self.published?.saturating_sub(self.heard.delivered + self.heard.lost))
+    }
+
+    /// Returns the figures that this agent has counted in the load test so far.
+    pub fn figures(&self, handle: &Handle) -> Figures {
+        let (now, before) = (counters(handle), &self.before);
+        let span = self.arrived.map_or(Duration::ZERO, |(first, last)| last.duration_since(first));
+        Figures {
+            // Some deliveries were lost because the agent read too slowly. Count at most as many of them as rumors of
+            // the load test are missing, because the rest were other rumors.
+            unread: self.missing().map_or(self.heard.unread, |missing| missing.min(self.heard.unread)),
+            span_us: micros(span),
+            new: now.new - before.new,
+            known: now.known - before.known,
+            with_rumors: now.with_rumors - before.with_rumors,
+            datagrams: now.datagrams - before.datagrams,
+            sent: now.sent - before.sent,
+            received: now.received - before.received,
+            kernel_drops: now.kernel_drops - before.kernel_drops,
+            cpu_us: now.cpu_us - before.cpu_us,
+            late_p99_us: now.late_p99_us,
+            late_max_us: now.late_max_us,
+            ..self.heard
+        }
+    }
+
+    /// Returns the ages of the rumors that have arrived.
+    pub const fn ages(&self) -> &Ages {
+        &self.ages
+    }
+}
+
+/// Returns the processor time that this process has used so far, in microseconds. Returns 0 if the system does not
+/// report it.
+pub fn cpu_us() -> u64 {
+    micros(processor::process_time().unwrap_or_default())
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// Returns the agent's counters of rumors, traffic and processor time, counted from its start.
+pub fn counters(handle: &Handle) -> Figures {
+    let stats = handle.stats();
+    let of = |list: &[(&str, u64)], name| list.iter().find(|(known, _)| *known == name).map_or(0, |(_, n)| *n);
+    let counter = |name| of(&stats.counters, name);
+    let late = stats.histograms.iter().find(|figure| figure.name == "timer_lateness").map(|figure| figure.summary);
+    Figures {
+        new: counter("rumors_new"),
+        known: counter("rumors_known"),
+        with_rumors: stats.received.iter().find(|(kind, _)| *kind == Kind::Rumors).map_or(0, |(_, n)| *n),
+        datagrams: counter("datagrams_sent"),
+        sent: counter("bytes_sent"),
+        received: counter("bytes_received"),
+        kernel_drops: of(&stats.io, "kernel_drops"),
+        cpu_us: cpu_us(),
+        late_p99_us: late.map_or(0, |late| late.p99),
+        late_max_us: late.map_or(0, |late| late.max),
+        ..Figures::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::load::Phase;
+
+    #[test]
+    fn unread_rumors_of_others_do_not_complete_a_run() {
+        let publisher = NodeId::from_u64(1);
+        let asked = String::new();
+        let run =
+            Run { run: 1, phase: Phase::Report, after: 0, last: Some(9), published: Some(9), patience_ms: 0, asked };
+        let mut count = Count::new(Figures::default(), publisher, &run);
+        count.learn(&run);
+        let begin = Instant::now();
+        let lost = |from, to| Delivery::Lost { origin: publisher, boot: 1, from, to };
+        count.take(&lost(1, 4));
+        count.take(&Delivery::Resync { lost: 1_000 });
+        assert!(!count.is_complete(begin, begin), "five rumors may still arrive");
+        assert!(count.is_complete(begin, begin + QUIET_FOR), "they were among the unread ones");
+        count.take(&lost(5, 9));
+        assert!(count.is_complete(begin, begin));
+    }
+}

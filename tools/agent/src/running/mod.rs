@@ -1,0 +1,42 @@
+//! The running agent: a node, and the threads around it.
+//!
+//! The node's event loop has its own thread, and so have signals, the log, each queue of the node, and each connection.
+//! All these threads are small and do not block each other. Each module imports only modules above it in this list:
+//!
+//! | module | job |
+//! |---|---|
+//! | `threads`, `convert` | helpers for all |
+//! | `log` | the log |
+//! | `clients` | slots, queues and memory of connected clients |
+//! | `context` | the node, the log and the subscribers of events, as one argument |
+//! | `network` | this host's addresses, and the seeds |
+//! | `inbox` | messages to the main thread |
+//! | `membership` | departures, partitions, the majority, tags |
+//! | `state` | requests about replicated keys |
+//! | `encryption` | the rotation of encryption keys |
+//! | `load`, `examine` | this agent's part in `bruit load --cluster` and `bruit doctor` |
+//! | `shared` | all of the above in one struct |
+//! | `monitor` | status, metrics and health |
+//! | `server` | the control socket and HTTP |
+//! | `system` | signals, systemd, child processes |
+//! | `dispatch` | the threads that read the node's queues |
+//! | `lifecycle` | the main thread: start, reload, leave |
+
+mod clients;
+mod context;
+mod convert;
+mod dispatch;
+mod encryption;
+mod examine;
+mod inbox;
+pub mod lifecycle;
+mod load;
+mod log;
+mod membership;
+mod monitor;
+mod network;
+pub mod server;
+mod shared;
+mod state;
+mod system;
+mod threads;

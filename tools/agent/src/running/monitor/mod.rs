@@ -1,0 +1,20 @@
+//! Answers the questions of people and of monitoring systems about the agent: the status document, the metrics, and
+//! whether the agent is healthy and ready.
+//!
+//! The thread that serves a request also collects the answer. The event loop only copies the values that it is asked
+//! for. While the event loop stands still, the answer contains the last known values.
+
+mod health;
+pub mod history;
+mod keys_in_conflict;
+mod metrics;
+mod problems;
+mod rates;
+mod reachability;
+mod snapshot;
+mod status;
+
+pub use health::{healthy, ready};
+pub use metrics::{CONTENT_TYPE, metrics, metrics_without_node};
+pub use snapshot::SLOW_AFTER;
+pub use status::{status, status_without_node};

@@ -1,0 +1,371 @@
+//! Finds the problems of the agent and its cluster, so that a person sees them at the first glance.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bruit_terminal::output::{count, micros, named};
+
+use super::history::{Missing, Monitor};
+use super::snapshot::Snapshot;
+use crate::protocol::status::{Line, Problem, SeedName, Severity, Status};
+use crate::running::log::recent::Recent;
+use crate::running::network::families;
+use crate::running::state::folds;
+
+/// How long a problem is shown after the node has last reported it by a notice. The node repeats the notice while the
+/// cause lasts, at growing intervals.
+const NOTICE_FOR: Duration = Duration::from_secs(600);
+/// A lookup of a name is slow if it takes this many milliseconds. A resolver needs so long if a name server does not
+/// answer.
+const SLOW_LOOKUP_MS: u64 = 1_000;
+/// The notices and events that explain why an agent cannot join, each with the remedy. If there are several, the first
+/// in this list counts.
+const OBSTACLES: [(&str, &str); 5] = [
+    ("name_conflict", "Another agent has its name. Give this one another --name, or end the other one"),
+    ("unknown_key", "The cluster encrypts with a key that this agent lacks. Give it the cluster's --key-file"),
+    ("unsealed", "This agent has a key, but its seed does not encrypt. Give all agents the same --key-file"),
+    ("join_refused", "A member has refused it. The line about the refusal says why"),
+    ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
+];
+/// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
+/// status document.
+const NOTICES: [&str; 15] = [
+    "no_seed_answers",
+    "other_cluster",
+    "unknown_key",
+    "unsealed",
+    "unreachable",
+    "setting_too_small",
+    "narrow_path",
+    "name_conflict",
+    "join_refused",
+    "table_full",
+    "diverged",
+    "state_incomplete",
+    "file_damaged",
+    "write_dropped",
+    "more_writes_dropped",
+];
+
+/// Collects problems.
+struct Found(Vec<Problem>);
+
+impl Found {
+    fn add(&mut self, severity: Severity, kind: &str, text: String, advice: &str) {
+        self.0.push(Problem { severity, kind: kind.to_owned(), text, advice: advice.to_owned() });
+    }
+}
+
+/// Returns all problems, the worst first.
+///
+/// The text of a problem changes only if the problem does, because a screen reader reads out each new text. Figures
+/// that change all the time, such as durations, are in the advice instead.
+pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Recent) -> Vec<Problem> {
+    let mut found = Found(Vec::new());
+    if let Some(key) = snapshot.missing_key {
+        let text = format!("This agent is locked out: the other members encrypt with the key {key}, which it lacks");
+        found.add(Severity::Critical, "locked_out", text, "Run `bruit keyring install FILE` on its host");
+    }
+    let lines = recent.warnings(&NOTICES, NOTICE_FOR);
+    let obstacle = OBSTACLES.iter().find(|(event, _)| lines.iter().any(|line| line.event == *event));
+    let unreachable = monitor.reachability.advice(snapshot);
+    if let Some(advice) = &unreachable {
+        let text = format!("Members cannot reach this agent at {}, the address that it advertises", status.agent.addr);
+        found.add(Severity::Critical, "unreachable", text, advice);
+    }
+    if let Some(mismatch) = families::mismatch(snapshot.info.local_addr, snapshot.info.addr, &snapshot.members) {
+        found.add(Severity::Critical, "address_family", mismatch.text, mismatch.advice);
+    }
+    of_agent(status, obstacle.map(|(_, remedy)| *remedy), &mut found);
+    of_seeds(&status.seed_names, Severity::Warning, &mut found);
+    of_members(status, &monitor.missing, &mut found);
+    of_links(status, &monitor.linked_zones, &mut found);
+    of_data(status, &mut found);
+    of_shared_keys(snapshot, &mut found);
+    let is_joining = status.agent.phase == "joining";
+    let applies = |line: &Line| match line.event.as_str() {
+        // Each of the `OBSTACLES` proves that a seed has answered.
+        "no_seed_answers" => is_joining && obstacle.is_none(),
+        "join_refused" | "unknown_key" | "unsealed" => is_joining,
+        "unreachable" => unreachable.is_none(),
+        _ => true,
+    };
+    for line in lines.into_iter().filter(applies) {
+        found.add(Severity::Warning, &line.event, line.text, "");
+    }
+    found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    found.0
+}
+
+/// Returns the problems of an agent whose node has not started, because no seed has an address.
+pub fn without_node(seeds: &[SeedName]) -> Vec<Problem> {
+    let mut found = Found(Vec::new());
+    of_seeds(seeds, Severity::Critical, &mut found);
+    found.add(
+        Severity::Critical,
+        "not_joined",
+        "This agent cannot begin to join, because no seed has an address".to_owned(),
+        "It goes on trying, and needs no restart when a name begins to resolve. After a change of `join`, restart it",
+    );
+    found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    found.0
+}
+
+/// Finds names of seeds that have no address, which is a problem of the given severity, and slow lookups.
+fn of_seeds(seeds: &[SeedName], severity: Severity, found: &mut Found) {
+    for seed in seeds {
+        let (name, time) = (&seed.name, micros(seed.took_ms * 1_000));
+        match &seed.error {
+            Some(why) => found.add(
+                severity,
+                "unresolved",
+                format!("The seed {name} does not resolve: {why}"),
+                "Correct the name in `join`, or check the resolver of the agent's host with `getent hosts NAME`",
+            ),
+            None if seed.took_ms < SLOW_LOOKUP_MS => {}
+            None if seed.addresses == 0 => found.add(
+                severity,
+                "unresolved",
+                format!("The resolver does not answer for the seed {name}"),
+                &format!("The lookup has lasted for {time}. Check the name servers of the agent's host"),
+            ),
+            None => found.add(
+                Severity::Warning,
+                "slow_resolver",
+                format!("The resolver is slow for the seed {name}"),
+                &format!("A lookup took {time}. Check the name servers and the search domains of the agent's host"),
+            ),
+        }
+    }
+}
+
+/// Finds the problems of the agent itself. `obstacle` is the remedy for the reason why it cannot join, if that is known.
+fn of_agent(status: &Status, obstacle: Option<&str>, found: &mut Found) {
+    let agent = &status.agent;
+    if u128::from(agent.since_last_round_ms) >= super::snapshot::STILL_AFTER.as_millis() {
+        let time = micros(agent.since_last_round_ms * 1_000);
+        found.add(
+            Severity::Critical,
+            "loop_stands_still",
+            "The event loop of this agent stands still, and all values here are old".to_owned(),
+            &format!("It has not run for {time}. Check whether the process gets processor time. If so, restart it"),
+        );
+    }
+    match agent.phase.as_str() {
+        "idle" | "joining" => found.add(
+            Severity::Critical,
+            "not_joined",
+            "This agent is still joining".to_owned(),
+            obstacle.unwrap_or(
+                "Check that its seeds run, have the same cluster label and keys, and can be reached over UDP",
+            ),
+        ),
+        "leaving" | "left" => {
+            found.add(Severity::Warning, "leaving", "This agent is leaving the cluster".to_owned(), "");
+        }
+        _ => {}
+    }
+    if let Some(voters) = agent.voters.filter(|_| agent.standing == "minority") {
+        let of = voters.known.max(voters.declared);
+        found.add(
+            Severity::Critical,
+            "minority",
+            format!("This agent is in the minority: it sees {} of {of} voters", voters.up),
+            "Check the failed voters, and the network to them",
+        );
+    }
+    if agent.fence.is_some_and(|fence| !fence.valid) {
+        found.add(
+            Severity::Critical,
+            "no_fence",
+            "The fence is not valid: no majority of the voters has answered in time".to_owned(),
+            "Programs that need the fence must not work here. Check the voters, and the network to them",
+        );
+    }
+    if agent.health >= 3 {
+        found.add(
+            Severity::Warning,
+            "unhealthy",
+            format!("This agent gets too few answers in time (health score {})", agent.health),
+            "Check the load of its host, and its network",
+        );
+    }
+}
+
+fn of_members(status: &Status, missing: &Missing, found: &mut Found) {
+    let in_state = |state: &str| -> Vec<String> {
+        let members = status.members.iter().filter(|member| member.state == state);
+        members.map(|member| with_zone(&member.name, &member.zone)).collect()
+    };
+    for zone in status.zones.iter().filter(|zone| zone.zone.unreachable_ms.is_some()) {
+        let time = micros(zone.zone.unreachable_ms.unwrap_or_default() * 1_000);
+        found.add(
+            Severity::Critical,
+            "zone_unreachable",
+            format!(
+                "The zone {} cannot be reached: none of {} answers",
+                zone.zone.zone,
+                count(zone.zone.unreachable, "member")
+            ),
+            &format!(
+                "This has lasted for {time}. Check the network between the zones. If the zone is lost for good, use \
+                 `bruit remove --zone {}`",
+                zone.zone.zone
+            ),
+        );
+    }
+    for zone in status.zones.iter().map(|zone| &zone.zone) {
+        let Some(through) = &zone.through else { continue };
+        let zone_of = |name: &str| status.members.iter().find(|member| member.name == name).map(|member| &member.zone);
+        let advice = if zone_of(through) == zone_of(&status.agent.name) {
+            "The fault is probably at this host. Check its routes and its firewall"
+        } else {
+            "Check the link between the two zones. Until it works, data takes longer between them"
+        };
+        let text = format!("The zone {} does not answer this agent, but it answers {through}", zone.zone);
+        found.add(Severity::Warning, "zone_detour", text, advice);
+    }
+    let dead = in_state("dead");
+    if !dead.is_empty() {
+        found.add(
+            Severity::Critical,
+            "failed",
+            format!("{} failed: {}", have(&dead), named(&dead)),
+            "Check the process and its host. If it will not come back, use `bruit remove NAME`",
+        );
+    }
+    let forgotten = missing.forgotten(status);
+    if !forgotten.is_empty() {
+        found.add(
+            Severity::Warning,
+            "missing",
+            format!("{} failed within the last hour and not come back: {}", have(&forgotten), named(&forgotten)),
+            "Start it again. If it is not needed any more, do nothing: this line ends an hour after the failure",
+        );
+    }
+    let suspects = in_state("suspect");
+    if !suspects.is_empty() {
+        let are = if suspects.len() == 1 { "1 member is" } else { &format!("{} members are", suspects.len()) };
+        found.add(
+            Severity::Warning,
+            "suspected",
+            format!("{are} suspected to have failed: {}", named(&suspects)),
+            "Wait some seconds: a suspect either answers or is declared dead",
+        );
+    }
+}
+
+/// Finds settings for links to zones without members. An agent cannot refuse them at its start, because the members may
+/// start later.
+fn of_links(status: &Status, linked_zones: &BTreeSet<String>, found: &mut Found) {
+    let has_members = |name: &String| status.zones.iter().any(|zone| zone.zone.zone == *name);
+    let empty: Vec<String> = linked_zones.iter().filter(|name| !has_members(name)).cloned().collect();
+    if status.agent.phase != "joined" || empty.is_empty() {
+        return;
+    }
+    let known: Vec<String> = status.zones.iter().map(|zone| zone.zone.zone.clone()).filter(|n| !n.is_empty()).collect();
+    let known =
+        if known.is_empty() { "No member has a zone".to_owned() } else { format!("Members are in {}", named(&known)) };
+    found.add(
+        Severity::Warning,
+        "unknown_zone",
+        format!("zones.links has settings for {}, but no member is there", named(&empty)),
+        &format!("{known}. Correct the name, unless the first members of that zone will start later"),
+    );
+}
+
+fn of_data(status: &Status, found: &mut Found) {
+    if !status.conflicts.is_empty() {
+        let are = if status.conflicts.len() == 1 {
+            "1 shared key is"
+        } else {
+            &format!("{} shared keys are", status.conflicts.len())
+        };
+        found.add(
+            Severity::Warning,
+            "conflict",
+            format!("{are} in conflict: {}", named(&status.conflicts)),
+            "`bruit conflicts` shows all values. The next write of a key settles its conflict",
+        );
+    }
+    for limit in status.limits.iter().filter(|limit| limit.fills_up()) {
+        found.add(
+            Severity::Warning,
+            "limit",
+            format!("limits.{} is nearly reached", limit.name),
+            &format!(
+                "{} of {} are used. Raise it in the configuration of every agent, one after the other",
+                limit.usage.used, limit.usage.max
+            ),
+        );
+    }
+    // The rate covers the time since an earlier request for the status. If that was long ago, the rate says nothing
+    // about the present.
+    let is_recent = status.traffic.over_s < NOTICE_FOR.as_secs_f64();
+    for drops in status.drops.iter().filter(|drops| is_recent && drops.reason == "kernel_drops" && drops.per_s > 0.0) {
+        found.add(
+            Severity::Warning,
+            "kernel_drops",
+            "The kernel drops datagrams, because the agent reads them too slowly".to_owned(),
+            &format!("{:.1} a second. Raise net.recv_buffer, or give the agent more processor time", drops.per_s),
+        );
+    }
+}
+
+/// Finds the conditions under which shared keys are less safe than usual.
+fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
+    if let Some(storage) = snapshot.storage.as_ref().filter(|storage| storage.failing) {
+        let why = storage.error.as_deref().unwrap_or("the disk refuses writes");
+        found.add(
+            Severity::Critical,
+            "store_failed",
+            format!("This agent cannot store its state in {}: {why}", storage.dir),
+            "A restart of all agents may lose the latest writes. Make room, or make the folder writable; the agent \
+             tries again by itself",
+        );
+    }
+    if let Some(member) = &snapshot.fold_waits_for {
+        let text = format!("The shared keys need a fold to make room, and it waits for {member}");
+        found.add(Severity::Warning, "fold_waits", text, folds::REMEDY);
+    }
+    if !snapshot.older.is_empty() {
+        let (have, older) = (have(&snapshot.older), named(&snapshot.older));
+        found.add(
+            Severity::Warning,
+            "older_members",
+            format!("Shared keys have weaker guarantees, because {have} an older version of the protocol: {older}"),
+            "After a partition or a restart, an addition may count twice, a write may be lost, and a removed value may \
+             come back. Upgrade these members",
+        );
+    }
+}
+
+fn have(members: &[String]) -> String {
+    format!("{} {}", count(members.len() as u64, "member"), if members.len() == 1 { "has" } else { "have" })
+}
+
+fn with_zone(name: &str, zone: &str) -> String {
+    if zone.is_empty() { name.to_owned() } else { format!("{name} ({zone})") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_and_slow_lookups_are_problems() {
+        let cases = [
+            (1, None, SLOW_LOOKUP_MS - 1, None),
+            (0, None, SLOW_LOOKUP_MS - 1, None),
+            (1, None, SLOW_LOOKUP_MS, Some("slow_resolver")),
+            (0, None, SLOW_LOOKUP_MS, Some("unresolved")),
+            (0, Some("no such name"), 0, Some("unresolved")),
+        ];
+        for (addresses, error, took_ms, kind) in cases {
+            let seed = SeedName { name: "s:1".to_owned(), addresses, error: error.map(str::to_owned), took_ms };
+            let mut found = Found(Vec::new());
+            of_seeds(std::slice::from_ref(&seed), Severity::Warning, &mut found);
+            assert_eq!(found.0.first().map(|problem| problem.kind.as_str()), kind, "{seed:?}");
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! Builds the answers to requests that clients send to the agent's control socket.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use bruit::net::CommandError;
+use bruit::seal::Sealing;
+use bruit::wire::State;
+use bruit::{Class, NodeId, Publication, RumorId, Topic};
+use bruit_config::Seed;
+use bruit_terminal::failure::{Code, Failure};
+use serde_json::Value;
+
+use crate::protocol::view::{
+    Asked, Clients, Counts, Distribution, Fingerprints, Info, Member, Members, Pairs, Published, Seal, Socket, Stat,
+    Usage, Zones,
+};
+use crate::protocol::{Publish, Request, RumorOrder, event, hex};
+use crate::running::clients::rumor_subscriptions::RumorSubscription;
+use crate::running::clients::{lines, quotas, unread};
+use crate::running::convert::{fence, millis, older_members, phase, refused, zone};
+use crate::running::membership::standing;
+use crate::running::network::seeds;
+use crate::running::shared::Shared;
+use crate::running::state::{folds, storage};
+use crate::running::{load, monitor};
+
+/// Returns the maximum length in bytes of the answer to a request. Returns 0 if the answer is always short, or if its
+/// memory is reserved elsewhere.
+pub fn size_at_most(request: &Request, shared: &Shared) -> usize {
+    /// The maximum number of bytes that one member takes in an answer.
+    const MEMBER: usize = 2 << 10;
+    if !quotas::needs(request).lists_members {
+        return 0;
+    }
+    let limits = shared.cx.handle.info().limits;
+    limits.iter().find(|limit| limit.name == "members").map_or(0, |limit| limit.used as usize * MEMBER)
+}
+
+/// The maximum time for which a request to join waits for DNS. It is shorter than the time for which the client waits
+/// for its answer.
+const RESOLVED_WITHIN: Duration = Duration::from_secs(2);
+
+/// Returns the list of members: first this node, then the others in the order of their names.
+pub fn members(shared: &Shared) -> Members {
+    let mut found = shared.cx.handle.members();
+    found.sort_by(|a, b| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
+    let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
+    let unreachable: HashSet<NodeId> = shared.cx.handle.unreachable_members().into_iter().collect();
+    let leaving = shared.departures.announced();
+    Members {
+        schema: 1,
+        own: shared.cx.handle.name().to_string(),
+        members: found
+            .into_iter()
+            .map(|mut m| {
+                // The document has a key of its own for members that are not up only because of their zone.
+                let unreachable = unreachable.contains(&m.id);
+                if unreachable {
+                    m.state = State::Alive;
+                }
+                Member { unreachable, leaving: m.state.is_up() && leaving.contains(&m.id), ..member(m, &heard) }
+            })
+            .collect(),
+        membership_fingerprint: fingerprint(shared.cx.handle.info().membership_fingerprint),
+    }
+}
+
+/// Returns the zones, in the order of their names.
+pub fn zones(shared: &Shared) -> Result<Zones, Failure> {
+    let mut found = shared.cx.handle.zones().map_err(refused)?;
+    found.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(Zones { schema: 1, own: shared.cx.handle.info().zone, zones: found.into_iter().map(zone).collect() })
+}
+
+fn fingerprint(n: u64) -> String {
+    format!("{n:016x}")
+}
+
+fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
+    Member {
+        name: m.name.to_string(),
+        id: m.id.to_string(),
+        addr: m.addr.to_string(),
+        state: m.state.name().to_owned(),
+        incarnation: m.incarnation.as_u64(),
+        life: m.incarnation.life(),
+        zone: m.zone,
+        tags: m.tags.into_iter().collect(),
+        rtt_us: m.rtt.map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
+        last_heard_ms: heard.get(&m.id).copied().map(millis),
+        boot_id: m.boot.to_string(),
+        unreachable: false,
+        leaving: false,
+    }
+}
+
+/// Returns the answer to the command `bruit info`, which describes this agent.
+pub fn info(shared: &Shared) -> Info {
+    let info = shared.cx.handle.info();
+    let (standing, voters) = standing::described(shared.standings.seen(&shared.cx.handle), shared.standings.declared());
+    let answers = info.since_last_round < monitor::SLOW_AFTER;
+    Info {
+        schema: 1,
+        name: info.name.to_string(),
+        id: info.id.to_string(),
+        boot_id: info.boot.to_string(),
+        cluster: info.cluster,
+        accept_cluster: shared.accept_cluster(),
+        ready: Some(shared.cx.handle.is_ready()),
+        addr: info.addr.to_string(),
+        bind: info.local_addr.to_string(),
+        zone: info.zone,
+        profile: shared.profile.name().to_owned(),
+        phase: phase(info.phase).to_owned(),
+        uptime_s: info.uptime.as_millis() as f64 / 1e3,
+        health: info.health,
+        limits: info.limits.iter().map(|u| (u.name, Usage { used: u.used, max: u.max })).collect(),
+        memory_bytes: info.memory_bytes as u64,
+        allocations_after_start: crate::allocations::counted(),
+        fingerprints: Fingerprints {
+            membership: fingerprint(info.membership_fingerprint),
+            state: fingerprint(info.state_fingerprint),
+        },
+        io: info.io.name().to_owned(),
+        loops: Some(shared.loops as u32),
+        socket: Socket {
+            receive_buffer_bytes: info.recv_buffer as u64,
+            send_buffer_bytes: info.send_buffer as u64,
+            receive_buffer_wanted_bytes: Some(shared.recv_buffer as u64),
+        },
+        since_last_round_ms: millis(info.since_last_round),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        pid: std::process::id(),
+        control: shared.control.display().to_string(),
+        http: shared.http.map(|addr| addr.to_string()),
+        members: Some(Counts::of(shared.cx.handle.members().iter().map(|member| member.state.name()))),
+        clients: Some(clients(shared)),
+        standing: Some(standing),
+        voters,
+        fence: shared.has_fence.then(|| fence(shared.cx.handle.fence())),
+        seal: shared.following.sealing().as_ref().map(seal),
+        missing_key: shared.cx.handle.missing_key().map(|key| key.to_string()),
+        older_members: Some(older_members(&shared.cx.handle)),
+        state_value_max: Some(shared.value_max),
+        storage: storage::described(&shared.cx.handle),
+        folding: if answers { folds::described(&shared.cx.handle) } else { None },
+    }
+}
+
+/// Returns the JSON document that says how the agent encrypts its datagrams.
+fn seal(sealing: &Sealing) -> Seal {
+    Seal {
+        suite: sealing.keys().first().cipher().name().to_uppercase(),
+        keys: sealing.keys().ids().map(|id| id.to_string()).collect(),
+        accepts_unsealed: sealing.accepts_unsealed(),
+        sends_unsealed: sealing.sends_unsealed(),
+    }
+}
+
+/// Returns how many connections and how much memory the clients of the control socket use, with the limits.
+fn clients(shared: &Shared) -> Clients {
+    let bytes = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
+    let (all, connections) = (quotas::CONNECTIONS_MAX, &shared.connections);
+    Clients {
+        connections: Usage { used: connections.slots.count() as u32, max: all as u32 },
+        answer_bytes: Usage {
+            used: bytes(shared.replica.unread.bytes() + connections.answers.bytes()),
+            max: bytes(2 * unread::SHARED_MAX + all * unread::EACH_MAX),
+        },
+        line_bytes: Usage {
+            used: bytes(shared.cx.subscribers.unread_bytes() + shared.subscriptions.unread_bytes()),
+            max: bytes((quotas::READERS.max + quotas::RESERVE.max) * lines::BYTES_MAX),
+        },
+    }
+}
+
+/// Returns the agent's counters and measurements.
+pub fn stat(shared: &Shared) -> Stat {
+    let handle = &shared.cx.handle;
+    let stats = handle.stats();
+    Stat {
+        schema: 1,
+        own: handle.name().to_string(),
+        uptime_s: handle.info().uptime.as_millis() as f64 / 1e3,
+        cpu_us: Some(load::cpu_us()),
+        counters: stats.counters.into_iter().collect(),
+        io: stats.io.into_iter().collect(),
+        drops: stats.drops.into_iter().map(|(reason, n)| (reason.name(), n)).collect(),
+        received: stats.received.into_iter().map(|(kind, n)| (kind.name(), n)).collect(),
+        sent: stats.sent.into_iter().map(|(kind, n)| (kind.name(), n)).collect(),
+        histograms: stats.histograms.iter().map(|f| (f.name, Distribution::new(f.unit, f.summary))).collect(),
+    }
+}
+
+/// Returns the first line that a client receives after it has subscribed. The fields in `to` say what the client has
+/// subscribed to, and are added at the end of the line.
+pub fn subscribed(shared: &Shared, to: Vec<(&str, Value)>) -> Pairs<Value> {
+    let up = shared.cx.handle.members().iter().filter(|m| m.state.is_up()).count();
+    let fields = [("self", shared.cx.handle.name().to_string().into()), ("members", up.into())];
+    event::headed("subscribed", fields.into_iter().chain(to))
+}
+
+/// Joins the cluster through more seeds, which a client has named. If DNS is slow to resolve one of them, the agent
+/// joins through that seed later, when its address is known.
+pub fn join(shared: &Shared, names: &[String]) -> Result<Asked, Failure> {
+    let seeds = names.iter().map(|name| name.parse()).collect::<Result<Vec<Seed>, String>>();
+    let seeds = seeds.map_err(|why| Failure::new(Code::Usage, why))?;
+    let found = shared.seeds.resolver.resolve(&seeds, RESOLVED_WITHIN);
+    if let Some((seed, why)) = found.failed.first() {
+        return Err(Failure::new(Code::Unreachable, format_args!("cannot resolve `{seed}`: {why}")));
+    }
+    let others = seeds::join(&shared.cx.handle, &found.addrs).map_err(refused)?;
+    if others.is_empty() && found.waiting.is_empty() {
+        return Err(Failure::new(Code::Usage, "none of these addresses belongs to another node"));
+    }
+    shared.seeds.add(seeds);
+    let text = |seeds: &[Seed]| seeds.iter().map(ToString::to_string).collect();
+    Ok(Asked { schema: 1, asked: others.iter().map(ToString::to_string).collect(), waiting: text(&found.waiting) })
+}
+
+/// Publishes several rumors with a single call to the node. Returns one result for each request, in the same order.
+pub fn publish(shared: &Shared, asked: &[Publish]) -> Vec<Result<Published, Failure>> {
+    let drafts: Vec<Result<Draft<'_>, Failure>> = asked.iter().map(|asked| Draft::new(shared, asked)).collect();
+    let sound = || drafts.iter().filter_map(|draft| draft.as_ref().ok());
+    let publications: Vec<Publication<'_>> = sound().map(Draft::publication).collect();
+    let mut ids = shared.cx.handle.publish_all(&publications).into_iter();
+    let answer = |draft: Result<Draft<'_>, Failure>| {
+        let draft = draft?;
+        let id = ids.next().unwrap_or(Err(CommandError::NoAnswer)).map_err(refused)?;
+        Ok(draft.published(shared, id))
+    };
+    drafts.into_iter().map(answer).collect()
+}
+
+/// A request to publish a rumor, after the agent has checked that the request is valid.
+struct Draft<'a> {
+    topic: &'a str,
+    named: Topic,
+    class: Class,
+    payload: Cow<'a, [u8]>,
+}
+
+impl<'a> Draft<'a> {
+    fn new(shared: &Shared, asked: &'a Publish) -> Result<Self, Failure> {
+        let payload =
+            match (asked.payload.as_deref(), asked.payload_hex.as_deref()) {
+                (text, None) => Cow::Borrowed(text.unwrap_or_default().as_bytes()),
+                (None, Some(hex)) => Cow::Owned(hex::from_hex(hex).ok_or_else(|| {
+                    Failure::new(Code::Usage, "payload_hex must consist of pairs of hexadecimal digits")
+                })?),
+                (Some(_), Some(_)) => {
+                    return Err(Failure::new(Code::Usage, "payload or payload_hex is expected, not both"));
+                }
+            };
+        let named = shared.names.topic(named(&asked.topic)?);
+        Ok(Self { topic: &asked.topic, named, class: asked.class.into(), payload })
+    }
+
+    fn publication(&self) -> Publication<'_> {
+        Publication { topic: self.named, class: self.class, payload: &self.payload }
+    }
+
+    fn published(&self, shared: &Shared, id: RumorId) -> Published {
+        Published {
+            schema: 1,
+            id: id.to_string(),
+            origin: shared.cx.handle.name().to_string(),
+            origin_id: id.origin.to_string(),
+            boot: format!("{:08x}", id.boot),
+            topic: self.topic.to_owned(),
+            topic_id: self.named.to_string(),
+            sequence: id.sequence,
+            class: self.class.name().to_owned(),
+            bytes: self.payload.len(),
+        }
+    }
+}
+
+/// Lets a client receive the rumors of one topic, or of all topics if `topic` is `None`.
+pub fn subscribe<'a>(
+    shared: &'a Shared,
+    topic: Option<&str>,
+    order: RumorOrder,
+) -> Result<RumorSubscription<'a>, Failure> {
+    let topic = topic.map(named).transpose()?.map(|name| shared.names.topic(name));
+    shared
+        .subscriptions
+        .add(&shared.cx.handle, topic, order.into())
+        .map_err(|error| quotas::over_limit(&shared.cx.log, error))
+}
+
+/// Returns the name of a topic, or an error if the name is empty.
+fn named(topic: &str) -> Result<&str, Failure> {
+    if topic.is_empty() { Err(Failure::new(Code::Usage, "the topic is empty; give it a name")) } else { Ok(topic) }
+}

@@ -1,0 +1,396 @@
+//! Answers the requests of one client that is connected to the agent's control socket.
+
+use std::io::{BufReader, ErrorKind, Read, Write};
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::answers;
+use super::gate::{Gate, Waiting};
+use crate::protocol::framing::{self, Line, parse, refusal};
+use crate::protocol::sockets::Stream;
+use crate::protocol::state::asked;
+use crate::protocol::state::documents::Key;
+use crate::protocol::view::{Left, Pairs};
+use crate::protocol::{Publish, REQUEST_MAX, Request, RumorOrder};
+use crate::running::clients::asker::Asker;
+use crate::running::clients::quotas;
+use crate::running::clients::slots::Slot;
+use crate::running::clients::stream::{ASKS_WITHIN, is_readable, refuse, send, send_document};
+use crate::running::encryption::{following, requests};
+use crate::running::inbox::Message;
+use crate::running::membership::{removal, tags};
+use crate::running::monitor::history::Monitor;
+use crate::running::shared::Shared;
+use crate::running::state::{self, Watcher};
+use crate::running::{examine, load, monitor};
+
+/// The agent closes a connection if the client sends no request for this long, or does not read the lines of its
+/// subscription for this long.
+const IDLE_MAX: Duration = Duration::from_secs(300);
+/// The agent closes a connection if the client does not read an answer for this long.
+const WRITE_WITHIN: Duration = Duration::from_secs(5);
+/// How often the agent checks whether a client has gone while there is nothing to send to it.
+const LOOK_FOR_END: Duration = Duration::from_secs(1);
+/// The number of bytes of a long answer that are written at once.
+const CHUNK: usize = 64 << 10;
+
+/// Answers the requests of a client, until the client goes, sends no request for too long, does not read its
+/// answers, or is displaced.
+pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
+    // Ignore the result, because this call fails only for a timeout of zero.
+    let _ = stream.set_write_timeout(Some(WRITE_WITHIN));
+    let mut out = stream;
+    let mut reader = BufReader::new(stream);
+    // The next line, if it has been read already. After a request to publish a rumor, the agent reads on to find more
+    // of them, and may find another kind of request.
+    let mut ahead = None;
+    loop {
+        let line = ahead.take().or_else(|| next_line(&mut reader, || slot.is_displaced()));
+        if slot.is_displaced() {
+            return refuse(stream, &quotas::displaced(), ASKS_WITHIN);
+        }
+        slot.touch();
+        let Some(line) = line else { return };
+        let line = match line {
+            Line::Text(line) if line.trim().is_empty() => continue,
+            Line::Text(line) => line,
+            Line::TooLong => {
+                let no = Failure::new(Code::Usage, format_args!("a request can have at most {REQUEST_MAX} bytes"));
+                return refuse(stream, &no, WRITE_WITHIN);
+            }
+        };
+        let shared = &match gate.pass() {
+            Ok(shared) => shared,
+            Err(waiting) => match answer_without_node(&mut out, &line, &waiting) {
+                Ok(()) => continue,
+                Err(_) => return,
+            },
+        };
+        let admitted = |request| {
+            quotas::admit(slot, &request).inspect_err(|no| quotas::log_refusal(&shared.cx.log, no)).map(|()| request)
+        };
+        // Each of these functions returns an error if the client has gone or does not read.
+        let goes_on = match parse(&line).and_then(admitted) {
+            Ok(Request::Events {}) => events(stream, shared).map(|()| false),
+            Ok(Request::Subscribe { topic, order }) => rumors(stream, shared, topic.as_deref(), order).map(|()| false),
+            Ok(Request::Watch(asked)) => changes(stream, shared, &asked).map(|()| false),
+            Ok(Request::Publish(first)) => {
+                let asked;
+                (asked, ahead) = publications(first, &mut reader);
+                let answers = answers::publish(shared, &asked);
+                send_all(&mut out, answers.into_iter().map(document)).map(|()| true)
+            }
+            Ok(Request::Load(asked)) => load::publish(stream, &shared.cx.handle, &asked).map(|()| true),
+            Ok(Request::Leave { timeout_ms, delay_ms }) => {
+                let [timeout, delay] = [timeout_ms, delay_ms].map(|ms| ms.map(Duration::from_millis));
+                leave(&mut out, shared, timeout, delay).map(|()| false)
+            }
+            Ok(Request::Keys(asked)) => {
+                send_keys(&mut out, shared, state::keys(&shared.replica, &asked)).map(|()| true)
+            }
+            Ok(Request::Conflicts {}) => send_keys(&mut out, shared, state::conflicts(&shared.replica)).map(|()| true),
+            Ok(request) => send_answer(&mut out, &request, shared, &gate.monitor, Asker::new(stream)).map(|()| true),
+            Err(no) => send(&mut out, &refusal(&no)).map(|()| true),
+        };
+        if !goes_on.unwrap_or(false) {
+            return;
+        }
+        slot.touch();
+    }
+}
+
+/// Answers a request while no seed has an address. The agent can report its status, and it can end.
+fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std::io::Result<()> {
+    match parse(line) {
+        Ok(Request::Status {}) => send_document(out, &waiting.status()),
+        Ok(Request::Leave { .. }) => {
+            let sent = send_document(out, &Left { schema: 1, left: true, told: 0, took_ms: 0 });
+            waiting.end();
+            sent
+        }
+        Ok(_) => send(out, &refusal(&waiting.refusal())),
+        Err(no) => send(out, &refusal(&no)),
+    }
+}
+
+/// Returns `first` and all requests to publish that the client has already sent after it, so that their rumors can be
+/// published together. If another kind of request follows them, also returns its line.
+fn publications(first: Publish, reader: &mut BufReader<&Stream>) -> (Vec<Publish>, Option<Line>) {
+    let mut all = vec![first];
+    while reader.buffer().contains(&b'\n') {
+        let Some(line) = next_line(reader, || false) else { break };
+        match &line {
+            Line::Text(text) => match parse(text) {
+                Ok(Request::Publish(next)) => all.push(next),
+                Ok(_) | Err(_) => return (all, Some(line)),
+            },
+            Line::TooLong => return (all, Some(line)),
+        }
+    }
+    (all, None)
+}
+
+/// Returns the next line from the client. Returns `None` at the end of the stream, after an error, or if the whole line
+/// does not arrive within [`IDLE_MAX`] and before the connection is displaced.
+fn next_line(reader: &mut BufReader<&Stream>, is_displaced: impl Fn() -> bool) -> Option<Line> {
+    let end = Instant::now() + IDLE_MAX;
+    framing::next_line(reader, |stream| {
+        // Windows does not wake a thread when its socket is shut down, so the thread looks from time to time.
+        while !is_readable(stream, LOOK_FOR_END) {
+            if is_displaced() || Instant::now() >= end {
+                return None;
+            }
+        }
+        // When the time is over, the timeout is zero. `set_read_timeout` refuses this value.
+        stream.set_read_timeout(Some(end.saturating_duration_since(Instant::now()))).ok()
+    })
+}
+
+/// Sends several answers with one write, because a client can send many requests without waiting for each answer.
+fn send_all(out: &mut &Stream, lines: impl Iterator<Item = String>) -> std::io::Result<()> {
+    let all: String = lines.flat_map(|line| [line, "\n".to_owned()]).collect();
+    out.write_all(all.as_bytes())
+}
+
+/// Answers a request that has a single answer, unlike a subscription.
+fn send_answer(
+    out: &mut &Stream,
+    request: &Request,
+    shared: &Shared,
+    monitor: &Monitor,
+    asker: Asker<'_>,
+) -> std::io::Result<()> {
+    let mut reservation = match shared.connections.answers.reserve(answers::size_at_most(request, shared)) {
+        Ok(reservation) => reservation,
+        Err(no) => return send(out, &refusal(&no)),
+    };
+    let line = answer_to(request, shared, monitor, asker);
+    reservation.resize(line.len());
+    send(out, &line)
+}
+
+fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker<'_>) -> String {
+    let Shared { cx, replica, following, .. } = shared;
+    match request {
+        Request::Members {} => output::json(&answers::members(shared)),
+        Request::Zones {} => document(answers::zones(shared)),
+        Request::Info {} => output::json(&answers::info(shared)),
+        Request::Stat {} => output::json(&answers::stat(shared)),
+        Request::Status {} => output::json(&monitor::status(shared, monitor)),
+        Request::Examine { local, timeout_ms } => {
+            output::json(&examine::examine(&shared.examiner, asker, *local, *timeout_ms))
+        }
+        Request::Join { addrs } => document(answers::join(shared, addrs)),
+        Request::Remove { node } => document(removal::member(&cx.handle, node)),
+        Request::RemoveZone { zone } => document(removal::zone(&cx.handle, zone)),
+        Request::Tags { set, unset } => document(tags::change(&shared.tags, set, unset)),
+        Request::Set(asked) => document(state::set(replica, asker, asked)),
+        Request::Get(asked) => document(state::get(replica, asked)),
+        Request::Unset(asked) => document(state::unset(replica, asker, asked)),
+        Request::WaitHeld(asked) => document(state::wait_held(replica, asker, *asked)),
+        Request::Agg(asked) => document(state::agg(replica, asked)),
+        Request::Estimate(asked) => document(state::estimate(replica, asked)),
+        Request::Contribute(asked) => document(state::contribute(replica, asked)),
+        Request::Withdraw(asked) => document(state::withdraw(replica, asked)),
+        Request::Trace(asked) => document(state::trace(replica, asker, asked)),
+        Request::Views(asked) => document(state::views(replica, asker, asked)),
+        Request::ResetState(asked) => document(state::reset(replica, asker, asked)),
+        Request::Keyring {} => document(following::list(following)),
+        Request::UseKey { key } => document(requests::use_key(following, replica, asker, key)),
+        Request::RemoveKey { key } => document(requests::remove_key(following, replica, asker, key)),
+        Request::ReloadKeys {} => document(requests::reload(following, &shared.main)),
+        Request::Publish(_)
+        | Request::Keys(_)
+        | Request::Conflicts {}
+        | Request::Events {}
+        | Request::Subscribe { .. }
+        | Request::Load(_)
+        | Request::Watch(_)
+        | Request::Leave { .. } => refusal(&Failure::new(Code::Usage, "this request does not have a single answer")),
+    }
+}
+
+/// Returns an answer as one line of JSON. If the request was refused, the line contains the reason.
+fn document<T: Serialize>(answer: Result<T, Failure>) -> String {
+    answer.map_or_else(|no| refusal(&no), |document| output::json(&document))
+}
+
+/// Sends a list of keys. All keys together may take more memory than the agent permits for one client, so it sends the
+/// first keys while it still looks up later ones.
+fn send_keys(
+    out: &mut &Stream,
+    shared: &Shared,
+    keys: Result<impl Iterator<Item = Result<Key, Failure>>, Failure>,
+) -> std::io::Result<()> {
+    let keys = match keys {
+        Ok(keys) => keys,
+        Err(no) => return send(out, &refusal(&no)),
+    };
+    write_keys(out, shared.cx.handle.name().as_str(), keys)
+}
+
+/// Writes the JSON document [`Keys`](crate::protocol::state::documents::Keys) in parts, so that it never has to be in
+/// memory as a whole.
+fn write_keys(
+    out: &mut impl Write,
+    own: &str,
+    keys: impl Iterator<Item = Result<Key, Failure>>,
+) -> std::io::Result<()> {
+    let mut text = format!("{{\"schema\":1,\"self\":{},\"keys\":[", output::json(&own));
+    let mut comma = "";
+    for key in keys {
+        // A lookup fails only if the node has ended. The agent then closes the connection in the middle of the answer,
+        // so that the client notices that keys are missing.
+        let key = key.map_err(|no| std::io::Error::other(no.cause))?;
+        text += comma;
+        text += &output::json(&key);
+        comma = ",";
+        if text.len() >= CHUNK {
+            out.write_all(text.as_bytes())?;
+            text.clear();
+        }
+    }
+    text += "]}\n";
+    out.write_all(text.as_bytes())
+}
+
+/// Sends each event of the node as a line, until the client closes the connection.
+fn events(stream: &Stream, shared: &Shared) -> std::io::Result<()> {
+    let subscription = shared.cx.subscribers.add();
+    stream_lines(stream, &answers::subscribed(shared, Vec::new()), |patience| (subscription.next(patience), IDLE_MAX))
+}
+
+/// Sends each rumor of the topic as a line, until the client closes the connection.
+fn rumors(stream: &Stream, shared: &Shared, topic: Option<&str>, order: RumorOrder) -> std::io::Result<()> {
+    let subscription = match answers::subscribe(shared, topic, order) {
+        Ok(subscription) => subscription,
+        Err(no) => return send(&mut &*stream, &refusal(&no)),
+    };
+    let what = vec![("topic", topic.into()), ("order", output::json(&order).trim_matches('"').into())];
+    stream_lines(stream, &answers::subscribed(shared, what), |patience| (subscription.lines.next(patience), IDLE_MAX))
+}
+
+/// Sends each key with the requested prefix as a line. Then sends each change of such a key, until the client closes
+/// the connection.
+fn changes(stream: &Stream, shared: &Shared, asked: &asked::Watch) -> std::io::Result<()> {
+    let mut watcher = match asked.prefix().and_then(|prefix| Watcher::new(&shared.replica, prefix)) {
+        Ok(watcher) => watcher,
+        Err(no) => return send(&mut &*stream, &refusal(&no)),
+    };
+    let hex = asked.prefix_hex.as_ref().map(|hex| ("prefix_hex", hex.as_str().into()));
+    let what = [("prefix", asked.prefix.as_str().into())].into_iter().chain(hex).collect();
+    stream_lines(stream, &answers::subscribed(shared, what), |patience| {
+        let line = watcher.next(patience);
+        (line, if watcher.is_in_the_way() { WRITE_WITHIN } else { IDLE_MAX })
+    })
+}
+
+/// Sends a first line, and then each line that `next` returns, until the client closes the connection. `next` also
+/// returns for how long the client may leave that line unread.
+fn stream_lines(
+    stream: &Stream,
+    first: &Pairs<Value>,
+    mut next: impl FnMut(Duration) -> (Result<Arc<str>, RecvTimeoutError>, Duration),
+) -> std::io::Result<()> {
+    let mut out = stream;
+    send(&mut out, &output::json(first))?;
+    stream.set_read_timeout(Some(Duration::from_millis(1)))?;
+    let mut patience = None;
+    loop {
+        let (line, write_within) = next(LOOK_FOR_END);
+        if patience != Some(write_within) {
+            stream.set_write_timeout(Some(write_within))?;
+            patience = Some(write_within);
+        }
+        match line {
+            Ok(line) => send(&mut out, &line)?,
+            Err(RecvTimeoutError::Timeout) => match out.read(&mut [0; 64]) {
+                Ok(0) => return Ok(()),
+                Ok(_) => {}
+                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
+                // A signal or a pause of the process interrupts a read with a timeout, and the kernel never repeats it.
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            },
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        }
+    }
+}
+
+/// Asks the agent's main thread to leave the cluster. Sends the outcome to the client before the process ends.
+fn leave(
+    out: &mut &Stream,
+    shared: &Shared,
+    timeout: Option<Duration>,
+    delay: Option<Duration>,
+) -> std::io::Result<()> {
+    let (reply, outcome) = sync_channel(1);
+    if shared.main.send(Message::Leave { timeout, delay, reply }).is_err() {
+        return Ok(());
+    }
+    let Ok((left, written)) = outcome.recv() else { return Ok(()) };
+    let left: Left = left;
+    let result = if left.left {
+        send(out, &output::json(&left))
+    } else {
+        let no = Failure::new(
+            Code::NotMet,
+            format_args!("ended after {} ms, before enough members had acknowledged the departure", left.took_ms),
+        )
+        .advise("the other members will detect by themselves that the agent has ended");
+        send(out, &refusal(&no))
+    };
+    // Dropping `written` tells the main thread that the answer is written. Only then may the process end.
+    drop(written);
+    result
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use crate::protocol::state::documents::{Keys, Said};
+
+    fn key(name: &str) -> Key {
+        let value = Said::of(b"1".to_vec());
+        Key { key: name.to_owned(), said: value, ..Key::default() }
+    }
+
+    #[test]
+    fn streamed_keys_match_the_document() {
+        for names in [&[][..], &["a"], &["a", "b \"quoted\""]] {
+            let mut written = Vec::new();
+            write_keys(&mut written, "me", names.iter().map(|name| Ok(key(name)))).expect("a vector takes all");
+            let document = Keys { schema: 1, own: "me".to_owned(), keys: names.iter().map(|name| key(name)).collect() };
+            assert_eq!(String::from_utf8_lossy(&written), format!("{}\n", output::json(&document)));
+        }
+    }
+
+    #[test]
+    fn requests_are_lines_of_bounded_length() {
+        let (agent, mut client) = Stream::pair().expect("sockets");
+        let mut reader = BufReader::new(&agent);
+        let longest = "x".repeat(REQUEST_MAX as usize - 1);
+        let writing = std::thread::spawn(move || {
+            client.write_all(format!("one\n\n{longest}\nlast").as_bytes()).expect("it is read");
+        });
+        let mut next = || match next_line(&mut reader, || false) {
+            Some(Line::Text(text)) => text.len(),
+            Some(Line::TooLong) => panic!("it is not"),
+            None => 0,
+        };
+        assert_eq!([next(), next(), next(), next(), next()], [4, 1, REQUEST_MAX as usize, 4, 0]);
+        writing.join().expect("no panic");
+
+        let (agent, mut client) = Stream::pair().expect("sockets");
+        let writing = std::thread::spawn(move || client.write_all(&vec![b'x'; REQUEST_MAX as usize + 1]));
+        assert!(matches!(next_line(&mut BufReader::new(&agent), || false), Some(Line::TooLong)));
+        drop(agent);
+        let _ = writing.join().expect("no panic");
+    }
+}

@@ -1,0 +1,275 @@
+//! Looks up keys: attributes, which only their owner writes, and the merged values of shared keys, which all members
+//! may write.
+
+use std::collections::BTreeMap;
+use std::iter::Peekable;
+use std::time::Duration;
+
+use bruit::net::{Contributed, Handle, Merged, SharedKey, Value};
+use bruit::{MergeRule, NodeId};
+use bruit_terminal::failure::{Code, Failure};
+
+use super::replica::Replica;
+use super::roster::Roster;
+use crate::protocol::state::asked;
+use crate::protocol::state::documents::{Got, Key, Said, Writer};
+use crate::protocol::state::spelling::{self, spelled};
+use crate::running::clients::unread::Reservation;
+use crate::running::convert;
+
+/// The age of a write, its class (which sets its priority), and its time to live.
+type Written = (Duration, bruit::Class, Option<Duration>);
+
+/// Returns the key that the request names, with its value.
+pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
+    let (roster, name) = (Roster::now(&replica.handle), asked.key()?);
+    let found = match owner(replica, &roster, asked)? {
+        Some(owner) => {
+            let value = replica.handle.value(owner, &name).map_err(convert::refused)?;
+            value.filter(|value| !value.shared).map(|value| attribute(&roster, value))
+        }
+        None => {
+            let mut writes = replica.handle.values(&name).map_err(convert::refused)?;
+            writes.retain(|value| value.shared && value.key == name);
+            of_next_name(&replica.handle, &roster, &mut writes.into_iter().peekable())?.pop()
+        }
+    };
+    found.map(|key| Got { schema: 1, key }).ok_or_else(|| missing(&roster, asked, &name))
+}
+
+/// Returns the owner of the attribute that the request names, or `None` if it names a shared key.
+pub fn owner(replica: &Replica, roster: &Roster, asked: &asked::Named) -> Result<Option<NodeId>, Failure> {
+    match (&asked.of, asked.mine) {
+        (Some(_), true) => Err(Failure::new(Code::Usage, "mine or of is expected, not both")),
+        (Some(node), false) => roster.called(node).map(Some),
+        (None, true) => Ok(Some(replica.handle.id())),
+        (None, false) => Ok(None),
+    }
+}
+
+/// Returns the failure for a key that does not exist.
+pub fn missing(roster: &Roster, asked: &asked::Named, key: &[u8]) -> Failure {
+    let key = spelled(key);
+    let (cause, advice) = match (&asked.of, asked.mine) {
+        (Some(node), _) => {
+            let down =
+                roster.called(node).ok().and_then(|id| roster.member(id)).is_some_and(|member| !member.state.is_up());
+            let why = if down { ", which is down: ephemeral attributes disappear with their owner" } else { "" };
+            (format!("there is no attribute `{key}` of {node}{why}"), format!("`bruit keys --of {node}` lists them"))
+        }
+        (None, true) => {
+            (format!("this agent has no attribute `{key}`"), "`bruit keys` lists all, with their owners".to_owned())
+        }
+        (None, false) => (
+            format!("there is no shared key `{key}`"),
+            "`bruit keys --shared` lists them; --mine or --of NODE asks for an attribute".to_owned(),
+        ),
+    };
+    Failure::new(Code::Failed, cause).advise(advice)
+}
+
+/// Iterates over keys in sorted order, and looks each one up when it is needed. If a shared key and attributes (keys
+/// that belong to one member each) have the same name, the shared key comes first.
+pub struct Listing<'a> {
+    handle: &'a Handle,
+    roster: Roster,
+    rest: Values,
+    /// The JSON documents for the key name that was looked up last, without those that the iterator has already
+    /// returned.
+    ready: std::vec::IntoIter<Key>,
+    /// The memory that is reserved for the whole listing until the client has read it.
+    reservation: Reservation<'a>,
+}
+
+type Values = Peekable<std::vec::IntoIter<Value>>;
+
+impl<'a> Listing<'a> {
+    /// Starts a listing of the keys that exist now, have this prefix, and are accepted by `wanted`.
+    pub fn new(replica: &'a Replica, prefix: &[u8], wanted: impl FnMut(&Value) -> bool) -> Result<Self, Failure> {
+        let mut reservation = replica.unread.reserve(size_at_most(&replica.handle))?;
+        let mut values = replica.handle.values(prefix).map_err(convert::refused)?;
+        values.retain(wanted);
+        reservation.resize(values.iter().map(size).sum());
+        let (handle, roster) = (&replica.handle, Roster::now(&replica.handle));
+        Ok(Self { handle, roster, rest: values.into_iter().peekable(), ready: Vec::new().into_iter(), reservation })
+    }
+
+    /// Whether this listing takes so much memory that other clients may have to wait for memory until it has been read.
+    pub const fn takes_shared_memory(&self) -> bool {
+        self.reservation.is_shared()
+    }
+}
+
+impl Iterator for Listing<'_> {
+    type Item = Result<Key, Failure>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(key) = self.ready.next() {
+                return Some(Ok(key));
+            }
+            self.rest.peek()?;
+            match of_next_name(self.handle, &self.roster, &mut self.rest) {
+                Ok(keys) => self.ready = keys.into_iter(),
+                Err(no) => return Some(Err(no)),
+            }
+        }
+    }
+}
+
+/// Returns the bytes that a value takes in memory, including the allocator's overhead.
+fn size(value: &Value) -> usize {
+    size_of::<Value>() + value.key.len() + value.value.len() + 32
+}
+
+/// Returns the bytes that a copy of all keys and values of this node would take.
+fn size_at_most(handle: &Handle) -> usize {
+    let limits = handle.info().limits;
+    let used = |name| limits.iter().find(|limit| limit.name == name).map_or(0, |limit| limit.used as usize);
+    used("state_keys") * (size_of::<Value>() + 32) + used("state_bytes")
+}
+
+/// Returns the keys that the request selects.
+pub fn keys<'a>(replica: &'a Replica, asked: &asked::Keys) -> Result<Listing<'a>, Failure> {
+    let of = asked.of.as_ref().map(|node| Roster::now(&replica.handle).called(node)).transpose()?;
+    if of.is_some() && asked.shared {
+        return Err(Failure::new(Code::Usage, "of or shared is expected, not both: a shared key has no owner"));
+    }
+    let is_wanted =
+        |value: &Value| of.is_none_or(|of| value.owner == of && !value.shared) && (!asked.shared || value.shared);
+    Listing::new(replica, &asked.prefix()?, is_wanted)
+}
+
+/// Returns the shared keys that are in conflict.
+pub fn conflicts(replica: &Replica) -> Result<impl Iterator<Item = Result<Key, Failure>> + use<'_>, Failure> {
+    let shared_keys = Listing::new(replica, &[], |value| value.shared)?;
+    Ok(shared_keys.filter(|key| key.as_ref().map_or(true, |key| key.conflict)))
+}
+
+/// Takes all values of the next key name from `rest`. Returns one document for the shared key of this name, if it has a
+/// value, and then one for each member that has an attribute of this name.
+fn of_next_name(handle: &Handle, roster: &Roster, rest: &mut Values) -> Result<Vec<Key>, Failure> {
+    let Some(name) = rest.peek().map(|value| value.key.clone()) else { return Ok(Vec::new()) };
+    let (mut writes, mut keys) = (BTreeMap::new(), Vec::new());
+    while let Some(value) = rest.next_if(|value| value.key == name) {
+        if value.shared {
+            writes.insert((value.owner, value.life, value.version), (value.age, value.class, value.ttl));
+        } else {
+            keys.push(attribute(roster, value));
+        }
+    }
+    if !writes.is_empty() {
+        let found = handle.shared(&name).map_err(convert::refused)?;
+        let written =
+            |held: &Contributed| writes.get(&(held.stamp.owner, held.stamp.life, held.stamp.version)).copied();
+        if let Some(key) = found.and_then(|found| merged(roster, &name, found, written)) {
+            keys.insert(0, key);
+        }
+    }
+    Ok(keys)
+}
+
+/// Returns the merged value of a shared key, without its age. Returns `None` if the key has no value.
+pub fn shared_key(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
+    let found = handle.shared(key).map_err(convert::refused)?;
+    Ok(found.and_then(|found| merged(roster, key, found, |_| None)))
+}
+
+fn merged(
+    roster: &Roster,
+    key: &[u8],
+    found: SharedKey,
+    written: impl Fn(&Contributed) -> Option<Written>,
+) -> Option<Key> {
+    let standing: Vec<&Contributed> = found.contributions.iter().filter(|held| !held.dominated).collect();
+    let last = standing.iter().filter_map(|held| written(held)).min_by_key(|(age, ..)| *age);
+    let one = if let [one] = standing[..] { Some(one.stamp) } else { None };
+    let rule = found.rule;
+    let (said, elements) = match found.value {
+        Merged::Absent => return None,
+        Merged::Bytes(value) => (Said::of(value), None),
+        Merged::Number(number) => (Said::of(number.to_string().into_bytes()), None),
+        Merged::Set(elements) => (Said::default(), Some(elements.into_iter().map(Said::of).collect())),
+        Merged::Conflict => (Said::default(), None),
+    };
+    let conflict = said == Said::default() && elements.is_none();
+    Some(Key {
+        shared: true,
+        said,
+        elements,
+        rule: Some(rule.name().to_owned()),
+        conflict,
+        life: one.map(|stamp| stamp.life),
+        version: one.map(|stamp| stamp.version),
+        class: last.map(|(_, class, _)| class.name().to_owned()),
+        durable: true,
+        age_ms: last.map(|(age, ..)| convert::millis(age)),
+        ttl_ms: last.and_then(|(.., ttl)| ttl).map(convert::millis),
+        writers: standing.iter().map(|held| writer(roster, rule, held, written(held))).collect(),
+        ..named(roster, key, one.map(|stamp| stamp.owner))
+    })
+}
+
+fn writer(roster: &Roster, rule: MergeRule, held: &Contributed, written: Option<Written>) -> Writer {
+    let said = match rule {
+        _ if held.absent => Said::default(),
+        MergeRule::Set => Said::default(),
+        MergeRule::Counter => held
+            .said
+            .first_chunk()
+            .map_or_else(Said::default, |bytes| Said::of(i64::from_le_bytes(*bytes).to_string().into_bytes())),
+        MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => Said::of(held.said.clone()),
+    };
+    Writer {
+        writer: roster.name(held.stamp.owner),
+        writer_id: held.stamp.owner.to_string(),
+        life: held.stamp.life,
+        version: held.stamp.version,
+        absent: held.absent,
+        said,
+        written_at_ms: (held.wall_ms > 0).then_some(held.wall_ms),
+        left_ms: written.and_then(|(age, _, ttl)| Some(convert::millis(ttl?.saturating_sub(age)))),
+    }
+}
+
+/// Returns the JSON document that describes an attribute.
+pub fn attribute(roster: &Roster, value: Value) -> Key {
+    let named = named(roster, &value.key, Some(value.owner));
+    Key {
+        shared: false,
+        life: Some(value.life),
+        version: Some(value.version),
+        said: Said::of(value.value),
+        class: Some(value.class.name().to_owned()),
+        durable: value.durable,
+        ttl_ms: value.ttl.map(convert::millis),
+        age_ms: Some(convert::millis(value.age)),
+        ..named
+    }
+}
+
+/// Returns a JSON document that contains only the key's name and its owner.
+pub fn named(roster: &Roster, key: &[u8], owner: Option<NodeId>) -> Key {
+    let (key, key_hex) = spelling::said(key);
+    let member = owner.and_then(|id| roster.member(id));
+    Key {
+        key,
+        key_hex,
+        shared: false,
+        owner: owner.map(|id| roster.name(id)),
+        owner_id: owner.map(|id| id.to_string()),
+        owner_state: member.map(|member| member.state.name().to_owned()),
+        zone: member.map(|member| member.zone.clone()),
+        life: None,
+        version: None,
+        said: Said::default(),
+        elements: None,
+        rule: None,
+        conflict: false,
+        class: None,
+        durable: false,
+        ttl_ms: None,
+        age_ms: None,
+        writers: Vec::new(),
+    }
+}

@@ -1,0 +1,25 @@
+//! The data that all requests about replicated state share.
+
+use std::sync::{Arc, Mutex};
+
+use bruit::net::Handle;
+
+use super::surveys::Surveys;
+use super::watchers::Watchers;
+use crate::running::clients::unread::Unread;
+use crate::running::log::Log;
+use crate::running::membership::standing::Standings;
+
+/// This node's copy of the replicated state, with the locks and limits for the clients that use it.
+#[derive(Debug)]
+pub struct Replica {
+    pub handle: Handle,
+    pub log: Log,
+    pub standings: Arc<Standings>,
+    pub surveys: Arc<Surveys>,
+    pub watchers: Watchers,
+    /// The memory of listings that clients have not read yet.
+    pub unread: Unread,
+    /// Held while a counter is set to a total, so that two clients do not both add the difference.
+    pub totaling: Mutex<()>,
+}

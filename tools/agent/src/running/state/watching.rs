@@ -1,0 +1,330 @@
+//! Sends a client the keys that it watches, and then their changes.
+//!
+//! The queue of a watcher holds references to changes, not finished lines. The watcher's own thread looks up the key
+//! when the client reads the line. So a slow client gets the present value, not a past one. If a client is so slow that
+//! changes are lost, it receives a line that says so, and then all watched keys again.
+
+use std::collections::hash_map::DefaultHasher;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
+
+use bruit::net::Handle;
+use bruit::{NodeId, StateRef};
+use bruit_terminal::failure::Failure;
+use bruit_terminal::output;
+use serde_json::Value;
+
+use super::reading::{self, Listing};
+use super::replica::Replica;
+use super::roster::Roster;
+use super::watchers::Update;
+use crate::protocol::event::{self, timestamp};
+use crate::protocol::state::documents::Key;
+use crate::running::clients::lines::{Reader, Taken, queue};
+use crate::running::clients::quotas;
+use crate::running::clients::unread::Reservation;
+use crate::running::convert;
+
+/// The most changes that wait for one watcher.
+const WAITING_MAX: usize = 256;
+
+/// One client that watches keys. Dropping this value ends the watch.
+pub struct Watcher<'a> {
+    replica: &'a Replica,
+    number: u64,
+    prefix: Vec<u8>,
+    updates: Reader<Update>,
+    /// Lines that are ready for the client. They are sent before any further change is looked at.
+    lines: std::vec::IntoIter<String>,
+    /// The listing of everything that is watched, while it is being sent.
+    listing: Option<Listing<'a>>,
+    /// How many keys of the listing have been sent.
+    listed: usize,
+    /// The number of lost changes, if changes were lost and the client therefore needs a new listing of all keys. This
+    /// stays set until there is enough memory to begin the listing.
+    behind: Option<u64>,
+    /// The writes that the client has already received. Each is named by its owner, the owner's generation (a restart
+    /// begins a new one) and its version. They are kept until all changes that arrived during the listing have been
+    /// compared with them, so that no write is sent twice.
+    told: BTreeSet<(NodeId, u32, u64)>,
+    /// For each shared key, the hash of its name and the hash of the last value that was sent to the client.
+    shared_keys: BTreeMap<u64, u64>,
+    /// The memory reserved for `shared_keys`.
+    reservation: Reservation<'a>,
+    gone: Gone,
+}
+
+/// The members that one client knows to be down. When such a member is back, its ephemeral attributes are sent again.
+#[derive(Debug, Default)]
+struct Gone(BTreeSet<NodeId>);
+
+impl Gone {
+    /// Returns the members whose ephemeral attributes a listing lacks.
+    fn now(handle: &Handle) -> Self {
+        Self(handle.members().iter().filter(|member| !member.state.is_up()).map(|member| member.id).collect())
+    }
+
+    /// Adds a member, and removes the forgotten ones. Their attributes were dropped, and arrive as changes if they come
+    /// back.
+    fn add(&mut self, owner: NodeId, roster: &Roster) {
+        self.0.retain(|gone| roster.member(*gone).is_some());
+        self.0.insert(owner);
+    }
+}
+
+impl Drop for Watcher<'_> {
+    fn drop(&mut self) {
+        self.replica.watchers.remove(self.number);
+        // Ignore an error: the node then keeps reporting changes that no watcher wants, until the next watcher comes or
+        // goes.
+        let _ = self.replica.watchers.tell_node(&self.replica.handle);
+    }
+}
+
+impl<'a> Watcher<'a> {
+    /// Adds a watcher. It first receives all keys with the prefix, and then every change.
+    pub fn new(replica: &'a Replica, prefix: Vec<u8>) -> Result<Self, Failure> {
+        let (updates, reader) = queue(WAITING_MAX);
+        let reservation = replica.unread.reserve(0)?;
+        let number = replica.watchers.add(&prefix, updates).map_err(|error| quotas::over_limit(&replica.log, error))?;
+        let mut watcher = Self {
+            replica,
+            number,
+            prefix,
+            updates: reader,
+            lines: Vec::new().into_iter(),
+            listing: None,
+            listed: 0,
+            behind: None,
+            told: BTreeSet::new(),
+            shared_keys: BTreeMap::new(),
+            reservation,
+            gone: Gone::default(),
+        };
+        replica.watchers.tell_node(&replica.handle).map_err(convert::refused)?;
+        watcher.begin(None)?;
+        Ok(watcher)
+    }
+
+    /// Whether other clients may have to wait for memory until this client has read more.
+    pub fn is_in_the_way(&self) -> bool {
+        self.listing.as_ref().is_some_and(Listing::takes_shared_memory)
+    }
+
+    /// Returns the next line.
+    ///
+    /// # Errors
+    /// If no line comes within `patience`.
+    pub fn next(&mut self, patience: Duration) -> Result<Arc<str>, RecvTimeoutError> {
+        loop {
+            if let Some(line) = self.lines.next() {
+                return Ok(line.into());
+            }
+            if let Some(lost) = self.behind {
+                if self.begin(Some(lost)).is_err() {
+                    // There is no memory for the listing yet. Pause, and return, so that the caller can check for a
+                    // closed connection before the next try.
+                    std::thread::sleep(patience);
+                    return Err(RecvTimeoutError::Timeout);
+                }
+                continue;
+            }
+            if self.listing.is_some() {
+                match self.next_listed() {
+                    Some(line) => return Ok(line.into()),
+                    None => continue,
+                }
+            }
+            let taken = match self.updates.take(if self.told.is_empty() { patience } else { Duration::ZERO }) {
+                // All changes that arrived during the listing have been compared with `told`. Later changes are about
+                // new writes, so `told` is no longer needed.
+                Err(RecvTimeoutError::Timeout) if !self.told.is_empty() => {
+                    self.told.clear();
+                    continue;
+                }
+                taken => taken?,
+            };
+            let lines = match taken {
+                Taken::One(Update::Changed(changed)) => self.changed(&changed).map(|line| line.into_iter().collect()),
+                Taken::One(Update::Gone(owner)) => self.gone(owner),
+                Taken::One(Update::Came(owner)) => self.came(owner),
+                Taken::One(Update::Lost(lost)) | Taken::Lost(lost) => {
+                    self.behind = Some(lost);
+                    continue;
+                }
+            };
+            match lines {
+                Ok(lines) => self.lines = lines.into_iter(),
+                // The node's loop did not answer, so this change counts as lost.
+                Err(_) => self.behind = Some(1),
+            }
+        }
+    }
+
+    /// Starts to send all keys that the client watches. If changes were lost, the first line says how many.
+    fn begin(&mut self, lost: Option<u64>) -> Result<(), Failure> {
+        // Drop an unfinished listing first, to free its memory.
+        self.listing = None;
+        self.told.clear();
+        self.shared_keys.clear();
+        self.gone = Gone::now(&self.replica.handle);
+        let told = &mut self.told;
+        self.listing = Some(Listing::new(self.replica, &self.prefix, |value| {
+            told.insert((value.owner, value.life, value.version));
+            true
+        })?);
+        self.listed = 0;
+        self.behind = None;
+        self.lines =
+            lost.map(|lost| line("resync", [("lost", lost.into())])).into_iter().collect::<Vec<_>>().into_iter();
+        Ok(())
+    }
+
+    /// Returns the next line of the listing. Returns `None` if the listing has to start again.
+    fn next_listed(&mut self) -> Option<String> {
+        match self.listing.as_mut()?.next() {
+            Some(Ok(key)) => {
+                self.listed += 1;
+                if key.shared {
+                    self.shared_keys.insert(hash_of_name(&bytes(&key)), hash(&key));
+                }
+                Some(key_line("state", &key))
+            }
+            Some(Err(_)) => {
+                // The node's loop did not answer. Send the whole listing again.
+                self.behind = Some(1);
+                self.listing = None;
+                None
+            }
+            None => {
+                self.listing = None;
+                // Reserve 24 bytes per entry: 16 for the two hashes, and about 8 for the structure of the tree.
+                self.reservation.resize(self.shared_keys.len() * 24);
+                Some(line("current", [("keys", self.listed.into())]))
+            }
+        }
+    }
+
+    fn changed(&mut self, changed: &StateRef) -> Result<Option<String>, Failure> {
+        let (handle, key) = (&self.replica.handle, changed.key.as_bytes());
+        let roster = Roster::now(handle);
+        if changed.shared {
+            let now = reading::shared_key(handle, &roster, key)?;
+            let before = match &now {
+                Some(now) => self.shared_keys.insert(hash_of_name(key), hash(now)),
+                None => self.shared_keys.remove(&hash_of_name(key)),
+            };
+            return Ok(match now {
+                Some(now) => (before != Some(hash(&now))).then(|| key_line("changed", &now)),
+                None => {
+                    before.map(|_| key_line("removed", &Key { shared: true, ..reading::named(&roster, key, None) }))
+                }
+            });
+        }
+        let write = (changed.owner, changed.life, changed.version);
+        if self.told.contains(&write) {
+            return Ok(None);
+        }
+        let now = handle.value(changed.owner, key).map_err(convert::refused)?;
+        Ok(match now {
+            Some(now) if (now.life, now.version) == (changed.life, changed.version) => {
+                Some(key_line("changed", &reading::attribute(&roster, now)))
+            }
+            // The key has been written again after this change. The new write has its own change, which will report the
+            // present value.
+            Some(_) => None,
+            None if changed.removed => {
+                let named = reading::named(&roster, key, Some(changed.owner));
+                let (life, version) = (Some(changed.life), Some(changed.version));
+                Some(key_line("removed", &Key { life, version, ..named }))
+            }
+            None => None,
+        })
+    }
+
+    /// Reports that an owner is no longer up, and with it the loss of its ephemeral attributes, which do not outlive
+    /// it.
+    fn gone(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
+        let roster = Roster::now(&self.replica.handle);
+        self.gone.add(owner, &roster);
+        let fields = [("owner", roster.name(owner).into()), ("owner_id", owner.to_string().into())];
+        let mut lines = vec![line("owner_gone", fields)];
+        if roster.member(owner).is_some_and(|member| member.state.is_up()) {
+            lines.extend(self.came(owner)?);
+        }
+        Ok(lines)
+    }
+
+    /// Reports the ephemeral attributes of an owner that is up again. Such attributes do not outlive their owner, but
+    /// they still exist if it had only been declared dead by mistake.
+    fn came(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
+        if !self.gone.0.remove(&owner) {
+            return Ok(Vec::new());
+        }
+        let handle = &self.replica.handle;
+        let roster = Roster::now(handle);
+        let mut values = handle.values(&self.prefix).map_err(convert::refused)?;
+        values.retain(|value| value.owner == owner && !value.durable && !value.shared);
+        self.told.extend(values.iter().map(|value| (value.owner, value.life, value.version)));
+        Ok(values.into_iter().map(|value| key_line("changed", &reading::attribute(&roster, value))).collect())
+    }
+}
+
+fn line<const N: usize>(event: &str, fields: [(&str, Value); N]) -> String {
+    output::json(&event::headed(event, fields))
+}
+
+fn key_line(event: &str, key: &Key) -> String {
+    /// One line of output: the name of the event, and then the fields of the key.
+    #[derive(serde::Serialize)]
+    struct Line<'a> {
+        schema: u32,
+        time: String,
+        event: &'a str,
+        #[serde(flatten)]
+        key: &'a Key,
+    }
+    output::json(&Line { schema: 1, time: timestamp(), event, key })
+}
+
+fn bytes(key: &Key) -> Vec<u8> {
+    key.key_hex.as_deref().and_then(crate::protocol::hex::from_hex).unwrap_or_else(|| key.key.clone().into_bytes())
+}
+
+fn hash_of_name(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns a hash of a shared key's value. The hash does not depend on the writers or on the age of the value.
+fn hash(key: &Key) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (&key.said.value, &key.said.value_hex, key.conflict, &key.rule).hash(&mut hasher);
+    let said = |said: &crate::protocol::state::documents::Said| (said.value.clone(), said.value_hex.clone());
+    key.elements.iter().flatten().map(said).collect::<Vec<_>>().hash(&mut hasher);
+    if key.conflict {
+        key.writers.iter().map(|writer| said(&writer.said)).collect::<Vec<_>>().hash(&mut hasher);
+    }
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use bruit::net::Builder;
+
+    use super::*;
+
+    #[test]
+    fn a_watcher_keeps_no_forgotten_owners() {
+        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        assert!(handle.wait_joined(Duration::from_secs(120)));
+        let (roster, mut gone) = (Roster::now(&handle), Gone::default());
+        let owners = [handle.id(), NodeId::from_name("forgotten"), NodeId::from_name("last")];
+        owners.iter().for_each(|owner| gone.add(*owner, &roster));
+        assert_eq!(gone.0, BTreeSet::from([owners[0], owners[2]]));
+    }
+}

@@ -1,0 +1,10 @@
+//! The agent as a process of the operating system: signals, systemd, and the programs that it starts.
+
+pub mod children;
+pub mod event_program;
+pub mod signals;
+#[cfg(target_os = "linux")]
+pub mod systemd;
+#[cfg(not(target_os = "linux"))]
+#[path = "no_systemd.rs"]
+pub mod systemd;
