@@ -150,6 +150,13 @@ impl Members {
         }
     }
 
+    /// Whether the sender of a datagram is no seed, and its name has never been that of a member.
+    pub(in crate::node) fn is_unrelated(&self, sender: &Sender) -> bool {
+        let is_seed =
+            self.join.targets.iter().any(|target| target.kind == TargetKind::Seed && target.addr == sender.addr);
+        !is_seed && self.last_seen(sender.id).is_none()
+    }
+
     /// Returns the last incarnation and address of a member, even if it is forgotten.
     fn last_seen(&self, id: NodeId) -> Option<(Incarnation, SocketAddr)> {
         let held = self.table.find(id).map(|slot| (self.table.get(slot).incarnation, self.table.addr(slot)));

@@ -233,7 +233,8 @@ impl Node {
             return;
         }
         // A node that has never been a member has missed nothing. Its settings are wrong, and the operator is told so.
-        if self.cx.phase == Phase::Joining && cookie.held.is_none() {
+        // And a stranger at the address of a lost member may belong to another cluster with the same keys.
+        if cookie.held.is_none() && (self.cx.phase == Phase::Joining || self.members.is_unrelated(sender)) {
             return;
         }
         let is_outnumbered =
