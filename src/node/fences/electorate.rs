@@ -64,6 +64,8 @@ pub(super) struct Electorate {
     /// The voters with a seat. Without seats, the most voters that were up at the same time. They keep the majority
     /// from shrinking when dead voters are forgotten.
     remembered: Vec<Remembered>,
+    /// The voters with a proposed seat that have left. They may be forgotten before they get the seat.
+    left_proposal: Seats,
     /// The number of voters if seats are ignored.
     counted: usize,
     /// The number of members with the tag of the voters that are up and can be reached.
@@ -79,6 +81,7 @@ impl Electorate {
             declared: voters.into(),
             up: Vec::with_capacity(members),
             remembered: Vec::with_capacity(members + SEATS_MAX),
+            left_proposal: Seats::new(),
             counted: voters.count() as usize,
             reachable: 0,
             counts_retiring: false,
@@ -119,7 +122,7 @@ impl Electorate {
         self.remembered.retain(|voter| seating.has(voter.id));
         for id in &seating.seats {
             if !self.remembered.iter().any(|voter| voter.id == *id) {
-                self.remembered.push(Remembered { id: *id, is_gone: false });
+                self.remembered.push(Remembered { id: *id, is_gone: self.left_proposal.contains(id) });
             }
         }
     }
@@ -144,6 +147,11 @@ impl Electorate {
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
     }
 
+    /// Whether a majority of the voters with these seats is up.
+    pub fn has_majority_up(&self, members: &Members, seats: &Seats) -> bool {
+        self.up.iter().filter(|slot| seats.contains(&members.table.get(**slot).id)).count() >= majority_of(seats.len())
+    }
+
     /// Counts the voters again.
     pub fn update(&mut self, members: &Members, seating: &Seating) {
         let table = &members.table;
@@ -154,6 +162,11 @@ impl Electorate {
                 voter.is_gone = has_retired || table.get(slot).state == State::Left;
             }
         }
+        let has_left = |id: &NodeId| match table.find(*id) {
+            Some(slot) => table.get(slot).state == State::Left,
+            None => self.left_proposal.contains(id),
+        };
+        self.left_proposal = seating.proposal.iter().copied().filter(has_left).collect();
         let (mut known, mut up) = (0, 0);
         for slot in self.voters(members) {
             known += usize::from(table.get(slot).state != State::Left);
