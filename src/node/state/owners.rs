@@ -51,12 +51,13 @@ impl States {
         let recent = cx.now - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
         // All restored logs are recent, and a search for each of them would take quadratic time.
         let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
-        // Only its floor shows an absent member that a key was removed. Such a log stays while slots are plentiful.
-        let (away_since, ample) = (cx.now - cx.params.down_retention, Store::own_logs_max(&cx.params.limits) / 2);
+        // Only the floor of a log shows a member with an old copy that a key was removed. Such a log stays for longer.
+        let ample = Store::own_logs_max(&cx.params.limits) / 2;
         while self.store.log_count() >= owners_max {
-            let has_slots = (self.store.log_count() as usize) < ample;
-            let gone_by = |log: &Log| if log.floor > 0 && has_slots { away_since } else { recent };
-            if !self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= gone_by(log)) {
+            let is_short = self.store.log_count() as usize >= ample;
+            if !self.release_oldest_log(|log| {
+                !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short)
+            }) {
                 break;
             }
         }

@@ -68,6 +68,7 @@ impl OwnKeys {
     /// Adds an accepted write.
     pub fn add(&mut self, log: LogId, write: OwnWrite, tombstone_retention: Span) {
         if write.value.is_none() {
+            self.removals.add_unspread(&write.key, (log, write.version));
             let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
             let earlier = self.logs.range(LogId { generation: 0, ..log }..log);
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
@@ -146,7 +147,8 @@ impl OwnKeys {
                 if write.has_expired(now) && self.logs.range(log_of(0)..*log).any(was_durable) {
                     return None;
                 }
-                if write.value.is_none() && self.removals.may_be_undone(key.owner, &key.key) {
+                let may_be_lost = up != Some(log.generation) && self.removals.may_be_lost((*log, write.version));
+                if write.value.is_none() && (may_be_lost || self.removals.may_be_undone(key.owner, &key.key)) {
                     return None;
                 }
                 // A process that has lost the name may have had a higher generation than the one that keeps it. If it

@@ -2,6 +2,9 @@
 //!
 //! Nodes forget a removal after `tombstone_retention`. From then on only the log of the earlier generation shows that
 //! the key is gone. The value can come back if one node still holds it, and another one has forgotten this log too.
+//!
+//! An owner with a full store forgets a removal at once. If it crashes before another node has compared its keys with
+//! the owner's, the removal is lost, although later versions of the log may have arrived.
 
 use super::LogId;
 use crate::id::NodeId;
@@ -10,7 +13,19 @@ use crate::time::Instant;
 
 /// The removals of keys that an earlier generation of their owner has written.
 #[derive(Debug, Default)]
-pub(super) struct Removals(Vec<Removal>);
+pub(super) struct Removals {
+    across_generations: Vec<Removal>,
+    /// The removals that no other node than their writer has carried out.
+    unspread: Vec<Unspread>,
+}
+
+#[derive(Debug)]
+struct Unspread {
+    key: Vec<u8>,
+    write: (LogId, u64),
+    /// Whether the writer has forgotten tombstones early.
+    is_forgotten: bool,
+}
 
 #[derive(Debug)]
 struct Removal {
@@ -30,12 +45,31 @@ struct Removal {
 impl Removals {
     pub fn add(&mut self, key: &[u8], earlier: LogId, write: (LogId, u64), forgotten_at: Instant) {
         let key = key.to_vec();
-        self.0.push(Removal { key, earlier, write, forgotten_at, is_outlived: false, is_traceless: false });
+        self.across_generations.push(Removal {
+            key,
+            earlier,
+            write,
+            forgotten_at,
+            is_outlived: false,
+            is_traceless: false,
+        });
+    }
+
+    /// Adds a removal that its writer has just accepted.
+    pub fn add_unspread(&mut self, key: &[u8], write: (LogId, u64)) {
+        self.unspread.push(Unspread { key: key.to_vec(), write, is_forgotten: false });
     }
 
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
     pub fn stepped(&mut self, at: Instant, node: &Node) {
-        for removal in self.0.iter_mut().filter(|removal| at >= removal.forgotten_at) {
+        self.unspread.retain_mut(|Unspread { key, write: (log, version), is_forgotten }| {
+            if (node.me().id, node.me().incarnation.life()) == (log.owner, log.generation) {
+                *is_forgotten = node.counters().state_removals_forgotten > 0;
+                return true;
+            }
+            node.watermark(log.owner, log.generation) < *version || node.state(Instant::ZERO, log.owner, key).is_some()
+        });
+        for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
                 let held = node.state(Instant::ZERO, owner, &removal.key);
@@ -47,7 +81,13 @@ impl Removals {
 
     /// Returns whether a removed value of this key may have come back.
     pub fn may_be_undone(&self, owner: NodeId, key: &[u8]) -> bool {
-        let mut of_key = self.0.iter().filter(|removal| removal.earlier.owner == owner && removal.key == key);
+        let mut of_key =
+            self.across_generations.iter().filter(|removal| removal.earlier.owner == owner && removal.key == key);
         of_key.any(|removal| removal.is_outlived && removal.is_traceless)
+    }
+
+    /// Returns whether a removal has ended with its writer, if that is gone.
+    pub fn may_be_lost(&self, write: (LogId, u64)) -> bool {
+        self.unspread.iter().any(|removal| removal.write == write && removal.is_forgotten)
     }
 }
