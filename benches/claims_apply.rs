@@ -11,7 +11,7 @@
 //!   cancels timers and produces events. At N = 10,000 there are more suspicions than records for them, so most
 //!   suspicions wait for a free record.
 //!
-//! Criterion reports the time for one claim. Goals: redundant below 12 ns, news below 60 ns, at every N.
+//! Criterion reports the time for one claim.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

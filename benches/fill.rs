@@ -5,7 +5,7 @@
 //! measured.
 //!
 //! Input: `waiting` claims in the queue of a node that knows N members. The queue is refilled, unmeasured, before any
-//! claim leaves it. Criterion reports the time for one datagram. Goal: below 1.5 us, however many claims wait.
+//! claim leaves it. Criterion reports the time for one datagram.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

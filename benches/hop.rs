@@ -12,9 +12,8 @@
 //! | `own/waits` | one | | sleeps in the kernel |
 //! | `own/spins` | one | | never sleeps |
 //!
-//! Goals: at most 1.5 times the plain sockets with a thread for the socket, and at most 1.2 times, and less than 2 µs
-//! more, in the application's own loop. Spinning threads give way to others that wait for their core. But only with a core
-//! for each thread do they show what spinning gains: four for `thread/spins`, two for `own/spins`.
+//! Spinning threads give way to others that wait for their core. But only with a core for each thread do they show what
+//! spinning gains: four for `thread/spins`, two for `own/spins`.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

@@ -3,8 +3,7 @@
 //! Measured: `handle_input` of a ping from a known member, and `poll_transmit` until nothing is left. The ack is
 //! written and sealed with its checksum; there are no sockets. Input: one ping of 52 bytes after the other, in a
 //! quiet cluster of N. In each round every member pings once, in a random order. Criterion reports the time for
-//! one ping and its ack. Goal: below 150 ns at every N. `ping_ack_sealed` is the same with encryption, for pings of 60
-//! bytes.
+//! one ping and its ack. `ping_ack_sealed` is the same with encryption, for pings of 60 bytes.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

@@ -8,7 +8,7 @@
 //! - `known`: the node has received them before.
 //! - `relayed`: like `new`, and the eager push to four other members is measured too.
 //!
-//! Criterion reports the time for one rumor. Goals: new below 100 ns, known below 30 ns.
+//! Criterion reports the time for one rumor.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

@@ -2,8 +2,7 @@
 //!
 //! Measured: `handle_input` of datagrams of 1,200 bytes with claims that the node knows already, without encryption
 //! (`plain`) and with it (`sealed`). `cipher` is the time in which AEGIS-128L alone decrypts as many bytes and checks
-//! their tag. Criterion reports the time for one datagram. Goal: encryption adds at most 1.3 times the time of the
-//! cipher.
+//! their tag. Criterion reports the time for one datagram.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 

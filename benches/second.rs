@@ -6,7 +6,7 @@
 //! and the next `poll_timeout`. The node sends two datagrams and receives two. The work of the peers is not measured.
 //!
 //! Input: a cluster of N in which all members answer. Each member pings once per round, in a random order. Unit per
-//! element: one node-second. Goal: no more time at 10,000 than at 100.
+//! element: one node-second.
 //!
 //! `world` measures the same for a cluster of N such nodes in one process, together with their network.
 

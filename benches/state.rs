@@ -3,6 +3,7 @@
 //!
 //! Measured, including hashes and checksums:
 //! - `own`: `handle_input` of one write to a key that the node owns.
+//! - `write_shared`, `read_shared`: one write and one read of a shared key that only this node writes.
 //! - `new`: `handle_input` of a datagram with 12 new entries (1,132 bytes), per entry.
 //! - `known`: `handle_input` of the same datagram again, per entry.
 //! - `fill`: `poll_transmit` of an ack with as many new entries as fit beside it, per entry sent.
@@ -18,7 +19,7 @@ mod support;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use bruit::{Input, Rng, Span};
+use bruit::{Class, Input, Rng, SharedOp, SharedWrite, Span};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 use support::cluster::{Batch, Cluster, DATAGRAM};
@@ -93,8 +94,8 @@ impl Written {
         spent
     }
 
-    /// Writes `count` times to keys that the node owns, and returns the time for that.
-    fn own_ones(&mut self, count: u64) -> Duration {
+    /// Writes `count` times, and returns the time for that. `write` makes the input from a key and its value.
+    fn writes(&mut self, count: u64, write: for<'a> fn(&'a str, &'a [u8]) -> Input<'a>) -> Duration {
         let keys: Vec<String> = (0..ENTRIES_IN_FULL).map(key_of).collect();
         let mut spent = Duration::ZERO;
         for nth in 0..count {
@@ -102,7 +103,7 @@ impl Written {
             let key = &keys[nth as usize % keys.len()];
             let (node, now) = (&mut self.cluster.node, self.cluster.now);
             let start = Instant::now();
-            node.handle_input(now, black_box(Input::Write(own(key, &value)))).expect("there is room");
+            node.handle_input(now, black_box(write(key, &value))).expect("there is room");
             spent += start.elapsed();
             self.cluster.drain();
             self.cluster.now += Span::millis(1);
@@ -164,6 +165,15 @@ impl Written {
     }
 }
 
+fn write_own<'a>(key: &'a str, value: &'a [u8]) -> Input<'a> {
+    Input::Write(own(key, value))
+}
+
+fn write_shared<'a>(key: &'a str, value: &'a [u8]) -> Input<'a> {
+    let (key, op) = (key.as_bytes(), SharedOp::Set(value));
+    Input::WriteShared(SharedWrite { key, op, rule: None, class: Class::Normal, wall_ms: 0 })
+}
+
 /// Receives `count` pings, sends their acks, and returns the time for that.
 fn in_step(cluster: &mut Cluster, dice: &mut Rng, count: u64) -> Duration {
     let pings = cluster.pings(1_000, dice);
@@ -191,9 +201,16 @@ fn state(c: &mut Criterion) {
     group.bench_function(BenchmarkId::new("in_step", OWNERS * ENTRIES_IN_FULL), |b| {
         b.iter_custom(|count| in_step(&mut written.cluster, &mut dice, count));
     });
-    group.bench_function("own", |b| b.iter_custom(|count| written.own_ones(count)));
+    group.bench_function("own", |b| b.iter_custom(|count| written.writes(count, write_own)));
     group.bench_function("settle", |b| b.iter_custom(|count| written.settled(count)));
     group.bench_function("fill", |b| b.iter_custom(|count| written.told(&mut dice, count)));
+    let mut writer = Written::new();
+    writer.writes(ENTRIES_IN_FULL as u64, write_shared);
+    group.bench_function("write_shared", |b| b.iter_custom(|count| writer.writes(count, write_shared)));
+    let key = key_of(0);
+    group.bench_function("read_shared", |b| {
+        b.iter(|| writer.cluster.node.shared(black_box(key.as_bytes())).expect("it was written"));
+    });
     group.throughput(Throughput::Elements(ENTRIES_IN_FULL as u64));
     group.bench_function("new", |b| b.iter_custom(|count| written.new_ones(count)));
     group.bench_function("known", |b| b.iter_custom(|count| written.known_ones(count)));

@@ -5,12 +5,11 @@
 //! and receives two datagrams. Input: a cluster of N under the `lan` profile, without an observer. Forming it is not
 //! measured. An element of the throughput is one simulated second of one node.
 //!
-//! Goals: 100,000 elements per second at N = 1,000, and no more time per element at 10,000 than at 100. The benchmark
-//! also prints the memory that a node allocates, and how much each further member adds.
+//! The benchmark also prints the memory that a node allocates, and how much each further member adds.
 //!
 //! The work of a node does not grow with N: `tests/simulator/flat.rs` counts it, and the benchmark `second` times it for one
 //! node. But the time of each node does grow in a process with N nodes, because the member tables of more than a few
-//! hundred nodes do not fit into a cache. The benchmark `cold` measures the memory access alone.
+//! hundred nodes do not fit into a cache.
 //!
 //! 10,000 nodes take 14 GB and are measured only on request: `cargo bench --bench world -- world/10000`.
 

@@ -349,19 +349,6 @@ impl Cluster {
         batch
     }
 
-    /// Writes a datagram full of profiles; returns their number too.
-    pub fn profiles(&mut self) -> (Batch, usize) {
-        let mut count = 0;
-        let len = self.write(0, false, |peers, writer| {
-            while count < peers.len() && write_profile(&peers[count], writer) {
-                count += 1;
-            }
-        });
-        let mut batch = Batch::default();
-        batch.push(self.number(0), &self.reply[..len]);
-        (batch, count)
-    }
-
     /// Writes `count` full datagrams of urgent rumors of 64 bytes. `origins` peers take turns, and each publishes `row`
     /// rumors in succession. `next` is the number of rumors written so far, and this call increases it.
     pub fn rumors(&mut self, count: usize, origins: usize, row: u64, next: &mut u64) -> Batch {
