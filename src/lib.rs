@@ -76,10 +76,8 @@
 //!
 //! # Where to start reading
 //! - [`wire`]: the layout of datagrams.
-//! - `node`: the protocol. Its components are members, rumors, replicated state, averaging and fences. The node
-//!   connects them. It takes an input and returns datagrams, events and a deadline.
-//! - `membership`, `rumor`, `state`, `aggregate`: the data structures and rules of these components, one mechanism in
-//!   each file.
+//! - `members`, `rumors`, `state`, `averaging`, `fences`: the components of the protocol, with a folder for each mechanism.
+//! - `node`: connects the components. It takes an input and returns datagrams, events and a deadline.
 //! - [`net`]: sockets, threads and the event loop.
 //! - [`folder`]: the files in which a node survives a restart.
 //! - `plan`: predicts what a configuration costs and how fast it is.
@@ -93,69 +91,49 @@
 
 #![deny(unsafe_code)]
 
-mod aggregate;
+mod averaging;
 mod bounded;
-mod bounds;
-mod class;
-mod closed_enum;
 mod config;
-mod error;
-mod event;
-mod excerpt;
+mod context;
+mod events;
+mod fences;
 pub mod folder;
-#[cfg(feature = "serde")]
-mod human_duration;
-mod id;
-mod limits;
 mod measure;
-mod membership;
-mod merge_rule;
+mod members;
 #[cfg(feature = "net")]
 pub mod net;
 mod node;
-mod notice;
 #[cfg(feature = "plan")]
 pub mod plan;
 mod proposals;
-#[cfg(feature = "serde")]
-mod reports;
-mod rng;
-mod rumor;
+mod rumors;
 pub mod seal;
-mod sentences;
 #[cfg(feature = "sim")]
 pub mod sim;
+mod snapshot;
 mod state;
 mod text;
-mod time;
-mod voters;
+mod types;
 pub mod wire;
 
-pub use aggregate::{Aggregate, Sketch};
-pub use class::Class;
+pub use averaging::{Aggregate, Estimate, Sketch};
 pub use config::{
-    ACCUSERS_MAX, Config, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Mode, Params, Profile,
-    RumorStart, Sends, ZoneLink, ZoneLinks,
+    ACCUSERS_MAX, Config, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Identity, Limits, Params,
+    Profile, Rule, RumorStart, SeenVoters, Sends, Standing, Voters, VotersError, ZoneLink, ZoneLinks,
 };
-pub use error::{ConfigError, DropReason, Refusal};
-pub use event::{Event, MemberRef};
-pub use id::{BootId, ClusterKey, Incarnation, NAME_MAX, Name, NodeId, PLAUSIBLE_LIVES, RumorId, Topic};
-pub use limits::Limits;
+pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef};
 pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
-pub use membership::{Capacity, JoinRefusal, TagKey, Tags, TagsError, ZoneTraffic};
-pub use merge_rule::MergeRule;
-pub use node::{
-    Coverage, Estimate, Folding, Handover, Identity, Inability, Input, MemberView, Node, Phase, Publication,
-    RestoreError, SharedContribution, SharedOp, SharedValue, SharedWrite, SnapshotPart, SnapshotStatus, StateView,
-    Transmit, Write, ZoneView, extensions,
-};
-pub use notice::Notice;
+pub use members::{MemberView, TagKey, Tags, TagsError, ZoneTraffic, ZoneView};
+pub use node::{Handover, Input, Node, SnapshotPart, SnapshotStatus, Transmit, extensions};
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};
-pub use rng::Rng;
-pub use rumor::{Order, Rule, RumorRef};
-pub use sentences::Severity;
-pub use state::{Key, Stamp, StateRef};
-pub use text::{NameError, ParseError};
-pub use time::{Instant, Span};
-pub use voters::{SeenVoters, Standing, Voters, VotersError};
-pub use wire::KEY_MAX;
+pub use rumors::{Order, Publication};
+pub use snapshot::RestoreError;
+pub use state::{
+    Coverage, Folding, Inability, SharedContribution, SharedOp, SharedValue, SharedWrite, Stamp, StateView, Write,
+};
+pub use text::{NameError, ParseError, Severity};
+pub use types::{
+    BootId, Class, ClusterKey, ConfigError, DropReason, Incarnation, Instant, MergeRule, NAME_MAX, Name, NodeId,
+    PLAUSIBLE_LIVES, Phase, Refusal, Rng, RumorId, Span, Topic,
+};
+pub use wire::{KEY_MAX, Mode};

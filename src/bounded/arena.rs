@@ -231,7 +231,7 @@ impl<const PACE: usize> Arena<PACE> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
 
     /// An arena, the offset of each owner's value, and a plain model of the same values.
     struct Both<const PACE: usize> {

@@ -1,6 +1,6 @@
 //! A token bucket: limits a rate over time, and allows a burst at once.
 
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// A token bucket. Tokens arrive at a steady rate, up to a maximum. An attempt to spend more tokens than the bucket
 /// holds fails and takes nothing.
@@ -79,7 +79,7 @@ impl TokenBucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Span;
+    use crate::types::Span;
 
     #[test]
     fn the_rate_applies_after_the_burst() {

@@ -12,7 +12,7 @@
 use arrayvec::ArrayVec;
 
 use super::boxed_slice;
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The number of deadlines that are compared in one group.
 const GROUP: usize = 16;
@@ -176,8 +176,7 @@ impl CompactTimers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
-    use crate::time::Span;
+    use crate::types::{Rng, Span};
 
     const DAY: u64 = 86_400_000;
 

@@ -1,7 +1,7 @@
 //! Timers in a binary heap: each key has at most one deadline.
 
 use super::boxed_slice;
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The deadlines of the keys `0..capacity`. If `n` keys have a deadline, it takes O(log n) steps to set or cancel one,
 /// and one step to read the earliest.
@@ -153,7 +153,7 @@ fn is_before(a: (Instant, u32), b: (Instant, u32)) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
 
     #[test]
     fn matches_a_plain_list() {

@@ -11,7 +11,7 @@
 //! cells, so a search stays within one or two lines.
 
 use super::boxed_slice;
-use crate::id::NodeId;
+use crate::types::NodeId;
 
 /// A map from ids to slots.
 #[derive(Debug)]
@@ -273,7 +273,7 @@ impl Index {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
     use std::collections::BTreeMap;
 
     #[test]

@@ -176,7 +176,7 @@ impl Lists {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
     use std::collections::VecDeque;
 
     #[test]

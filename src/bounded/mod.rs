@@ -18,7 +18,6 @@ pub use budget::TokenBucket;
 pub use compact_timers::CompactTimers;
 pub use deadlines::Deadlines;
 pub use index::Index;
-pub use lists::Lists;
 pub(crate) use marks::Marks;
 pub use ring::Ring;
 pub use set_queue::SetQueue;

@@ -43,19 +43,13 @@ impl<T: Copy> Ring<T> {
     /// Appends an item. Returns `false` and changes nothing if the queue is full.
     #[must_use]
     pub fn push(&mut self, item: T) -> bool {
-        self.push_with(|| item)
-    }
-
-    /// Does the same as [`Ring::push`], but makes the item at its position, so that it need not be copied.
-    #[must_use]
-    pub fn push_with(&mut self, item: impl Fn() -> T) -> bool {
         if self.len == self.capacity {
             return false;
         }
         let position = self.position(self.len);
         match self.items.get_mut(position) {
-            Some(free) => *free = item(),
-            None => self.push_at_new_position(item()),
+            Some(free) => *free = item,
+            None => self.push_at_new_position(item),
         }
         self.len += 1;
         true
@@ -93,17 +87,12 @@ impl<T: Copy> Ring<T> {
 
     /// Removes and returns the oldest item.
     pub fn pop(&mut self) -> Option<T> {
-        self.pop_ref().copied()
-    }
-
-    /// Does the same as [`Ring::pop`], but does not copy the item.
-    pub fn pop_ref(&mut self) -> Option<&T> {
         self.len = self.len.checked_sub(1)?;
         let oldest = self.front;
         // An empty queue starts again at the first position. So a queue that is emptied after each use stays in the
         // same few cache lines.
         self.front = if self.len == 0 { 0 } else { self.position(1) };
-        self.items.get(oldest)
+        self.items.get(oldest).copied()
     }
 }
 
@@ -113,7 +102,7 @@ mod tests {
 
     #[test]
     fn matches_a_plain_queue() {
-        let mut rng = crate::rng::Rng::from_seed(1);
+        let mut rng = crate::types::Rng::from_seed(1);
         let (mut ring, mut model) = (Ring::new(5), std::collections::VecDeque::new());
         for item in 0..5_000 {
             if rng.below(2) == 0 {

@@ -3,7 +3,8 @@
 //! It has one bit for each slot, and a ring of the slots that wait. So a push does not touch the data that the caller
 //! keeps for the slot.
 
-use super::{Ring, boxed_slice};
+use super::boxed_slice;
+use super::ring::Ring;
 
 /// A first-in, first-out queue of slots. A slot that already waits keeps its position when it is pushed again.
 #[derive(Debug)]

@@ -140,7 +140,7 @@ const fn bit(at: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
     use std::collections::BTreeSet;
 
     #[test]

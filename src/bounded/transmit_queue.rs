@@ -7,7 +7,8 @@
 //!
 //! A burst is one datagram, or several to one receiver. No item is sent twice in one burst.
 
-use super::{Lists, boxed_slice};
+use super::boxed_slice;
+use super::lists::Lists;
 
 /// The maximum number of times that a node can send one item.
 pub const TRANSMISSIONS_MAX: u32 = 63;
@@ -282,7 +283,7 @@ mod tests {
     #[test]
     fn sending_many_equals_sending_one_by_one() {
         const SLOTS: u32 = 700;
-        let mut rng = crate::rng::Rng::from_seed(3);
+        let mut rng = crate::types::Rng::from_seed(3);
         let [mut many, mut single] = [(); 2].map(|()| TransmitQueue::<2>::new(SLOTS as usize, 8));
         for _ in 0..5_000 {
             for _ in 0..rng.below(4) {

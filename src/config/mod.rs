@@ -4,18 +4,28 @@
 //! of range or contradict each other. The error names these values. A node only takes [`Params`], so the rest of the
 //! code relies on valid parameters.
 
+mod bounds;
+mod identity;
+mod limits;
 mod params;
+mod rule;
+mod voters;
 mod zone_links;
+
+pub use crate::wire::Mode;
+pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
+pub(crate) use bounds::{DEGREE_MAX, SENDS_MAX};
+pub use identity::Identity;
+pub use limits::Limits;
+pub(crate) use limits::PROFILE_BYTES_MAX;
+pub use params::Params;
+pub use rule::Rule;
+pub use voters::{SeenVoters, Standing, Voters, VotersError};
+pub use zone_links::{ZoneLink, ZoneLinks};
 
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-pub use crate::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
-pub use crate::wire::Mode;
-pub use params::Params;
-pub use zone_links::{ZoneLink, ZoneLinks};
-
-use crate::rumor::Rule;
 use crate::wire::MIN_MAX_DATAGRAM;
 
 /// The kind of network on which the cluster runs. It selects the default parameters, which follow the profiles of
@@ -113,7 +123,7 @@ pub struct Config {
     /// The interval at which a node probes other members (SWIM's T). Default: 1 s (LAN), 5 s (WAN), 500 ms (local).
     /// memberlist has 1 s, 5 s and 1 s. With a longer interval, failures are detected later, and idle nodes send fewer
     /// datagrams, both in proportion.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub probe_interval: Duration,
     /// The number of helpers: members that a probe asks to ping a target that does not answer (SWIM's k). Default: 3
     /// (SWIM §4.1). More helpers mean fewer false suspicions where single links fail, and more datagrams for each
@@ -143,24 +153,24 @@ pub struct Config {
     /// The shortest wait for an ack. Default: 50 ms (LAN), 200 ms (WAN), 20 ms (local), which is above the pauses of a
     /// healthy scheduler. Between this and [`Config::ack_ceiling`], the wait follows the measured round-trip times.
     /// With a higher value, failures are detected later on fast links.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub ack_floor: Duration,
     /// The wait for an ack from a peer whose round-trip time is not known yet. Default: 200 ms (LAN), 1 s (WAN), 50 ms
     /// (local), which is above the round trips that each profile is meant for. With a higher value, it takes longer to
     /// detect the failure of a peer that has never answered.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub ack_prior: Duration,
     /// The longest wait for an ack. Default: 500 ms (LAN), 3 s (WAN), 200 ms (local), as in memberlist, where the wait
     /// is fixed. With a higher value, peers on slow or jittery links are accused less often, and later. A node that may
     /// be unhealthy itself waits longer, see [`Config::health_max`]. The wait for a member of another zone can be longer
     /// too: it follows the round-trip time to that zone, up to 4 s.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub ack_ceiling: Duration,
     /// A process that pauses for no longer than this is not declared dead. Default: 1 s (LAN), 4 s (WAN), 300 ms
     /// (local). This is the fixed part of the shortest suspicion timeout. The rest is twice the time in which an update
     /// reaches all members. With a higher value, fewer paused processes are declared dead, and detection takes longer
     /// by the same amount.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub pause_to_forgive: Duration,
     /// Whether a member that does not answer is suspected before it is declared dead. Default: yes (SWIM §4.2). If
     /// switched off, a failed probe declares its target dead at once. If the target is alive, it learns of this, and
@@ -216,7 +226,7 @@ pub struct Config {
     /// The longest delay with which a timer of the node may fire. If one fires later, the node is short of CPU time,
     /// see [`Config::lag_grace`]. Default: 20 ms (LAN), 100 ms (WAN), 20 ms (local). With a higher value, a node that
     /// is short of CPU time declares live members dead more often.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub lag_tolerance: Duration,
     /// Whether a node whose timers fire late postpones its death verdicts by this delay, repeats its probes, and raises
     /// its health score. Default: yes. If switched off, a node that is short of CPU time declares others dead although
@@ -231,7 +241,7 @@ pub struct Config {
     /// there is nothing to send. If more rumors wait than fit into one round, the next rounds come sooner, as far as
     /// the limits on datagrams and bytes a second allow. With a longer interval, members that the eager push has missed
     /// are reached later.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub gossip_interval: Duration,
     /// The number of peers to which a gossip round, or an eager push, sends: 1 to 16. Default: 4 (LAN and WAN), 3
     /// (local). It must be the same at all nodes. A higher value means fewer hops and more copies. If each member
@@ -257,7 +267,7 @@ pub struct Config {
     /// Default: `None`, so rounds have no fixed times. When there was nothing to send, the next round comes at most one
     /// interval after a new update. Updates reach the nodes at different times, so their rounds are spread over the
     /// interval anyway. If each node has a random phase instead, that round comes half an interval sooner on average.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration::optional"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration::optional"))]
     pub gossip_phase: Option<Duration>,
     /// Determines when a node stops sending a refutation in gossip rounds: 0 to 10. Default: 2. The node counts each
     /// copy of the refutation that it has sent or received. After `quiet_after * ln N` copies, it only piggybacks the
@@ -289,9 +299,9 @@ pub struct Config {
     pub rumor_digests: bool,
     /// The time for which members can request a rumor that they miss. Default: 60 s (LAN), 5 min (WAN), 30 s (local). A
     /// rumor that is missing for longer is reported as lost. With a higher value, a member still receives all missed
-    /// rumors after a longer absence, as far as [`Limits::rumors`](crate::Limits::rumors) and
-    /// [`Limits::rumor_bytes`](crate::Limits::rumor_bytes) allow.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    /// rumors after a longer absence, as far as [`Limits::rumors`] and
+    /// [`Limits::rumor_bytes`] allow.
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub rumor_retention: Duration,
     /// The first rumors that the node receives after it has joined. Default: those that are published from then on.
     pub rumor_start: RumorStart,
@@ -300,12 +310,12 @@ pub struct Config {
     ///
     /// A member that was away for longer receives all remaining keys of each owner (the member that wrote them), and
     /// drops all others that it holds. So removed keys do not come back. With a higher value, tombstones use up
-    /// [`Limits::state_keys`](crate::Limits::state_keys) for longer, and fewer owners are compared in full after a
+    /// [`Limits::state_keys`] for longer, and fewer owners are compared in full after a
     /// partition.
     ///
     /// A shared key has no single owner. If it was unset while a member was away for longer than this, its value may
     /// come back. "Unsetting a key" in `docs/protocol.md` lists the cases.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub tombstone_retention: Duration,
     /// Whether a node sends changes of the replicated state without being asked, requests them, or both (Demers et al.,
     /// PODC 1987 §1.3). Default: push-pull.
@@ -361,31 +371,31 @@ pub struct Config {
     pub bytes_per_second: u32,
     /// The time for which a dead or departed member stays in the member table. Default: 10 min (LAN), 1 h (WAN), 1 min
     /// (local). With a higher value, dead members use up the table for longer. Afterwards the node still remembers the
-    /// member's address and incarnation, see [`Limits::book`](crate::Limits::book).
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    /// member's address and incarnation, see [`Limits::book`].
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub down_retention: Duration,
     /// The time between two attempts to reach missing nodes: in turn a dead member, a forgotten member and a seed.
     /// Default: 2 s (LAN), 10 s (WAN), 1 s (local). The attempts never end. While no node is missing, the time between
     /// them is eight times as long. With a longer interval, a partition heals later, and fewer datagrams are sent in
     /// vain.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub revive_interval: Duration,
     /// The time between two hellos of a joining node to a seed that does not answer. Default: 100 ms (LAN), 500 ms
     /// (WAN), 50 ms (local). After the first ten hellos, the time doubles with each further one, up to 50 times this
     /// value. With a longer interval, joining takes longer where the first hello is lost, and waiting nodes cause less
     /// traffic.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub hello_interval: Duration,
     /// The time that a joining node waits for all of its seeds to answer, before it founds a cluster together with
     /// other joining nodes. Default: 2 s (LAN), 10 s (WAN), 500 ms (local). While any seed is the address of another
     /// node, the joining node never founds a cluster alone. With a longer wait, a cold start with a dead seed takes
     /// longer, and is less likely to found two clusters.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub cold_start_wait: Duration,
     /// The time for which a joining node waits for an answer from the address where its name was last in use, before it
     /// takes over the name. Default: 500 ms (LAN), 3 s (WAN), 200 ms (local), like `ack_ceiling`. With a higher value,
     /// a node that restarts at another address joins later.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub conflict_wait: Duration,
     /// The length of the largest datagram that this node sends, in bytes of UDP payload: 1,200 to 8,900. Default:
     /// 1,200. Every node accepts up to 8,900 bytes, whatever its own setting. A higher value means fewer and larger

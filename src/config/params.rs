@@ -2,19 +2,15 @@
 
 use core::time::Duration;
 
-use super::{
-    ACCUSERS_MAX, Config, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Mode, RumorStart, Sends,
-    ZoneLinks,
-};
-use crate::error::{ConfigError, in_range};
-use crate::id::ClusterKey;
-use crate::limits::Limits;
-use crate::membership::{NEWEST_PROTOCOL, SENDS_MAX};
-use crate::rumor::Rule;
+use super::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, SENDS_MAX};
+use super::limits::Limits;
+use super::rule::Rule;
+use super::voters::Voters;
+use super::zone_links::ZoneLinks;
+use super::{Config, RumorStart, Sends};
 use crate::seal::Sealing;
-use crate::time::Span;
-use crate::voters::Voters;
-use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD_SEALED, RUMOR_OVERHEAD};
+use crate::types::{ClusterKey, ConfigError, Span, in_range};
+use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, Mode, NEWEST_PROTOCOL, OVERHEAD_SEALED, RUMOR_OVERHEAD};
 
 /// The longest permitted [`Config::tombstone_retention`] in days.
 const TOMBSTONE_DAYS_MAX: u64 = 40;
@@ -28,7 +24,7 @@ const _: () = {
 #[derive(Clone, Debug)]
 pub struct Params {
     pub(crate) probe_interval: Span,
-    /// Whether each member is watched by its two neighbours in the order of ids (see `src/node/members/ring_watch.rs`).
+    /// Whether each member is watched by its two neighbours in the order of ids (see `src/members/probes/ring_watch.rs`).
     /// Otherwise members are probed in random order.
     pub(crate) ring_watch: bool,
     pub(crate) helpers: usize,

@@ -2,10 +2,8 @@
 
 use core::time::Duration;
 
-use super::FANOUT_MAX;
-use crate::error::{ConfigError, in_range};
-use crate::id::Name;
-use crate::time::Span;
+use super::bounds::FANOUT_MAX;
+use crate::types::{ConfigError, Name, Span, in_range};
 
 /// The settings for the exchange of data between two zones. A zone is a group of members that are close to each other,
 /// such as one site.
@@ -23,7 +21,7 @@ pub struct ZoneLink {
     /// The interval at which each node contacts members of the other zone, to compare the data of the two zones, and to
     /// find out whether the other zone can be reached. Default: 10 s. If it is shorter than the probe interval, the
     /// probe interval applies.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub interval: Duration,
     /// The number of members of the other zone that each node contacts in an interval. Default: 1.
     pub fanout: u32,
@@ -41,7 +39,7 @@ impl Default for ZoneLink {
 
 /// The settings for the exchange of data between all zones.
 ///
-/// Nodes exchange most data within their zone. Pass this to [`Params::with_zone_links`](super::Params::with_zone_links)
+/// Nodes exchange most data within their zone. Pass this to [`Params::with_zone_links`](crate::Params::with_zone_links)
 /// to change how they exchange data with other zones. All nodes should have the same settings.
 ///
 /// With the feature `serde`, the fields are `every`, `down_after` and `pairs`. Each pair has two `zones` and a `link`.
@@ -135,7 +133,7 @@ mod form {
     #[serde(rename = "ZoneLinks", default, deny_unknown_fields)]
     struct Links {
         every: ZoneLink,
-        #[serde(with = "crate::human_duration")]
+        #[serde(with = "crate::types::human_duration")]
         down_after: Duration,
         pairs: Vec<Pair>,
     }

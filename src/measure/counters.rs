@@ -4,7 +4,7 @@
 use core::fmt;
 use core::ops::AddAssign;
 
-use crate::error::DropReason;
+use crate::types::DropReason;
 use crate::wire::Kind;
 
 const KINDS: usize = Kind::ALL.len();
@@ -344,5 +344,11 @@ impl Counters {
     #[must_use]
     pub const fn sent(&self, kind: Kind) -> u64 {
         self.kinds[index_of(kind)][1]
+    }
+
+    /// Returns the number of datagrams dropped, for all reasons together.
+    #[must_use]
+    pub fn dropped_total(&self) -> u64 {
+        crate::DropReason::ALL.iter().map(|reason| self.dropped(*reason)).sum()
     }
 }

@@ -5,8 +5,7 @@ use core::fmt;
 
 use hdrhistogram::Histogram as Hdr;
 
-use crate::class::Class;
-use crate::time::Span;
+use crate::types::{Class, Span};
 
 /// The longest duration that a histogram distinguishes, in microseconds: one minute. Longer durations are counted as
 /// one minute.

@@ -1,6 +1,6 @@
 //! The counts of a [`Histogram`] in a few fixed ranges, as Prometheus and OpenMetrics want them.
 
-use super::Histogram;
+use super::histograms::Histogram;
 
 /// The upper bounds of the ranges in which [`Histogram::ranges`] counts, in microseconds.
 pub(crate) const BOUNDS: [u64; 20] = [
@@ -28,7 +28,7 @@ impl Histogram {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Span;
+    use crate::types::Span;
 
     #[test]
     fn each_duration_is_in_one_range() {

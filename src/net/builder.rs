@@ -5,15 +5,14 @@ use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 use std::path::PathBuf;
 
-use crate::config::{Config, Params, Profile};
-use crate::id::Name;
+use crate::config::{Config, Identity, Params, Profile};
 use crate::net::error::StartError;
 use crate::net::event_loop::{Loops, fresh_boot, start_with, start_with_data_dir};
 use crate::net::handle::Handle;
 use crate::net::options::Options;
 use crate::net::system::address::{default_bind, source_towards};
-use crate::node::Identity;
 use crate::text::NameError;
+use crate::types::Name;
 
 /// Starts a node from a name, an address to listen on, and the addresses of some members. Everything else has a
 /// default.

@@ -4,9 +4,9 @@ use core::fmt;
 use core::net::SocketAddr;
 use std::io;
 
-use crate::error::{ConfigError, Refusal};
-use crate::membership::TagsError;
-use crate::voters::VotersError;
+use crate::config::VotersError;
+use crate::members::TagsError;
+use crate::types::{ConfigError, Refusal};
 
 /// The reason why a node did not start. The failed start leaves no socket and no thread behind.
 #[derive(Debug)]

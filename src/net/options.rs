@@ -4,7 +4,7 @@
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 
-use crate::error::{ConfigError, in_range};
+use crate::types::{ConfigError, in_range};
 
 /// The highest value of [`Options::batch`]: the kernel takes no more datagrams in one call (UIO_MAXIOV).
 pub const BATCH_MAX: usize = 1_024;
@@ -30,7 +30,7 @@ pub struct Options {
     /// The time for which the event loop keeps looking for datagrams after the last one, before it sleeps. Default: 0,
     /// so it sleeps at once. A longer time lowers the latency, as the scheduler need not wake the loop, but keeps up to
     /// one core busy. Other threads that wait for this core may run in between.
-    #[cfg_attr(feature = "serde", serde(with = "crate::human_duration"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub spin: Duration,
     /// The highest number of datagrams that one system call receives or sends. Default: 32. With a larger batch the
     /// event loop needs fewer system calls under load. Each datagram of the batch takes `max_datagram` plus 65,536

@@ -1,73 +1,25 @@
-//! Reports membership changes to the other components of the node.
-//!
-//! The component `Members` notes each change here. As soon as a call into `Members` returns, the node reports the
-//! changes to rumors, replicated state, averaging and fences.
+//! Reports the changes that `Members` has noted to rumors, replicated state, averaging and fences. The node does so as
+//! soon as a call into `Members` returns.
 
-use arrayvec::ArrayVec;
-
-use crate::id::NodeId;
-use crate::membership::{Form, LOCAL_SLOT};
-use crate::node::Node;
-use crate::time::Instant;
-
-/// The maximum number of changes that one call into `Members` may note. An update changes one member, and may remove
-/// other members from a full table.
-const CHANGES_MAX: usize = 64;
-
-/// A change of the membership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MembershipChange {
-    /// A member has come up, or has begun another generation, for example after a restart.
-    Up {
-        /// The slot of the member.
-        slot: u32,
-        /// Whether the member was up before.
-        was_up: bool,
-    },
-    /// A member has died or left.
-    Down(NodeId),
-    /// A member has been removed from the member table.
-    Forgotten(NodeId),
-    /// This node has begun another generation without a restart. The value is the former generation.
-    Raised(u32),
-    /// A process that had been absent since this time is a member again.
-    Returned(Instant),
-}
-
-/// The membership changes that were not reported to the other components yet.
-#[derive(Debug, Default)]
-pub(super) struct Changes(ArrayVec<MembershipChange, CHANGES_MAX>);
-
-impl Changes {
-    /// Notes a change, to report it when the present call into `Members` returns.
-    pub(super) fn note(&mut self, change: MembershipChange) {
-        let noted = self.0.try_push(change);
-        debug_assert!(noted.is_ok(), "more changes than one call may make");
-    }
-
-    /// Whether there is room for another [`MembershipChange::Forgotten`]. Half of the entries are reserved for the
-    /// other kinds of changes.
-    pub(super) const fn has_room(&self) -> bool {
-        self.0.len() < CHANGES_MAX / 2
-    }
-}
+use super::Node;
+use crate::members::LOCAL_SLOT;
+use crate::members::table::MembershipChange;
+use crate::members::updates::queue::Form;
+use crate::state::MemberRequests;
 
 impl Node {
     /// Reports the membership changes to the other components. Usually there are none.
     pub(super) fn report_changes(&mut self) {
-        if !self.members.changes.0.is_empty() {
-            self.report_all_changes();
+        if self.members.changes.noted().is_empty() {
+            return;
         }
-    }
-
-    fn report_all_changes(&mut self) {
-        let now = self.cx.now;
-        let noted = self.members.changes.0.len();
+        let now = self.cx.now();
+        let noted = self.members.changes.noted().len();
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.changes += 1;
         }
         for at in 0..noted {
-            let change = self.members.changes.0[at];
+            let change = self.members.changes.noted()[at];
             if let Some(fences) = &mut self.fences {
                 fences.on_change(&mut self.cx, &self.members, change);
             }
@@ -106,8 +58,8 @@ impl Node {
                 }
             }
         }
-        debug_assert_eq!(self.members.changes.0.len(), noted, "the other components never change the membership");
-        self.members.changes.0.clear();
+        debug_assert_eq!(self.members.changes.noted().len(), noted, "the other components never change the membership");
+        self.members.changes.clear();
     }
 
     /// Reports a membership change on a rumor loop, where the other components have no work.
@@ -118,5 +70,20 @@ impl Node {
             MembershipChange::Raised(_) | MembershipChange::Returned(_) => None,
         };
         id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));
+    }
+
+    /// Carries out the membership changes that `States` has requested, such as the end of joining.
+    pub(super) fn serve_state_requests(&mut self) {
+        if self.states.requests.is_empty() {
+            return;
+        }
+        let MemberRequests { raise_above, finish_joining, removed } = core::mem::take(&mut self.states.requests);
+        removed.into_iter().for_each(|id| self.members.give_up_absent(&self.cx, id));
+        if let Some(generation) = raise_above {
+            self.members.raise_above_generation(&mut self.cx, generation);
+        }
+        if finish_joining {
+            self.finish_joining();
+        }
     }
 }

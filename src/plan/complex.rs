@@ -1,6 +1,7 @@
 //! Complex numbers, with the few operations that the inversion of a Laplace transform needs.
 
 use core::ops::{Add, Mul, Sub};
+
 use libm::{cos, exp, sin};
 
 /// The complex number `re + i·im`.

@@ -57,7 +57,7 @@ impl Traffic {
 }
 
 /// Returns the size of a datagram with one section that holds `content` bytes.
-const fn datagram(content: usize) -> usize {
+const fn datagram_len(content: usize) -> usize {
     OVERHEAD + SECTION_HEADER + content
 }
 
@@ -106,10 +106,10 @@ pub fn quiet(detection: &Detection) -> Traffic {
 pub fn one_probe(probe: &Probe) -> Traffic {
     let sent = probe.sent;
     let mut all = Traffic::default();
-    all.add(sent.pings, datagram(size_of::<RawPing>()));
-    all.add(sent.acks, datagram(size_of::<RawAck>()));
-    all.add(sent.requests, datagram(size_of::<RawPingRequest>()));
-    all.add(sent.nacks, datagram(size_of::<RawNack>()));
+    all.add(sent.pings, datagram_len(size_of::<RawPing>()));
+    all.add(sent.acks, datagram_len(size_of::<RawAck>()));
+    all.add(sent.requests, datagram_len(size_of::<RawPingRequest>()));
+    all.add(sent.nacks, datagram_len(size_of::<RawNack>()));
     all
 }
 
@@ -167,17 +167,17 @@ pub fn one_piece(model: &Model, sends: u32, update_bytes: u32, max_datagram: u32
 /// something to send with probability 1 - e^(-m).
 #[must_use]
 pub fn news(piece: Traffic, per_second: f64, calls_per_second: f64, max_datagram: u32) -> Traffic {
-    let room = f64::from(max_datagram) - datagram(0) as f64;
+    let room = f64::from(max_datagram) - datagram_len(0) as f64;
     let unshared = piece.times(per_second);
-    let content = unshared.bytes - unshared.datagrams * datagram(0) as f64;
+    let content = unshared.bytes - unshared.datagrams * datagram_len(0) as f64;
     let waiting = unshared.datagrams / calls_per_second;
     let datagrams = (calls_per_second * -expm1(-waiting)).max(content / room);
-    Traffic { datagrams, bytes: content + datagrams * datagram(0) as f64 }
+    Traffic { datagrams, bytes: content + datagrams * datagram_len(0) as f64 }
 }
 
 /// Returns the traffic of one request for updates to one peer.
 fn request() -> Traffic {
-    Traffic { datagrams: 1.0, bytes: datagram(size_of::<RawPing>()) as f64 }
+    Traffic { datagrams: 1.0, bytes: datagram_len(size_of::<RawPing>()) as f64 }
 }
 
 /// An update that is split into datagrams, each of which can be used without the others.
@@ -192,14 +192,14 @@ impl Pages {
     /// Splits an update into datagrams of at most `max_datagram` bytes. There is always at least one.
     #[must_use]
     pub fn of(update_bytes: u32, max_datagram: u32) -> Self {
-        let room = max_datagram.saturating_sub(datagram(0) as u32).max(1);
+        let room = max_datagram.saturating_sub(datagram_len(0) as u32).max(1);
         Self { datagrams: update_bytes.div_ceil(room).max(1), update_bytes }
     }
 
     /// Returns the UDP payload of all datagrams, in bytes.
     #[must_use]
     pub fn bytes(&self) -> f64 {
-        f64::from(self.update_bytes) + f64::from(self.datagrams) * datagram(0) as f64
+        f64::from(self.update_bytes) + f64::from(self.datagrams) * datagram_len(0) as f64
     }
 
     fn traffic(&self) -> Traffic {
@@ -254,11 +254,11 @@ pub fn one_repair(members: u32, max_datagram: u32) -> Traffic {
     let room = (max_datagram as usize - OVERHEAD_INTRO - SECTION_HEADER - listing_header) / size_of::<RawClaim>();
     let listings = members_in_bucket.div_ceil(room as u32);
     let mut all = Traffic::default();
-    all.add(1.0, datagram(size_of::<RawSums>()));
-    all.add(f64::from(listings), datagram(listing_header));
+    all.add(1.0, datagram_len(size_of::<RawSums>()));
+    all.add(f64::from(listings), datagram_len(listing_header));
     all.bytes += f64::from(members_in_bucket) * size_of::<RawClaim>() as f64;
-    all.add(1.0, datagram(size_of::<RawWant>()));
-    all.add(1.0, datagram(size_of::<RawProfile>() + PROFILE_TEXT));
+    all.add(1.0, datagram_len(size_of::<RawWant>()));
+    all.add(1.0, datagram_len(size_of::<RawProfile>() + PROFILE_TEXT));
     all
 }
 
@@ -272,7 +272,7 @@ pub fn full_listing(members: u32) -> f64 {
 /// Returns how many claims (updates about one member each) fit into one datagram.
 #[must_use]
 pub const fn claims_per_datagram(max_datagram: u32) -> u32 {
-    let room = (max_datagram as usize).saturating_sub(datagram(0)) / size_of::<RawClaim>();
+    let room = (max_datagram as usize).saturating_sub(datagram_len(0)) / size_of::<RawClaim>();
     room as u32
 }
 
@@ -285,7 +285,8 @@ pub fn memory_bytes(detection: &Detection) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::model::{Mode, Scenario};
+    use crate::plan::model::Scenario;
+    use crate::wire::Mode;
 
     #[test]
     fn fragments_and_pages_are_counted() {

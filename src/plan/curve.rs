@@ -6,9 +6,10 @@
 //! separately by the step of the interval at which they tick. A node that was informed by its own pull has just ticked,
 //! so its first pushes come one interval later.
 
+use libm::{exp, log, log1p, pow};
+
 use super::early_rates::EarlyRates;
 use super::model::{Model, Scenario};
-use libm::{exp, log, log1p, pow};
 
 /// The share of informed nodes at the first step of a curve that begins with [`CurveStart::Share`]. It is so small that
 /// the exact state at the start does not influence the rest of the curve.

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use crate::error::ConfigError;
+use crate::types::ConfigError;
 
 /// The reason why nothing can be planned from the inputs.
 #[derive(Clone, Debug, PartialEq)]

@@ -21,7 +21,9 @@
 //! tick. Then only the moment of that tick is treated as random, and the curve begins with the source itself.
 //!
 //! In a small cluster, the start and the end of a spread overlap. Up to [`SMALL`] living nodes, the spread is therefore
-//! [simulated](super::run_event), always with the same seed.
+//! [simulated](super::event_model::run_event), always with the same seed.
+
+use libm::exp;
 
 use super::curve::{CurveStart, SpreadCurve};
 use super::early_rates::EarlyRates;
@@ -30,8 +32,7 @@ use super::event_model::run_event;
 use super::head_start::HeadStart;
 use super::model::{Model, ROUNDS_MAX, share_of};
 use super::rounds::{Coverage, GOALS};
-use crate::rng::Rng;
-use libm::exp;
+use crate::types::Rng;
 
 /// The longest latency that can be planned for, in intervals.
 pub const LATENCY_MAX: f64 = 10.0;
@@ -331,7 +332,8 @@ mod tests {
     use libm::log;
 
     use super::*;
-    use crate::plan::model::{Mode, Scenario};
+    use crate::plan::model::Scenario;
+    use crate::wire::Mode;
 
     fn model(nodes: u32, mode: Mode, fanout: u32, loss: f64) -> Model {
         Model::try_from(Scenario { nodes, mode, fanout, loss, dead: 0.0 }).expect("makes sense")

@@ -3,12 +3,12 @@
 //!
 //! The rules are those of [`model`](super::model), but each node ticks at its own random moment of the interval, and
 //! each datagram arrives one latency after it was sent. A pull succeeds if the target is informed when the request
-//! arrives. [`EventTime`](super::EventTime) is checked against this simulation. For small clusters `EventTime` uses
+//! arrives. [`EventTime`](super::event::EventTime) is checked against this simulation. For small clusters `EventTime` uses
 //! this simulation itself, because its formulas treat the start and the end of a spread separately. In a small cluster
 //! the two overlap.
 
 use super::model::{Model, ROUNDS_MAX, Scenario, chance, pick_targets, uniform};
-use crate::rng::Rng;
+use crate::types::Rng;
 
 /// Simulates one spread. Returns the time at which each living node was informed, in intervals, ascending. The source
 /// comes first, at time 0. Nodes that are still uninformed after [`ROUNDS_MAX`] intervals have the time infinity.
@@ -55,7 +55,7 @@ pub fn run_event(model: &Model, latency: f64, rng: &mut Rng) -> Vec<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::model::Mode;
+    use crate::wire::Mode;
 
     #[test]
     fn run_reaches_all_living_nodes() {

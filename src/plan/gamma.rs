@@ -1,6 +1,7 @@
 //! Logarithms of factorials and binomial coefficients, which the standard library lacks.
 
 use libm::log;
+
 /// Returns ln(x!) for any x ≥ 0, with a relative error below 1e-12.
 ///
 /// Large x use Stirling's series. Small x are first increased to at least 20 with x! = (x+1)! / (x+1).

@@ -28,6 +28,7 @@
 //! of W. Simulating the start would take tens of thousands of runs for an equally good p99.
 
 use core::f64::consts::{LN_10, PI};
+
 use libm::{exp, expm1, pow};
 
 use super::complex::Complex;

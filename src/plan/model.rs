@@ -14,9 +14,10 @@
 //! that the computation in [`rounds`](super::rounds) can be checked against it. Demers et al. (PODC 1987, §1.3) call
 //! this model simple epidemics.
 
+pub use crate::wire::Mode;
+
 use super::error::{PlanError, within};
-pub use crate::config::Mode;
-use crate::rng::Rng;
+use crate::types::Rng;
 
 /// The largest number of nodes that can be planned for.
 pub const NODES_MAX: u32 = 1 << 20;

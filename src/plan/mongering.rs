@@ -18,7 +18,7 @@
 
 use super::error::{PlanError, within};
 use super::model::{NODES_MAX, chance};
-use crate::rng::Rng;
+use crate::types::Rng;
 
 /// The sites that call another site in each cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -243,8 +243,9 @@ mod tests {
     use libm::exp;
 
     use super::*;
-    use crate::plan::model::{Mode, Model, Scenario};
+    use crate::plan::model::{Model, Scenario};
     use crate::plan::rounds::Rounds;
+    use crate::wire::Mode;
 
     /// Compares simulations of 1,000 sites with a row of the paper. Returns the mean number of the cycle in which a
     /// site received the rumor. These differences are accepted:

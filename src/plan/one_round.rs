@@ -11,9 +11,10 @@
 //! hypergeometric distribution. A pull from an informed target succeeds with probability s², since request and answer
 //! must both arrive.
 
+use libm::{exp, expm1, log1p, pow};
+
 use super::gamma::ln_choose;
 use super::model::{Model, Scenario};
-use libm::{exp, expm1, log1p, pow};
 
 /// The effect of one gossip round, for any number of nodes that are informed at its start.
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +112,7 @@ impl OneRound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::model::Mode;
+    use crate::wire::Mode;
 
     fn one_round(mode: Mode, nodes: u32, fanout: u32, loss: f64) -> OneRound {
         let scenario = Scenario { nodes, mode, fanout, loss, dead: 0.0 };

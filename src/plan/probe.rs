@@ -1,7 +1,7 @@
 //! Computes how often a living member is suspected only because datagrams were lost, and how many datagrams a probe
 //! takes.
 //!
-//! The computation follows one probe as `node/members/probes.rs` sends it:
+//! The computation follows one probe as `members/probes/direct.rs` sends it:
 //! - The prober sends a ping. If no ack arrives, it sends a second ping and asks `helpers` other members to ping the
 //!   target, each twice. Then it sends a third ping.
 //! - If still no ack has arrived and every helper has sent a nack, the prober suspects the target.
@@ -84,7 +84,7 @@ impl Probe {
 mod tests {
     use super::*;
     use crate::plan::model::chance;
-    use crate::rng::Rng;
+    use crate::types::Rng;
 
     /// Simulates one probe of a living member, datagram by datagram. Returns whether it ends in an accusation.
     fn ends_in_accusation(loss: f64, helpers: u32, rng: &mut Rng) -> bool {

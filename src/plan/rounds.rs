@@ -19,10 +19,11 @@
 //! the mean agrees with Pittel (SIAM J. Appl. Math. 47, 1987), for push-pull with Karp, Schindelhauer, Shenker and
 //! Vöcking (FOCS 2000).
 
+use libm::exp;
+
 use super::lattice::Lattice;
 use super::model::{Model, ROUNDS_MAX};
 use super::one_round::{NewlyInformed, OneRound};
-use libm::exp;
 
 /// The standard deviation, in nodes, from which a normal distribution replaces the binomial one.
 const NORMAL_FROM: f64 = 24.0;
@@ -278,8 +279,9 @@ mod tests {
     use libm::{log, log2};
 
     use super::*;
-    use crate::plan::model::{Mode, Scenario, run};
-    use crate::rng::Rng;
+    use crate::plan::model::{Scenario, run};
+    use crate::types::Rng;
+    use crate::wire::Mode;
 
     fn model(nodes: u32, mode: Mode, fanout: u32, loss: f64, dead: f64) -> Model {
         Model::try_from(Scenario { nodes, mode, fanout, loss, dead }).expect("makes sense")

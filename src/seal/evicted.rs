@@ -1,7 +1,7 @@
 //! Remembers, in fixed memory, the senders whose replay windows were evicted.
 
 use crate::bounded::boxed_slice;
-use crate::id::BootId;
+use crate::types::BootId;
 
 /// The number of 64-bit words of the filter, besides one for each slot of the member table. With 10,000 boot ids in it,
 /// the smallest filter is wrong about one of 200 others.

@@ -113,9 +113,9 @@ mod text {
     use zeroize::Zeroizing;
 
     use super::{Key, KeyId};
-    use crate::seal::aegis::{self, Aegis};
+    use crate::seal::cipher::aegis::{self, Aegis};
     #[cfg(feature = "aes")]
-    use crate::seal::aes::Aes;
+    use crate::seal::cipher::aes::Aes;
     use crate::seal::cipher::{Cipher, KEY_LEN, Secret};
 
     /// The reason why a text is no key. The error message never contains the text, because it may be a mistyped key.

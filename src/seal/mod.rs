@@ -34,10 +34,6 @@
 //! the feature `aes`. `SECURITY.md` says what sealing
 //! protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
 
-#[cfg(feature = "seal")]
-mod aegis;
-#[cfg(feature = "aes")]
-mod aes;
 mod cipher;
 mod evicted;
 mod key;
@@ -46,16 +42,17 @@ mod window;
 
 pub(crate) use cipher::Nonce;
 pub use cipher::{Cipher, TAG_LEN};
-#[cfg(feature = "seal")]
-pub use key::KeyError;
 pub use key::{Key, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
 pub(crate) use window::{Arrival, Verdict, Windows};
 
-use crate::closed_enum::closed_enum;
+use crate::types::{DropReason, closed_enum};
+
+#[cfg(feature = "seal")]
+pub use key::KeyError;
 
 closed_enum! {
-    /// The reason for which a datagram was dropped because of its seal. [`DropReason`](crate::DropReason) has all other
+    /// The reason for which a datagram was dropped because of its seal. [`DropReason`] has all other
     /// reasons.
     SealDrop {
         /// The datagram was changed on its way, or its sender does not have the key whose id it names.
@@ -89,5 +86,24 @@ impl SealDrops {
     /// Counts one dropped datagram.
     pub(crate) const fn count(&mut self, reason: SealDrop) {
         self.0[reason as usize] += 1;
+    }
+}
+
+/// The reason why a datagram was dropped: a general one, or one that concerns the seal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dropped {
+    For(DropReason),
+    Seal(SealDrop),
+}
+
+impl From<DropReason> for Dropped {
+    fn from(reason: DropReason) -> Self {
+        Self::For(reason)
+    }
+}
+
+impl From<SealDrop> for Dropped {
+    fn from(reason: SealDrop) -> Self {
+        Self::Seal(reason)
     }
 }

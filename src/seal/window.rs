@@ -5,8 +5,7 @@
 
 use super::evicted::Evicted;
 use crate::bounded::boxed_slice;
-use crate::id::BootId;
-use crate::time::Instant;
+use crate::types::{BootId, Instant};
 
 /// The number of 64-bit blocks in a window. A window has one bit for each of a sender's latest packet counters, which
 /// says whether the counter has arrived.
@@ -221,7 +220,7 @@ impl Windows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::types::Rng;
 
     #[test]
     fn each_counter_is_accepted_once() {

@@ -4,7 +4,7 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use super::host::{Death, HostId};
+use super::spec::{Death, HostId};
 
 /// The port of all addresses that the simulator assigns.
 const PORT: u16 = 4_100;

@@ -3,13 +3,9 @@
 
 use std::sync::Arc;
 
-use super::host::{HostId, Process};
-use super::observe::Observer;
-use super::world::World;
 use crate::config::Params;
-use crate::membership::NEWEST_PROTOCOL;
-use crate::rumor::LOOPS_MAX;
-use crate::seal::Sealing;
+use crate::types::LOOPS_MAX;
+use crate::wire::NEWEST_PROTOCOL;
 
 /// The program that a host runs. The default is this build with one event loop and no data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +37,7 @@ impl Build {
     }
 
     /// Gives the node a data folder on a simulated disk, unless it has an older protocol version. A process that
-    /// [dies silently](super::Death::Silent) takes the power from the disk.
+    /// [dies silently](super::spec::Death::Silent) takes the power from the disk.
     #[must_use]
     pub const fn with_folder(self, folder: bool) -> Self {
         Self { folder, ..self }
@@ -75,32 +71,5 @@ impl Build {
             params.divide_budgets(self.loops.into());
         }
         Arc::new(params)
-    }
-}
-
-impl<O: Observer> World<O> {
-    /// Installs another program on a host. The host runs it from its next [restart](World::restart) on.
-    pub fn install(&mut self, host: HostId, build: Build) {
-        self.hosts[host.index()].build = build;
-    }
-
-    /// Returns the program that is installed on a host.
-    #[must_use]
-    pub fn build(&self, host: HostId) -> Build {
-        self.hosts[host.index()].build
-    }
-
-    /// Replaces the key file of a host. Its present process, if there is one, and all later ones use these keys.
-    ///
-    /// # Panics
-    /// If the host was started without keys.
-    pub fn set_key_file(&mut self, host: HostId, sealing: Sealing) {
-        let h = &mut self.hosts[host.index()];
-        Arc::make_mut(&mut h.spec.params).sealing = Some(sealing.clone());
-        match h.process {
-            Process::Up | Process::Starved(_) | Process::Blocked => self.set_sealing(host, sealing),
-            Process::Paused => self.rekey(host, sealing),
-            Process::Down => {}
-        }
     }
 }

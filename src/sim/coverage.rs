@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{FolderEvent, HostId, Observer, Tally, World};
-use crate::error::DropReason;
-use crate::event::Event;
+use super::observe::{FolderEvent, Observer};
+use super::spec::HostId;
+use super::tally::Tally;
+use super::world::World;
+use crate::events::{Event, Notice};
 use crate::measure::Counters;
 use crate::node::Node;
-use crate::notice::Notice;
-use crate::time::Instant;
+use crate::types::{DropReason, Instant};
 use crate::wire::Kind;
 
 /// The sum of the counters of all nodes, over one or several runs. Use it as the [`Observer`] of a world: it then adds

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::folder::Disk;
-use crate::rng::Rng;
+use crate::types::Rng;
 
 /// The unit in which a disk writes a file.
 const SECTOR: usize = 512;

@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 use core::net::SocketAddr;
 use std::collections::BinaryHeap;
 
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The kind of a [`Flight`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,7 @@
 //! The opposite direction has a link of its own.
 
 use super::lognormal;
-use crate::rng::Rng;
-use crate::time::Span;
+use crate::types::{Rng, Span};
 
 /// The latency of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

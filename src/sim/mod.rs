@@ -33,7 +33,6 @@
 //! [`Bounds`] limit the memory. Datagrams that find no room on the network or in the buffer of a socket are lost and
 //! counted, as on a real network.
 
-mod accuse;
 mod addresses;
 mod build;
 pub mod check;
@@ -41,34 +40,26 @@ mod coverage;
 mod disk;
 pub mod experiment;
 mod flights;
-mod form;
-mod host;
 mod inserted;
 mod link;
 mod lognormal;
-mod moving;
 mod network;
 mod observe;
 mod passing;
-mod rumor_loops;
-mod running;
 mod schedule;
-mod see;
-mod shortage;
-mod storage;
+mod spec;
 pub mod swarm;
 mod tally;
-mod transit;
 mod world;
 
 pub use build::Build;
 pub use coverage::Coverage;
-pub use host::{Cable, Death, HostId, Spec};
 pub use link::{Latency, Link};
 pub use network::Network;
-pub use observe::{Observer, Written};
+pub use observe::{FolderEvent, Observer, Written};
 pub use passing::{Fate, Passing};
-pub use shortage::Shortage;
-pub use storage::FolderEvent;
+pub use spec::{Death, HostId, Spec};
 pub use tally::Tally;
+pub use world::host::Cable;
+pub use world::shortage::Shortage;
 pub use world::{Bounds, World};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::host::HostId;
 use super::link::{Latency, Link, Passage};
-use crate::rng::Rng;
+use super::spec::HostId;
+use crate::types::Rng;
 
 /// The size of the IPv4 and UDP headers of a datagram, in bytes. The length of a payload does not include them.
 pub(super) const HEADER_BYTES: usize = 28;
@@ -68,7 +68,7 @@ impl Network {
 
     /// Sets the link from every host of one zone to every host of another. If `from` and `to` are the same zone, this
     /// sets the link between its hosts. The opposite direction is a separate link. Zones are those of
-    /// [`Spec::zone`](super::Spec::zone).
+    /// [`Spec::zone`](super::spec::Spec::zone).
     pub fn set_zones(&mut self, from: &str, to: &str, link: Link) {
         let key = (self.zone_or_add(from), self.zone_or_add(to));
         self.between_zones.insert(key, link);
@@ -197,9 +197,9 @@ impl Network {
 
 #[cfg(test)]
 mod tests {
-    use super::super::link::Latency;
     use super::*;
-    use crate::time::Span;
+    use crate::sim::link::Latency;
+    use crate::types::Span;
 
     const A: HostId = HostId(0);
     const B: HostId = HostId(1);

@@ -3,13 +3,13 @@
 use core::net::SocketAddr;
 
 use super::build::Build;
-use super::host::HostId;
 use super::passing::Passing;
-use super::storage::FolderEvent;
-use crate::event::Event;
-use crate::node::{MemberView, Node, SharedWrite, Write};
-use crate::notice::Notice;
-use crate::time::{Instant, Span};
+use super::spec::HostId;
+use crate::events::{Event, Notice};
+use crate::members::MemberView;
+use crate::node::Node;
+use crate::state::{SharedWrite, Write};
+use crate::types::{Instant, Span};
 
 /// A write that a test requests from a node.
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +20,7 @@ pub enum Written<'a> {
     Shared(&'a SharedWrite<'a>),
 }
 
-/// Receives the events of a [`World`](super::World), in the order in which they happen. All times are virtual times of
+/// Receives the events of a [`World`](super::world::World), in the order in which they happen. All times are virtual times of
 /// the world.
 ///
 /// By default each method does nothing. A world without an observer spends no time on these calls.
@@ -284,5 +284,50 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
     fn stepped(&mut self, at: Instant, host: HostId, node: &Node) {
         self.0.stepped(at, host, node);
         self.1.stepped(at, host, node);
+    }
+}
+
+/// Something that happens to the data folder of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FolderEvent {
+    /// A new process has read the folder. This follows [`Observer::started`].
+    Opened,
+    /// The node has begun a snapshot.
+    SnapshotBegun,
+    /// The node has been told that its snapshot is stored.
+    SnapshotStored,
+    /// The node has been told that its snapshot could not be written.
+    SnapshotFailed,
+    /// A power cut has torn a file that was not synced.
+    FileTorn,
+    /// A power cut has undone the creation, renaming or removal of a file.
+    ChangeDropped,
+    /// One of the two snapshots has been damaged.
+    Damaged,
+    /// A backup has been made.
+    BackedUp,
+    /// The folder has been replaced by its last backup.
+    Restored,
+    /// The folder has been created as a copy of that of another host.
+    Cloned(HostId),
+}
+
+impl FolderEvent {
+    /// Returns the name of this kind of event.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Opened => "opened",
+            Self::SnapshotBegun => "snapshot_begun",
+            Self::SnapshotStored => "snapshot_stored",
+            Self::SnapshotFailed => "snapshot_failed",
+            Self::FileTorn => "file_torn",
+            Self::ChangeDropped => "change_dropped",
+            Self::Damaged => "damaged",
+            Self::BackedUp => "backed_up",
+            Self::Restored => "restored",
+            Self::Cloned(_) => "cloned",
+        }
     }
 }

@@ -3,8 +3,8 @@
 
 use core::net::SocketAddr;
 
-use super::host::HostId;
-use crate::time::{Instant, Span};
+use super::spec::HostId;
+use crate::types::{Instant, Span};
 use crate::wire::{FLAG_INTRO, Kind, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, SUITE_PLAIN, SUITE_SEALED, Sections};
 
 /// The size of the checksum at the end of a datagram, in bytes.
@@ -96,8 +96,8 @@ pub enum Fate {
     Delay(Span),
     /// The datagram is sent as usual, and a copy of it arrives with this additional delay.
     Twice(Span),
-    /// The datagram is held back until [`World::release`](super::World::release) sends it.
+    /// The datagram is held back until [`World::release`](super::world::World::release) sends it.
     Hold,
-    /// The datagram is sent as usual. A copy is held back until [`World::release`](super::World::release) sends it.
+    /// The datagram is sent as usual. A copy is held back until [`World::release`](super::world::World::release) sends it.
     Copy,
 }

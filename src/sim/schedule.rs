@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The length of a calendar day is chosen so that on average at most 2^`HOSTS_A_DAY_BITS` hosts are due in it, if each
 /// host is due once per second.
@@ -154,8 +154,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
-    use crate::time::Span;
+    use crate::types::{Rng, Span};
 
     #[test]
     fn schedule_matches_a_sorted_list() {

@@ -49,10 +49,10 @@ tally! {
     /// Datagrams lost because the queue of a host's uplink was full.
     queue_lost,
     /// Datagrams and error reports lost because too many were already under way or held back.
-    /// [`Bounds::in_flight`](super::Bounds::in_flight) limits their number.
+    /// [`Bounds::in_flight`](super::world::Bounds::in_flight) limits their number.
     overflowed,
     /// Datagrams lost because the socket buffer of a paused, blocked or starved process was full.
     inbox_lost,
-    /// Datagrams that the test dropped, delayed, duplicated or held back with [`World::meddle`](super::World::meddle).
+    /// Datagrams that the test dropped, delayed, duplicated or held back with [`World::meddle`](super::world::World::meddle).
     meddled,
 }

@@ -1,50 +1,264 @@
-//! Holds the replicated state. Each member owns a map of keys to values, and every member holds a copy of the maps of
-//! all members. `src/node/state` sends changes to other members, and applies those that it receives.
+//! The replicated state. Each member owns a map of keys to values, and every member holds a copy of the maps of all
+//! members. *Shared* keys may be written by all.
 //!
-//! Only the owner writes its map, and one counter numbers the writes of all its keys (Scuttlebutt). So one number says
-//! how much of an owner's map a node holds: up to this version, no write is missing that still matters (rule R8 in
-//! `docs/rules.md`).
+//! Only the owner writes its map, and one counter numbers the writes of all its keys (Scuttlebutt). The entries that one
+//! generation of an owner has written are its *log*. Its *watermark* is the version up to which no write is missing here
+//! that still matters (rule R8 in `docs/rules.md`).
 //!
 //! An entry is *settled* once it is so old that all members should have it. Every header carries 16 bits of a
 //! fingerprint, which is a sum over the hashes of all settled entries. If the fingerprints of two nodes differ, the
 //! nodes compare the sums of smaller groups of owners (buckets), and fetch the missing entries.
-//!
-//! The files are best read in this order:
-//!
-//! - `entry`: one key and its value
-//! - `log`: which writes of one generation of an owner are held
-//! - `store`: all entries and their sums
-//! - `shared`: keys that all members may write
-//! - `answers`: which members hold a write, according to a survey
-//! - `watch`: the key prefixes whose changes are reported to the embedder (the program that uses this library)
 //!
 //! # Papers
 //! Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, LADIS 2008): owner-versioned maps and deltas. There are two
 //! differences: a digest covers only the owners in buckets that differ, not all of them, and a node announces a version
 //! only if it misses no earlier one.
 
-mod answers;
-mod born;
-mod entry;
-mod key;
-mod log;
-mod shared;
-mod state_ref;
-mod store;
-mod watch;
+mod checkpoints;
+mod cleanup;
+pub(crate) mod disk;
+pub(crate) mod encoding;
+pub(crate) mod join;
+mod keys;
+pub(crate) mod messages;
+mod repair;
+pub(crate) mod shared;
+mod spread;
+pub(crate) mod store;
+mod surveys;
 
-pub(crate) use answers::Answers;
-pub(crate) use born::Born;
-pub(crate) use entry::{Entry, EntryStage, SENDS_DONE};
-pub use key::Key;
-pub(crate) use log::Log;
-pub use shared::Stamp;
-pub(crate) use shared::{
-    AccountCopy, Checkpoint, Contribution, ContributionHead, ContributionWriter, Dot, ElementsWriter, Fate, Line,
-    LogId, LogKind, Removals, SEAL_KEY, Seal, Target, elements_of, greater, manifest_key,
-};
-pub use state_ref::StateRef;
-#[cfg(feature = "sim")]
-pub(crate) use store::PROTECTED_BITS;
-pub(crate) use store::{CopiedLog, Full, Store};
-pub(crate) use watch::Watches;
+pub use checkpoints::Folding;
+pub use keys::read::StateView;
+pub use keys::write::Write;
+pub use shared::values::{SharedContribution, SharedValue};
+pub use shared::{SharedOp, SharedWrite};
+pub use store::Stamp;
+pub use surveys::survey::{Coverage, Inability};
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::{CompactTimers, Marks, TransmitQueue, boxed_slice};
+use crate::config::Limits;
+use crate::measure::Histogram;
+use crate::members::zones::repair_lottery::RepairLottery;
+use crate::types::{Class, Instant, NodeId};
+use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage, StateWant};
+use checkpoints::Folds;
+use disk::kept::Kept;
+use join::bootstrap::Walk;
+use join::bootstrap_gaps::MissingRanges;
+use join::peer_check::PeerCheck;
+use keys::watch::Watches;
+use repair::fetch::Fetching;
+use repair::serve::Serving;
+use repair::sync::SyncStatus;
+use repair::sync_session::{Comparison, SentPages};
+use shared::writer_logs::{RECENT_LOGS, WriterLogs};
+use spread::long_entries::Assembly;
+use store::Store;
+use surveys::survey::Survey;
+
+/// The maximum number of logs from which one datagram can have entries. A log has the entries of one generation of an
+/// owner, and needs a page of its own.
+const LOGS_IN_A_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawStatePage>();
+
+/// The replicated state of a node, and the work on it that is in progress.
+#[derive(Debug)]
+pub(crate) struct States {
+    /// The bucket whose sums of entry hashes the next check for memory errors computes anew. A bucket has the entries
+    /// of all owners whose ids are in one range.
+    scrub_bucket: usize,
+    /// The slot from which on the next check for memory errors looks for an entry to verify.
+    scrub_slot: u32,
+    /// The number of the current burst. A burst is one datagram, or several that are sent in succession to the same
+    /// peer.
+    burst: u32,
+    /// The number of further gossip rounds in which this node asks other members for changes. Used only if this node
+    /// pulls changes and does not push any.
+    pull_rounds_left: u32,
+    /// The number of further members with which this node compares its state after it has joined. It becomes 0 as soon
+    /// as one of them has the same fingerprint.
+    catch_up_left: u8,
+    /// `Some` while urgent changes wait to be pushed, which means that they are sent without waiting for the next
+    /// gossip round.
+    urgent_push: Option<UrgentPush>,
+    /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
+    pub own_writes: OwnWrites,
+    writers: WriterLogs,
+    pub folds: Folds,
+    /// The time since which a rate limit has kept this node from pushing its urgent changes.
+    push_held_since: Option<Instant>,
+    /// The comparison of the replicated state that this node has begun with a peer. `None` if there is none in
+    /// progress.
+    comparison: Option<Comparison>,
+    /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
+    /// urgent entry that was added since it began to wait.
+    gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
+    sync: SyncStatus,
+    pub store: Store,
+    /// The progress of copying the state of a member before joining.
+    walk: Option<Walk>,
+    /// Whether this node had all state of another member when it last joined.
+    pub is_copy_complete: bool,
+    /// Whether the entries come from a snapshot, so that this node fetches only the changes when it joins.
+    pub is_restored: bool,
+    /// `None` if this node keeps no snapshots.
+    kept: Option<Box<Kept>>,
+    /// The check whether a member holds the same state, if one is in progress.
+    peer_check: Option<PeerCheck>,
+    /// The time at which this node's fingerprint last changed.
+    root_changed_at: Instant,
+    /// The time at which this node last joined. Until it has joined, the time at which it was created.
+    joined_at: Instant,
+    pub watches: Watches,
+    /// For each slot of the store, the time at which something is due: the entry settles (all members should hold it by
+    /// then) or expires, a replaced entry (a *ghost*) leaves the fingerprint, or a contribution to a shared key has to
+    /// be checked.
+    deadlines: CompactTimers,
+    /// The pages that this node has sent to the peer with which it now compares its state, because the peer lacked
+    /// them.
+    sent_pages: SentPages,
+    /// The writes that this node lacks, and its request for them.
+    fetching: Fetching,
+    /// The requests of other members that this node is answering.
+    serving: Serving,
+    /// Room to mark logs, and entries, during one step.
+    log_marks: Marks,
+    slot_marks: Marks,
+    survey: Survey,
+    /// A buffer for the key and the value of an entry that this node is about to write.
+    scratch: Box<[u8]>,
+    /// An entry that is too long for one datagram, and is being put together from its pieces.
+    assembly: Assembly,
+    /// The parts of the state that were lost on the way while this node copied it before joining.
+    missing_ranges: MissingRanges,
+    pub requests: MemberRequests,
+    /// How old changes of keys were when they arrived.
+    pub change_age: Histogram,
+    lottery: RepairLottery,
+}
+
+/// The progress of sending this node's own writes to its bridges. Bridges are members of other zones, which forward the
+/// writes there.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnWrites {
+    /// The logs with writes that this node has not sent to other zones yet, each with the version before these.
+    pub unsent: ArrayVec<StateWant, { RECENT_LOGS + 1 }>,
+    /// The earliest time at which this node sends further writes to other zones.
+    pub send_at: Instant,
+}
+
+/// Urgent changes that wait to be pushed, and the member that they came from.
+#[derive(Clone, Copy, Debug)]
+struct UrgentPush {
+    /// The member that sent all of the changes. `None` if there is no such member: this node wrote some of them, or
+    /// they came from several members.
+    from: Option<u32>,
+}
+
+impl States {
+    pub(crate) fn new(limits: &Limits, now: Instant) -> Self {
+        Self {
+            store: Store::new(limits),
+            watches: Watches::new(limits.watches as usize),
+            deadlines: CompactTimers::new(Store::entry_slots(limits)),
+            gossip_queue: TransmitQueue::new(Store::log_slots(limits), LOGS_IN_A_DATAGRAM),
+            burst: 0,
+            urgent_push: None,
+            push_held_since: None,
+            own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now },
+            writers: WriterLogs::default(),
+            folds: Folds::new(limits, now),
+            pull_rounds_left: 0,
+            root_changed_at: now,
+            joined_at: now,
+            sync: SyncStatus::new(now),
+            comparison: None,
+            sent_pages: SentPages::default(),
+            fetching: Fetching::new(now),
+            serving: Serving::new(),
+            log_marks: Marks::new(Store::log_slots(limits)),
+            slot_marks: Marks::new(Store::entry_slots(limits)),
+            walk: None,
+            is_copy_complete: false,
+            is_restored: false,
+            kept: None,
+            peer_check: None,
+            assembly: Assembly::new(limits, now),
+            missing_ranges: MissingRanges::default(),
+            catch_up_left: 0,
+            survey: Survey::new(limits.members as usize),
+            scrub_slot: 0,
+            scrub_bucket: 0,
+            scratch: boxed_slice(Store::entry_len_max(limits), 0),
+            requests: MemberRequests::default(),
+            change_age: Histogram::default(),
+            lottery: RepairLottery::new(),
+        }
+    }
+
+    pub(crate) fn memory_bytes(limits: &Limits) -> usize {
+        Store::memory_bytes(limits)
+            + Fetching::memory_bytes()
+            + Serving::memory_bytes()
+            + Assembly::memory_bytes(limits)
+            + Watches::memory_bytes(limits.watches as usize)
+            + Survey::memory_bytes(limits.members as usize)
+            + CompactTimers::memory_bytes(Store::entry_slots(limits))
+            + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(Store::log_slots(limits), LOGS_IN_A_DATAGRAM)
+            + Marks::memory_bytes(Store::log_slots(limits))
+            + Marks::memory_bytes(Store::entry_slots(limits))
+            + Folds::memory_bytes(limits)
+            + Store::entry_len_max(limits)
+            + Histogram::memory_bytes()
+    }
+
+    /// Whether gossip rounds have sent all changes often enough.
+    fn has_gossiped_all(&self) -> bool {
+        self.gossip_queue.is_empty()
+    }
+
+    /// Returns the fingerprint of the state. Two nodes that hold the same settled entries have the same fingerprint.
+    /// The header of each datagram carries a part of it.
+    pub(crate) const fn root(&self) -> u64 {
+        self.store.root()
+    }
+
+    /// Takes the buffer `scratch` out of this struct, so that the caller can fill it while it calls other methods. The
+    /// caller must put it back.
+    fn take_scratch(&mut self) -> Box<[u8]> {
+        debug_assert!(!self.scratch.is_empty(), "one entry is written at a time");
+        core::mem::take(&mut self.scratch)
+    }
+
+    /// Takes the empty marks for logs out of this struct. The caller must put them back.
+    fn take_log_marks(&mut self) -> Marks {
+        self.log_marks.clear();
+        core::mem::take(&mut self.log_marks)
+    }
+
+    /// Records that the fingerprint has changed, unless it still is `before`.
+    fn note_root_change(&mut self, now: Instant, before: u64) {
+        if self.root() != before {
+            self.root_changed_at = now;
+        }
+    }
+}
+
+/// The requests of this component to `Members`. The node carries them out as soon as its call into `States` returns.
+#[derive(Debug, Default)]
+pub(crate) struct MemberRequests {
+    /// Set if another process has written keys under this node's name. The value is the generation in which it wrote
+    /// them. This node must begin a higher one.
+    pub raise_above: Option<u32>,
+    /// Whether this node has copied the replicated state of the other members, so that it can become a member.
+    pub finish_joining: bool,
+    /// Absent members that an operator has removed at another member.
+    pub removed: ArrayVec<NodeId, 64>,
+}
+
+impl MemberRequests {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.raise_above.is_none() && !self.finish_joining && self.removed.is_empty()
+    }
+}

@@ -1,18 +1,14 @@
 //! The text form of enums without data, which is the name of the variant.
 
-use super::ParseError;
-use crate::class::Class;
-use crate::config::{Mode, Profile, RumorStart};
-use crate::error::DropReason;
-use crate::membership::{Capacity, JoinRefusal};
-use crate::merge_rule::MergeRule;
-use crate::node::Phase;
+use super::error::ParseError;
+use super::events::Severity;
+use crate::config::{Profile, RumorStart, Standing};
+use crate::events::{Capacity, JoinRefusal};
 use crate::proposals::ProposalOutcome;
-use crate::rumor::Order;
+use crate::rumors::Order;
 use crate::seal::{Cipher, SealDrop};
-use crate::sentences::Severity;
-use crate::voters::Standing;
-use crate::wire::{Kind, State};
+use crate::types::{Class, DropReason, MergeRule, Phase};
+use crate::wire::{Kind, Mode, State};
 
 /// Returns the value in `all` whose name is `text`. The error lists the permitted names.
 pub(crate) fn named<T: Copy>(

@@ -3,11 +3,11 @@
 use core::fmt;
 use core::str::FromStr;
 
-use super::ParseError;
 use super::digits::{hex, number};
-use crate::id::{BootId, ClusterKey, Incarnation, NodeId, RumorId, Topic};
+use super::error::ParseError;
 use crate::seal::KeyId;
 use crate::state::Stamp;
+use crate::types::{BootId, ClusterKey, Incarnation, NodeId, RumorId, Topic};
 
 macro_rules! hex_ids {
     ($($type:ty, $what:literal;)*) => {$(

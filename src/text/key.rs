@@ -3,9 +3,9 @@
 use core::fmt;
 use core::str::FromStr;
 
-use super::ParseError;
 use super::digits::hex;
-use crate::state::Key;
+use super::error::ParseError;
+use crate::events::Key;
 use crate::wire::KEY_MAX;
 
 /// Prints the key as text. Bytes that are not printable ASCII are escaped, as in `\xff`.

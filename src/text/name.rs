@@ -3,7 +3,7 @@
 use core::fmt;
 use core::str::FromStr;
 
-use crate::id::{NAME_MAX, Name};
+use crate::types::{NAME_MAX, Name};
 
 /// The reason why a text is not the name of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -5,11 +5,10 @@ use core::str::FromStr;
 
 use serde::de;
 
-use crate::config::Sends;
-use crate::id::{BootId, ClusterKey, Incarnation, Name, NodeId, RumorId, Topic};
-use crate::rumor::Rule;
-use crate::state::{Key, Stamp};
-use crate::time::Span;
+use crate::config::{Rule, Sends};
+use crate::events::Key;
+use crate::state::Stamp;
+use crate::types::{BootId, ClusterKey, Incarnation, Name, NodeId, RumorId, Span, Topic};
 use crate::wire::KEY_MAX;
 
 /// Implements serde's traits. Formats for people, such as JSON, get the same text as `Display` and `FromStr` have.

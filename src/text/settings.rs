@@ -3,10 +3,9 @@
 use core::fmt;
 use core::str::FromStr;
 
-use super::ParseError;
 use super::digits::number;
-use crate::config::Sends;
-use crate::rumor::Rule;
+use super::error::ParseError;
+use crate::config::{Rule, Sends};
 
 /// Prints `derived`, `endless` or the number.
 impl fmt::Display for Sends {

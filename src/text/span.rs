@@ -4,9 +4,9 @@ use core::fmt;
 use core::str::FromStr;
 use core::time::Duration;
 
-use super::ParseError;
 use super::digits::number;
-use crate::time::Span;
+use super::error::ParseError;
+use crate::types::Span;
 
 /// Prints the span as [`Duration`] does, for example `1.5s`, `200ms` or `40µs`.
 impl fmt::Display for Span {

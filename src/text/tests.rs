@@ -3,17 +3,15 @@
 use core::fmt;
 use core::str::FromStr;
 
-use super::NameError;
-use crate::class::Class;
-use crate::config::{RumorStart, Sends};
-use crate::id::{BootId, ClusterKey, Incarnation, NAME_MAX, Name, NodeId, RumorId, Topic};
-use crate::node::Phase;
+use super::events::Severity;
+use super::name::NameError;
+use crate::config::{Rule, RumorStart, Sends};
+use crate::events::Key;
 use crate::proposals::ProposalOutcome;
-use crate::rumor::{Order, Rule};
+use crate::rumors::Order;
 use crate::seal::{Cipher, KeyId, SealDrop};
-use crate::sentences::Severity;
-use crate::state::{Key, Stamp};
-use crate::time::Span;
+use crate::state::Stamp;
+use crate::types::{BootId, Class, ClusterKey, Incarnation, NAME_MAX, Name, NodeId, Phase, RumorId, Span, Topic};
 use crate::wire::KEY_MAX;
 
 /// Checks that `value` is printed as `text`, and that reading `text` returns `value` again.

@@ -6,6 +6,7 @@
 
 use core::mem::offset_of;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+
 use zerocopy::little_endian::U16;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 

@@ -21,14 +21,13 @@
 //! cluster fails the checksum, even if the short tags in the header happen to match.
 
 use core::mem::{offset_of, size_of};
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use super::section::{self, CheckExtension, Sections};
-use crate::error::DropReason;
-use crate::id::{BootId, ClusterKey, NodeId};
 use crate::seal::{KeyId, TAG_LEN};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use crate::types::{BootId, ClusterKey, DropReason, NodeId};
 
 /// The first byte of every datagram.
 pub const MAGIC: u8 = 0xb7;
@@ -109,8 +108,6 @@ const _: () = {
     assert!(offset_of!(RawHeader, rumors) == 32 && offset_of!(RawHeader, state) == 34);
     assert!(offset_of!(RawIntro, counter_high) == 4 && CHECK == size_of::<u64>());
     assert!(FLAG_INTRO & FLAG_BOUND == 0);
-    // A ping and its ack take at most 104 bytes together, if no updates are piggybacked.
-    assert!(2 * (OVERHEAD + section::SECTION_HEADER + 4) <= 104);
 };
 
 /// The header fields, which come before the sections of a datagram.
@@ -210,10 +207,8 @@ impl<'a> Datagram<'a> {
     /// Does the same as [`Datagram::parse`] at a node with `loops` event loops. The datagram may be for any of them.
     pub(crate) fn parse_for(bytes: &'a [u8], loops: u8) -> Result<Self, DropReason> {
         let (raw, rest) = RawHeader::ref_from_prefix(bytes).map_err(|_| DropReason::Short)?;
-        // Unsealed datagrams of this version all begin with the same four bytes, so one comparison is enough for them.
-        let is_plain = bytes.starts_with(&[MAGIC, VERSION, SUITE_PLAIN, 0]);
         let (sealed_by, check) = match [raw.magic, raw.version, raw.suite] {
-            _ if is_plain => (None, CHECK),
+            [MAGIC, VERSION, SUITE_PLAIN] if raw.key_id == 0 => (None, CHECK),
             [MAGIC, VERSION, SUITE_SEALED] => (Some(KeyId::new(raw.key_id).ok_or(DropReason::UnknownSuite)?), TAG_LEN),
             [magic, version, _] => return Err(reason_to_refuse(magic, version)),
         };
@@ -235,6 +230,14 @@ impl<'a> Datagram<'a> {
             return Err(DropReason::Short);
         }
         Ok(Self { header: raw.get(bound, intro), bytes, body_at, sealed_by, event_loop: raw.event_loop })
+    }
+
+    /// Returns the bytes of the sections, if the datagram is not sealed and has the right checksum.
+    pub(crate) fn verify(&self, binding: &Binding) -> Result<&'a [u8], DropReason> {
+        let is_right = |(covered, check): (&[u8], &[u8; CHECK])| {
+            self.sealed_by.is_none() && xxh3_64_with_seed(covered, binding.seed()) == u64::from_le_bytes(*check)
+        };
+        if self.bytes.split_last_chunk().is_some_and(is_right) { Ok(self.body()) } else { Err(DropReason::Corrupt) }
     }
 
     /// Returns the length of the whole datagram in bytes.
@@ -268,37 +271,6 @@ impl<'a> Datagram<'a> {
     #[must_use]
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[self.body_at..self.bytes.len() - check_len(self.sealed_by)]
-    }
-
-    /// Verifies the checksum, then the structure of every section. A sealed datagram has a tag in place of the
-    /// checksum, and is always refused here.
-    ///
-    /// # Errors
-    /// Returns [`DropReason::Corrupt`], [`DropReason::BadSection`] or [`DropReason::BadRecord`].
-    pub fn open(&self, binding: &Binding) -> Result<Sections<'a>, DropReason> {
-        self.open_all(binding, |_| Ok(()))
-    }
-
-    /// Does the same as [`Datagram::open`], and checks sections of kinds above 30 as well.
-    pub(crate) fn open_all(
-        &self,
-        binding: &Binding,
-        check_extension: impl CheckExtension,
-    ) -> Result<Sections<'a>, DropReason> {
-        if !self.has_right_checksum(binding) {
-            return Err(DropReason::Corrupt);
-        }
-        Sections::check_all(self.body(), check_extension)
-    }
-
-    /// Whether the datagram is not sealed, and its checksum is right.
-    fn has_right_checksum(&self, binding: &Binding) -> bool {
-        match self.bytes.split_last_chunk::<CHECK>() {
-            Some((covered, check)) if self.sealed_by.is_none() => {
-                xxh3_64_with_seed(covered, binding.seed()) == u64::from_le_bytes(*check)
-            }
-            _ => false,
-        }
     }
 }
 

@@ -21,86 +21,63 @@
 //! these checks is processed. A datagram can be sealed (`sealed.rs`). Then its sections are encrypted, and a tag is in
 //! the place of the checksum.
 
-mod ack;
 mod addr;
-mod averages;
-mod body;
-mod claims;
-mod cookie;
-mod entry;
 mod header;
-mod hello;
-mod leave;
-mod listing;
-mod mode;
-mod nack;
-mod page;
-mod page_request;
-mod ping;
-mod ping_request;
-mod profiles;
-mod rumor_digests;
-mod rumor_ids;
-mod rumor_page;
-mod rumor_sync;
-mod rumors;
 mod sealed;
-mod section;
-mod state_listing;
-mod state_page;
-mod state_sums;
-mod state_walk;
-mod state_wants;
-mod sums;
-mod survey;
-mod want;
-mod whois;
-mod writer;
+mod sections;
+mod versions;
 
-pub use ack::RawAck;
 pub use addr::RawAddr;
 pub(crate) use addr::usable;
-pub use averages::{Flows, RawAverages, RawFlow};
-pub(crate) use body::{Body, Record, head_and_records};
-pub use claims::{Claim, RawClaim, State};
-pub use cookie::{Cookie, Held, RawCookie, SeedStatus};
-pub use entry::{Draft, KEY_MAX, Nature};
-pub(crate) use entry::{TTL_LEN, key_hash, shared_hash};
 #[cfg(feature = "net")]
 pub(crate) use header::EVENT_LOOP_AT;
 pub use header::{
     Binding, Datagram, FLAG_BOUND, FLAG_INTRO, Header, MAGIC, OVERHEAD, OVERHEAD_INTRO, OVERHEAD_SEALED, SUITE_PLAIN,
     SUITE_SEALED, VERSION,
 };
-pub use hello::{Hello, RawHello};
-pub use leave::RawLeave;
-pub use listing::{Listing, RawListing};
-pub use mode::Mode;
-pub use nack::{NackReason, RawNack};
-pub use page::RawPage;
-pub use page_request::RawPageRequest;
-pub use ping::RawPing;
-pub use ping_request::RawPingRequest;
-pub use profiles::{Profile, Profiles, RawProfile};
-pub use rumor_digests::{Digest, RawDigest};
-pub use rumor_ids::{RawRumorIds, RumorIds};
-pub use rumor_page::{RawRumorPage, RumorPage};
-pub use rumor_sync::RawRumorSync;
-pub(crate) use rumors::RumorView;
-pub use rumors::{RawRumor, RawSequence, Rumor, Rumors};
-pub use section::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
-pub use state_listing::{LogDigest, RawStateListing, StateListing, UNLISTED};
-pub(crate) use state_page::{Checks, WholePage};
-pub use state_page::{RawStatePage, STATE_ENTRY_MAX, StateEntries, StateEntry, StateHead, StatePage};
-pub use state_sums::{RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_of, state_bucket_range};
-pub use state_walk::{RawStateSpan, RawStateWalk, StatePoint};
-pub use state_wants::{RawStateWant, StateWant};
-pub use sums::{BUCKETS, RawSums, bucket_of, bucket_range};
-pub use survey::{Progress, RawSurvey, RawSurveyed};
-pub use want::RawWant;
-pub use whois::RawWhois;
-pub(crate) use writer::Records;
-pub use writer::Writer;
+pub(crate) use sections::CheckExtension;
+pub use sections::averages::{Flows, RawAverages, RawFlow};
+pub(crate) use sections::body::{Body, Record, head_and_records};
+pub use sections::members::ack::RawAck;
+pub use sections::members::claims::{Claim, RawClaim, State};
+pub use sections::members::cookie::{Cookie, Held, RawCookie, SeedStatus};
+pub use sections::members::hello::{Hello, RawHello};
+pub use sections::members::leave::RawLeave;
+pub use sections::members::listing::{Listing, RawListing};
+pub use sections::members::nack::{NackReason, RawNack};
+pub use sections::members::page::RawPage;
+pub use sections::members::page_request::RawPageRequest;
+pub use sections::members::ping::RawPing;
+pub use sections::members::ping_request::RawPingRequest;
+pub use sections::members::profiles::{Profile, Profiles, RawProfile};
+pub use sections::members::sums::{BUCKETS, RawSums, bucket_of, bucket_range};
+pub use sections::members::want::RawWant;
+pub use sections::members::whois::RawWhois;
+pub use sections::rumors::digests::{Digest, RawDigest};
+pub use sections::rumors::ids::{RawRumorIds, RumorIds};
+pub use sections::rumors::page::{RawRumorPage, RumorPage};
+pub(crate) use sections::rumors::payloads::RumorView;
+pub use sections::rumors::payloads::{RawRumor, Rumor, Rumors};
+pub use sections::rumors::sync::RawRumorSync;
+pub use sections::sequence::RawSequence;
+pub use sections::state::entry::{Draft, KEY_MAX, Nature};
+pub(crate) use sections::state::entry::{TTL_LEN, key_hash, shared_hash};
+pub use sections::state::listing::{LogDigest, RawStateListing, StateListing, UNLISTED};
+pub use sections::state::mode::Mode;
+pub(crate) use sections::state::page::{Checks, WholePage};
+pub use sections::state::page::{RawStatePage, STATE_ENTRY_MAX, StateEntries, StateEntry, StateHead, StatePage};
+pub use sections::state::sums::{
+    RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_of, state_bucket_range,
+};
+pub use sections::state::survey::{Progress, RawSurvey, RawSurveyed};
+pub use sections::state::walk::{RawStateSpan, RawStateWalk, StatePoint};
+pub use sections::state::wants::{RawStateWant, StateWant};
+pub use sections::writer::Writer;
+pub use sections::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
+pub(crate) use versions::{
+    LONG_DATAGRAMS_VERSION, NEWEST_PROTOCOL, RING_VERSION, SHOWS_STATE_VERSION, ZONE_RINGS_VERSION, ZONES_VERSION,
+    protocols,
+};
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this
 /// length fits every IPv6 path (1,280 bytes less the IP and UDP headers). It also has room for a [`RawSums`] or

@@ -15,13 +15,13 @@ use zerocopy::little_endian::U64;
 use zerocopy::{Immutable, IntoBytes, Unaligned};
 
 use super::header::{Binding, Datagram, check_len, sender_and_counter};
-use crate::id::BootId;
 use crate::seal::{Key, Nonce, TAG_LEN};
+use crate::types::BootId;
 
 /// The length of the header without its extension.
-const HEADER: usize = super::OVERHEAD - check_len(None);
+const HEADER: usize = super::header::OVERHEAD - check_len(None);
 /// The length of the header's extension.
-const INTRO: usize = super::OVERHEAD_INTRO - super::OVERHEAD;
+const INTRO: usize = super::header::OVERHEAD_INTRO - super::header::OVERHEAD;
 
 /// The bytes that the tag covers although they are not encrypted. The datagram contains the cluster key and the
 /// receiver's boot id only in part.
@@ -72,7 +72,7 @@ pub(super) fn seal(buf: &mut [u8], (header, len): (usize, usize), binding: &Bind
 
 impl Datagram<'_> {
     /// Checks the tag of a sealed datagram, and decrypts its sections into `room`. Returns them, or `None` if the
-    /// datagram was not sealed with this key and binding. [`Sections::check`](super::Sections::check) reads them.
+    /// datagram was not sealed with this key and binding. [`Sections::check`](super::sections::Sections::check) reads them.
     ///
     /// # Panics
     /// If `room` is shorter than the datagram.
@@ -81,12 +81,8 @@ impl Datagram<'_> {
         let (covered, tag) = self.bytes.split_last_chunk::<TAG_LEN>()?;
         let (header, encrypted) = covered.split_at_checked(self.body_at)?;
         let (nonce, context) = inputs(header, binding);
-        match (room.first_chunk_mut::<TAG_LEN>(), self.bytes[self.body_at..].first_chunk()) {
-            // Copy a fixed number of bytes, since any other number takes a call. The tag follows, so there are enough.
-            (Some(to), Some(from)) if encrypted.len() <= TAG_LEN => *to = *from,
-            _ => room[..encrypted.len()].copy_from_slice(encrypted),
-        }
         let sections = &mut room[..encrypted.len()];
+        sections.copy_from_slice(encrypted);
         key.open(&nonce, context.as_bytes(), sections, tag).then_some(sections)
     }
 }

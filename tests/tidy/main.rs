@@ -1,13 +1,13 @@
 //! Checks some rules for the text of this project. Every file must begin with a comment that says what it is for, and
 //! sentences must begin with their subject.
 
+mod imports;
 mod markdown;
 mod mutations;
 #[path = "../common/not_run.rs"]
 mod not_run;
 mod plan_docs;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -103,79 +103,6 @@ fn public_documentation_names_no_rule_by_number() {
         }
     }
     assert!(found.is_empty(), "readers of the documentation do not have the list of rules: {found:#?}");
-}
-
-/// The modules that each module of the library uses.
-type Uses = BTreeMap<String, BTreeSet<String>>;
-
-/// Returns the module that defines a name which the library exports.
-fn home_of(library: &str, name: &str) -> String {
-    let mut exports = library.split("pub use ").skip(1).filter_map(|export| export.split(';').next()?.split_once("::"));
-    let has = |names: &str| names.split(|c: char| !c.is_alphanumeric() && c != '_').any(|other| other == name);
-    exports.find(|(_, names)| has(names)).map_or(name, |(module, _)| module).to_owned()
-}
-
-/// Finds out which modules of the library use each other, from the paths in their code. Ignores unit tests, which may
-/// use any module.
-fn uses() -> Uses {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let library = fs::read_to_string(root.join("lib.rs")).expect("UTF-8");
-    let mut all = Uses::new();
-    for (path, text) in rust_files() {
-        let Ok(inner) = path.strip_prefix(&root) else { continue };
-        let first = inner.iter().next().expect("a path below src").to_string_lossy();
-        let module = first.trim_end_matches(".rs").to_owned();
-        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
-        let code = code.lines().filter(|line| comment(line).is_none()).collect::<Vec<_>>().join("\n");
-        if module == "lib" || path.ends_with("tests.rs") {
-            continue;
-        }
-        let used = all.entry(module.clone()).or_default();
-        for path in code.split("crate::").skip(1) {
-            let name: String = path.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-            used.insert(home_of(&library, &name));
-        }
-        used.remove(&module);
-    }
-    all
-}
-
-#[test]
-fn no_module_uses_itself_in_a_circle() {
-    let mut left = uses();
-    while !left.is_empty() {
-        let leaves = left.iter().filter(|(_, used)| !used.iter().any(|module| left.contains_key(module)));
-        let leaves: Vec<String> = leaves.map(|(module, _)| module.clone()).collect();
-        assert!(!leaves.is_empty(), "these modules use each other in a circle: {left:#?}");
-        left.retain(|module, _| !leaves.contains(module));
-    }
-}
-
-#[test]
-fn folders_use_what_the_map_permits() {
-    let map = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md")).expect("UTF-8");
-    let names = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<BTreeSet<_>>();
-    let uses = uses();
-    let is_folder = |module: &&String| Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(module).is_dir();
-    let mut permitted = BTreeSet::new();
-    let map = map.split("\n## ").find(|section| section.starts_with("Map")).expect("the section with the map");
-    for row in map.lines().filter_map(|line| line.strip_prefix("| `src/")) {
-        let cells: Vec<&str> = row.split('|').collect();
-        let [module, _, may_use, ..] = cells[..] else { panic!("a row without three columns: {row}") };
-        let module = module.trim().trim_end_matches('`');
-        if may_use.contains("the same, and") {
-            permitted.extend(names(may_use));
-        } else {
-            permitted = names(may_use);
-        }
-        if may_use.contains("all but") {
-            assert!(uses[module].is_disjoint(&permitted), "{module} uses one of {permitted:?}");
-            continue;
-        }
-        let others: Vec<&String> = uses[module].iter().filter(is_folder).filter(|used| *used != "id").collect();
-        let more: Vec<_> = others.into_iter().filter(|used| !permitted.contains(*used)).collect();
-        assert!(more.is_empty(), "ARCHITECTURE.md does not permit src/{module} to use {more:?}");
-    }
 }
 
 /// The files of a build must not be committed, and neither must captures or other large data.

@@ -7,14 +7,13 @@ use std::sync::{Arc, OnceLock};
 use arrayvec::{ArrayString, ArrayVec};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 
-use crate::id::{ClusterKey, NodeId, RumorId, Topic};
-use crate::membership::TagsError;
+use crate::config::{Voters, VotersError};
+use crate::members::TagsError;
 use crate::net::error::CommandError;
 use crate::node::Node;
-use crate::rumor::Order;
+use crate::rumors::Order;
 use crate::seal::Sealing;
-use crate::time::Instant;
-use crate::voters::{Voters, VotersError};
+use crate::types::{ClusterKey, Instant, NodeId, RumorId, Topic};
 
 /// The highest number of seeds that one command carries. A longer list takes several commands.
 pub(crate) const SEEDS_PER_COMMAND: usize = 16;

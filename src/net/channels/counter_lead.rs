@@ -125,9 +125,18 @@ mod tests {
     fn a_sealing_loop_waits_for_a_preempted_one() {
         use std::time::{Duration, Instant};
 
+        use crate::config::Config;
+        use crate::config::Identity;
+        use crate::config::Limits;
+        use crate::config::Params;
+        use crate::config::Profile;
         use crate::net::{Loop, Loops, Options, start};
-        use crate::seal::{Key, Keyring, Sealing};
-        use crate::{BootId, Class, Config, Identity, Limits, Params, Profile, Topic};
+        use crate::seal::Key;
+        use crate::seal::Keyring;
+        use crate::seal::Sealing;
+        use crate::types::BootId;
+        use crate::types::Class;
+        use crate::types::Topic;
 
         const PATIENCE: Duration = Duration::from_secs(120);
         let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");

@@ -4,9 +4,9 @@ use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
 
-use crate::event::Event;
+use crate::events::Event;
 use crate::node::{Handover, Node};
-use crate::time::Span;
+use crate::types::Span;
 
 /// The longest time for any handover.
 const HANDOVER_MAX: Duration = Duration::from_secs(3_600);

@@ -16,7 +16,7 @@ use std::time::Instant;
 use super::shared::Shared;
 use super::storage::LAST_SNAPSHOT_WITHIN;
 use crate::net::error::StartError;
-use crate::node::Phase;
+use crate::types::Phase;
 
 /// The longest time for which the start of a node waits until another node has freed its port. An event loop takes
 /// microseconds for a round. If it takes this long, it hangs, or was never run.

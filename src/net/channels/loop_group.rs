@@ -1,4 +1,4 @@
-//! Lets several event loops work for one node. `src/node/division.rs` says how they share the work.
+//! Lets several event loops work for one node. `src/node/api/loops.rs` says how they share the work.
 //!
 //! ```text
 //!   datagrams without a loop index           rumors with the index of a rumor loop

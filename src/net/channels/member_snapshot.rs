@@ -15,13 +15,13 @@ use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 
-use crate::id::{BootId, Incarnation, NAME_MAX, Name, NodeId};
-use crate::limits::{Limits, PROFILE_BYTES_MAX};
+use crate::config::{Limits, PROFILE_BYTES_MAX};
+use crate::members::MemberView;
+use crate::members::table::MemberEntry;
 use crate::net::lock_free::atomic::zeroed_words;
 use crate::net::lock_free::seqlock;
 use crate::net::values::stats::Member;
-use crate::node::{MemberEntry, MemberView};
-use crate::time::Span;
+use crate::types::{BootId, Incarnation, NAME_MAX, Name, NodeId, Span};
 use crate::wire::State;
 
 /// The number of words in the record of a member, without the version and the texts (name, zone and tags).

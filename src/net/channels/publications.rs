@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender};
 
-use crate::class::Class;
-use crate::error::Refusal;
-use crate::id::{RumorId, Topic};
 use crate::net::error::CommandError;
 use crate::net::lock_free::payloads::{Payloads, Ticket};
 use crate::net::wakeups::loop_waker::WakeFlag;
-use crate::node::Publication;
+use crate::rumors::Publication;
+use crate::types::{Class, Refusal, RumorId, Topic};
 
 /// The highest number of rumors that a node takes from its handles for publication in one round of the event loop.
 pub(crate) const PUBLICATIONS_PER_ROUND: usize = 256;

@@ -3,15 +3,14 @@
 
 use core::time::Duration;
 
-use crate::error::DropReason;
-use crate::id::NodeId;
-use crate::measure::{self, BOUNDS, Counters, Histogram, NodeHistograms, Refused, Summary};
+use crate::measure;
+use crate::measure::{BOUNDS, Counters, Histogram, NodeHistograms, Refused, Summary};
 use crate::net::lock_free::on_demand::OnDemand;
 use crate::net::system::counters::IoCounters;
 use crate::net::values::stats::{Figure, Ranges, Stats, Usage};
 use crate::node::Node;
 use crate::seal::SealDrops;
-use crate::time::Instant;
+use crate::types::{DropReason, Instant, NodeId};
 use crate::wire::Kind;
 
 /// The names of the histograms, in the order in which they are written.

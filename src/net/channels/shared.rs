@@ -13,14 +13,13 @@ use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
 use super::vitals::Vitals;
-use crate::id::{BootId, Name, NodeId};
 use crate::net::system::address::is_own;
 use crate::net::system::clock::Clock;
 use crate::net::values::fence::Fence;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::reader_backoff::poll_until;
 use crate::net::wakeups::readiness::Signal;
-use crate::time::{Instant, Span};
+use crate::types::{BootId, Instant, Name, NodeId, Span};
 
 /// The properties of a node that the event loop never changes.
 #[derive(Debug)]

@@ -3,12 +3,12 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 
+use crate::config::SeenVoters;
 use crate::net::system::Calls;
 use crate::net::values::stats::IoMode;
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::seal::KeyId;
-use crate::time::Instant;
-use crate::voters::SeenVoters;
+use crate::types::{Instant, Phase};
 
 /// The values that the event loop stores at the end of each round, so that handles can read them even while the loop
 /// hangs. Each value is consistent in itself, but two values that are read together may be from different rounds.

@@ -9,7 +9,7 @@ use super::wall_ms;
 use super::writer::{Finished, Job};
 use crate::net::channels::storage::StorageStatus;
 use crate::node::Node;
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The maximum number of buffers in flight, unless the snapshot lags behind the writes. The other buffers stay
 /// untouched, and so take no physical memory.

@@ -9,15 +9,13 @@ use std::thread;
 
 use super::Loop;
 use super::endpoint::rumor_loops::GroupedLoop;
-use crate::config::Params;
-use crate::error::{ConfigError, in_range};
+use crate::config::{Identity, Params};
 use crate::net::channels::deliveries;
 use crate::net::channels::loop_group::LoopGroup;
 use crate::net::error::{StartError, os};
 use crate::net::handle::Handle;
 use crate::net::options::Options;
-use crate::node::Identity;
-use crate::rumor::LOOPS_MAX;
+use crate::types::{ConfigError, LOOPS_MAX, in_range};
 
 /// How many event loops work for a node, and on which processor cores.
 ///

@@ -21,9 +21,8 @@ use mio::{Events, Poll, Token};
 
 use self::endpoint::{Endpoint, EndpointSetup, PendingWork, random};
 use crate::bounded::{Deadlines, SetQueue};
-use crate::config::Params;
-use crate::error::in_range;
-use crate::id::BootId;
+use crate::config::{Identity, Params};
+use crate::events::Notice;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::LAST_SNAPSHOT_WITHIN;
 use crate::net::error::{StartError, os};
@@ -35,9 +34,8 @@ use crate::net::system;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::wakeups::loop_waker::{LoopWaker, NODES_MAX, WakeHandle};
-use crate::node::{Identity, Input, Node};
-use crate::notice::Notice;
-use crate::time::{Instant, Span};
+use crate::node::{Input, Node};
+use crate::types::{BootId, Instant, Span, in_range};
 
 pub use self::loops::{Loops, start, start_with, start_with_data_dir};
 

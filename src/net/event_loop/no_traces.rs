@@ -1,11 +1,9 @@
 //! Replaces `traces.rs` if the feature `tracing` is off.
 
-use crate::event::Event;
-use crate::id::Name;
+use crate::events::{Event, Notice};
 use crate::net::system::counters::IoCounters;
 use crate::node::Node;
-use crate::notice::Notice;
-use crate::time::Instant;
+use crate::types::{Instant, Name};
 
 /// Reports nothing.
 #[derive(Debug)]

@@ -7,15 +7,12 @@
 use tracing::field::display;
 
 use crate::bounded::TokenBucket;
-use crate::error::DropReason;
-use crate::event::Event;
-use crate::id::Name;
+use crate::config::Standing;
+use crate::events::{Event, Notice};
 use crate::net::system::counters::IoCounters;
 use crate::node::Node;
-use crate::notice::Notice;
-use crate::sentences::Severity;
-use crate::time::{Instant, Span};
-use crate::voters::Standing;
+use crate::text::Severity;
+use crate::types::{DropReason, Instant, Name, Span};
 
 /// The target under which all reports appear in `tracing`.
 const TARGET: &str = "bruit";
@@ -162,7 +159,7 @@ impl Traces {
     }
 
     fn report_standing(&mut self, now: Instant, node: &Node) {
-        let Some(seen) = node.seen_voters().filter(|_| node.phase() == crate::node::Phase::Joined) else { return };
+        let Some(seen) = node.seen_voters().filter(|_| node.phase() == crate::types::Phase::Joined) else { return };
         let standing = seen.standing();
         let severity = match standing {
             Standing::Majority | Standing::Undeclared => Severity::Info,

@@ -11,13 +11,12 @@ use std::time::Instant;
 use crossbeam_channel::{TryRecvError, select};
 
 use super::Handle;
-use crate::event::Event;
+use crate::events::{Event, Notice};
 use crate::net::values::delivery::Delivery;
 use crate::net::values::keys::Change;
 use crate::net::wakeups::reader_backoff::{self, poll_until, take_within};
 #[cfg(unix)]
 use crate::net::wakeups::readiness::Readiness;
-use crate::notice::Notice;
 
 /// Something that a node has for its program. [`Handle::next`] returns it.
 ///

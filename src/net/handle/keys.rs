@@ -3,17 +3,16 @@
 use core::time::Duration;
 
 use super::Handle;
-use crate::aggregate::Aggregate;
-use crate::id::NodeId;
+use crate::averaging::{Aggregate, Estimate};
+use crate::events::StateRef;
 use crate::net::channels::state::calls::{ANSWER_LEN, OpKind, Query, StateRequest, Update};
 use crate::net::channels::state::encode::Decoder;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Change, SharedKey, Surveyed, Value};
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::net::wakeups::reader_backoff::take_within;
-use crate::node::{Estimate, Inability, SharedOp, SharedWrite, Write};
-use crate::state::StateRef;
-use crate::time::Span;
+use crate::state::{Inability, SharedOp, SharedWrite, Write};
+use crate::types::{NodeId, Span};
 
 impl Handle {
     /// Writes a key of the node's own map, of which every member holds a copy. Returns when this node has stored the

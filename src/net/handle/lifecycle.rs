@@ -14,7 +14,7 @@ use crate::net::channels::ending;
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::wakeups::reader_backoff::poll_until;
-use crate::node::Phase;
+use crate::types::Phase;
 
 /// The longest time for which the drop of the last handle waits until the farewell is on its way. An event loop that is
 /// not busy takes microseconds. On a crowded machine, it may have to wait for a core.

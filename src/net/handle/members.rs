@@ -6,12 +6,12 @@ use core::time::Duration;
 use arrayvec::ArrayVec;
 
 use super::Handle;
-use crate::id::{Name, NodeId};
+use crate::members::MemberView;
 use crate::net::channels::commands::{Request, SEEDS_PER_COMMAND};
 use crate::net::channels::member_snapshot;
 use crate::net::error::CommandError;
 use crate::net::values::stats::Member;
-use crate::node::MemberView;
+use crate::types::{Name, NodeId};
 
 impl Handle {
     /// Returns every member in the table, this node included, in no particular order. Reads a snapshot that the event

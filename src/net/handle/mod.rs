@@ -18,8 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender, TrySendError};
 
-use crate::event::Event;
-use crate::id::{BootId, Name, NodeId};
+use crate::events::{Event, Notice};
 use crate::net::channels::commands::{Command, Request, receive};
 use crate::net::channels::deliveries::Reader;
 use crate::net::channels::ending;
@@ -28,7 +27,7 @@ use crate::net::channels::shared::Shared;
 use crate::net::channels::state::calls::Client;
 use crate::net::error::CommandError;
 use crate::net::values::fence::Fence;
-use crate::notice::Notice;
+use crate::types::{BootId, Name, NodeId};
 
 pub use self::incoming::Incoming;
 pub use self::lifecycle::Shutdown;

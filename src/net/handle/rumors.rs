@@ -3,15 +3,12 @@
 use core::time::Duration;
 
 use super::Handle;
-use crate::class::Class;
-use crate::error::Refusal;
-use crate::id::{NodeId, RumorId, Topic};
 use crate::net::channels::commands::{Request, receive};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
-use crate::node::Publication;
-use crate::rumor::{Order, Part};
+use crate::rumors::{Order, Publication};
+use crate::types::{Class, NodeId, Part, Refusal, RumorId, Topic};
 
 impl Handle {
     /// Publishes a rumor to all members that have subscribed to the topic. Waits until the node has accepted or refused

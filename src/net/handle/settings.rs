@@ -4,12 +4,12 @@ use core::net::SocketAddr;
 use std::sync::{Arc, OnceLock, PoisonError};
 
 use super::Handle;
-use crate::id::ClusterKey;
+use crate::config::{SeenVoters, Voters};
 use crate::net::channels::advertised;
 use crate::net::channels::commands::{NewTags, NewVoters, Request};
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
 use crate::seal::{KeyId, Sealing};
-use crate::voters::{SeenVoters, Voters};
+use crate::types::ClusterKey;
 
 impl Handle {
     /// Replaces all tags of the node while it runs. The node begins a new generation, as after a restart, and the other

@@ -10,10 +10,9 @@ use std::time::Instant;
 use crossbeam_channel::{Receiver, Select, Sender};
 
 use super::Handle;
-use crate::event::Event;
+use crate::events::{Event, Notice};
 use crate::net::channels::deliveries::Reader;
 use crate::net::values::keys::Change;
-use crate::notice::Notice;
 
 /// Blocks a thread until a node has something for the program. [`Handle::waiter`] returns it.
 ///

@@ -5,7 +5,7 @@
 use core::net::SocketAddr;
 
 use super::batch::{Full, Outbound};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 
 /// The pause after which a datagram is sent again if the queue of the network device was full. The kernel does not
 /// report when this queue has room.

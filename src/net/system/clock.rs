@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::sync::OnceLock;
 
 use super::since_boot;
-use crate::time::Instant;
+use crate::types::Instant;
 
 /// The clock that all event loops of this process share. It starts when the process makes its first event loop. Nodes
 /// that align their timers to this clock wake up at the same moments, even on different loops.

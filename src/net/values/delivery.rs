@@ -2,9 +2,7 @@
 
 use core::time::Duration;
 
-use crate::class::Class;
-use crate::excerpt::debug_with_excerpt;
-use crate::id::{NodeId, RumorId, Topic};
+use crate::types::{Class, NodeId, RumorId, Topic, debug_with_excerpt};
 
 /// A rumor with its payload. The reader owns this copy.
 #[derive(Clone, PartialEq, Eq, Hash)]

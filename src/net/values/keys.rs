@@ -3,12 +3,9 @@
 use core::fmt;
 use core::time::Duration;
 
-use crate::class::Class;
-use crate::excerpt::{Excerpt, debug_with_excerpt};
-use crate::id::NodeId;
-use crate::merge_rule::MergeRule;
-use crate::node::Coverage;
-use crate::state::{Stamp, StateRef};
+use crate::events::StateRef;
+use crate::state::{Coverage, Stamp};
+use crate::types::{Class, Excerpt, MergeRule, NodeId, debug_with_excerpt};
 use crate::wire::Progress;
 
 /// One key of one owner, with its value. The reader owns this copy.

@@ -5,8 +5,8 @@ use core::fmt;
 use super::delivery::{Delivery, Rumor};
 use super::keys::{Change, Merged};
 use super::stats::{IoMode, Member, Usage};
-use crate::excerpt::Excerpt;
 use crate::text::named_variants;
+use crate::types::Excerpt;
 
 named_variants! {
     IoMode, "I/O mode", [IoMode::Mmsg, IoMode::Single];

@@ -8,7 +8,7 @@ use super::requirements::{Plan, Requirements};
 use super::search::{
     EQUAL_COST, PricedPlan, Until, fewest_false_suspicions, least_bytes_per_second, search, shortest_interval,
 };
-use crate::plan::error::PlanError;
+use crate::plan::PlanError;
 
 /// If no plan keeps the time limits of a demand, the planner tries longer limits, up to this many times as long.
 const TIME_FACTOR_MAX: f64 = 1e9;

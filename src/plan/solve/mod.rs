@@ -24,16 +24,16 @@ mod search;
 #[cfg(test)]
 mod tests;
 
+pub use binding::Binding;
+
 use core::time::Duration;
 
-use self::requirements::Requirements;
-use self::search::{Until, search};
 use super::cost::{Rates, Traffic};
 use super::detection::{Detection, Milestone, Watch};
 use super::error::{PlanError, within};
 use super::model::{Model, Scenario};
-
-pub use self::binding::Binding;
+use requirements::Requirements;
+use search::{Until, search};
 
 /// The requirements that a cluster must meet. Set `detect`, `know_within` or both.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -7,12 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Demand, Ground, with_probe_interval};
-use crate::plan::detection::{Detection, Milestone, Watch};
-use crate::plan::error::PlanError;
-use crate::plan::event::EventTime;
-use crate::plan::model::{Model, Scenario};
-use crate::plan::probe::Probe;
-use crate::plan::rounds::Arrival;
+use crate::plan::{Arrival, Detection, EventTime, Milestone, Model, PlanError, Probe, Scenario, Watch};
 
 /// The parameters that the search varies, with one value each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,11 +16,8 @@ use core::time::Duration;
 use super::requirements::{Plan, Requirements};
 use super::{Ground, grid};
 use crate::config::{FANOUT_MAX, HELPERS_MAX};
-use crate::plan::Watch;
-use crate::plan::cost::{self, Traffic};
-use crate::plan::error::PlanError;
-use crate::plan::model::Model;
-use crate::plan::probe::Probe;
+use crate::plan::cost::Traffic;
+use crate::plan::{Model, PlanError, Probe, Watch, cost};
 
 /// The assumed share of the time during which updates are spreading. The cost of a plan includes this share of the
 /// extra traffic of gossip rounds, even if no updates are expected. So of two plans with otherwise equal cost, the

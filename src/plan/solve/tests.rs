@@ -1,13 +1,9 @@
 //! Compares the search with an exhaustive one, and tests that each requirement of a demand can decide the answer.
 
 use super::*;
-use crate::Limits;
-use crate::config::{Config, Params, Profile};
-use crate::plan::cost;
-use crate::plan::event::EventTime;
-use crate::plan::model::Mode;
-use crate::plan::probe::Probe;
-use crate::plan::rounds::Arrival;
+use crate::config::{Config, Limits, Params, Profile};
+use crate::plan::{Arrival, EventTime, Probe, cost};
+use crate::wire::Mode;
 
 /// The relative difference below which the search treats two costs as equal.
 const EQUAL_COST: f64 = search::EQUAL_COST;

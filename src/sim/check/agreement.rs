@@ -12,10 +12,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::{Attributes, Census, MemberRecord, ProcessView};
-use crate::id::{BootId, Incarnation};
-use crate::node::Phase;
 use crate::sim::HostId;
 use crate::sim::inserted::Inserted;
+use crate::types::{BootId, Incarnation, Phase};
 
 /// Returns the processes that are still joining or leaving, and the members that disagree with another one, each with
 /// an error message. Each member is compared with the first one on its side of the partition.

@@ -15,7 +15,7 @@ use crate::config::Params;
 use crate::node::extensions::ExtensionKind;
 use crate::sim::passing::has_code;
 use crate::sim::{HostId, Passing};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 use crate::wire::Kind;
 
 /// The length of the windows in which datagrams and bytes are counted.

@@ -3,9 +3,8 @@
 
 use core::net::SocketAddr;
 
-use crate::id::{BootId, Incarnation, NodeId};
-use crate::node::Phase;
 use crate::sim::{HostId, Observer, World};
+use crate::types::{BootId, Incarnation, NodeId, Phase};
 use crate::wire::State;
 
 /// A node holds the keys of others up to this many times `limits.state_keys`.
@@ -70,7 +69,7 @@ impl Census {
                 world.network.connects(host, other.host) && world.network.connects(other.host, host)
             };
             let side = all.iter().find(exchanges_datagrams).map_or(all.len(), |other| other.side);
-            let record = |m: crate::node::MemberView<'_>| MemberRecord {
+            let record = |m: crate::members::MemberView<'_>| MemberRecord {
                 id: m.id,
                 boot: m.boot,
                 incarnation: m.incarnation,

@@ -17,16 +17,13 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::census::{Census, ProcessView};
 use super::promises::Promise;
 use super::quiet::spreading_time;
-use crate::RumorStart;
-use crate::config::Params;
-use crate::event::Event;
-use crate::id::NodeId;
-use crate::id::RumorId;
-use crate::membership::NEWEST_PROTOCOL;
-use crate::node::{Node, Phase};
-use crate::rumor::{Order, RumorRef};
+use crate::config::{Params, RumorStart};
+use crate::events::{Event, RumorRef};
+use crate::node::Node;
+use crate::rumors::Order;
 use crate::sim::{HostId, Observer, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, NodeId, Phase, RumorId, Span};
+use crate::wire::NEWEST_PROTOCOL;
 
 /// A process that publishes rumors: the id of its node, and the lower half of its boot id.
 type Publisher = (NodeId, u32);

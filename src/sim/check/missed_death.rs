@@ -2,8 +2,8 @@
 //! have spread. A process is gone if it is down, has left the cluster, or had to give up its name.
 
 use super::census::Census;
-use crate::node::Phase;
 use crate::sim::HostId;
+use crate::types::Phase;
 
 /// Returns an error message for each case in which a member lists a process as up although it is gone.
 pub(super) fn found(census: &Census) -> Vec<(HostId, String)> {

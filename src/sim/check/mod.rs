@@ -31,7 +31,7 @@ mod false_death;
 mod folders;
 mod missed_death;
 mod opener;
-mod oracle;
+pub(crate) mod oracle;
 mod own_record;
 mod precedence;
 mod promises;
@@ -41,26 +41,29 @@ mod replicas;
 mod room;
 mod silence;
 mod stranger;
+#[cfg(test)]
+mod tests;
 mod watchers;
 
-use core::fmt;
-use core::net::SocketAddr;
-use std::collections::{BTreeMap, BTreeSet};
-
-pub(crate) use oracle::Value as SharedKeyValue;
 pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
 pub(crate) use room::unfolded;
 pub use watchers::unwatched;
 
-use super::{Build, FolderEvent, HostId, Observer, Passing, World, Written};
-use crate::closed_enum::closed_enum;
-use crate::event::Event;
-use crate::id::BootId;
-use crate::node::{MemberView, Node, Phase};
-use crate::notice::Notice;
-use crate::time::{Instant, Span};
+use core::fmt;
+use core::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::build::Build;
+use super::observe::{FolderEvent, Observer, Written};
+use super::passing::Passing;
+use super::spec::HostId;
+use super::world::World;
+use crate::events::{Event, Notice};
+use crate::members::MemberView;
+use crate::node::Node;
+use crate::types::{BootId, Instant, Phase, Span, closed_enum};
 use allocation::Allocation;
 use budget::Budget;
 use census::Census;
@@ -402,6 +405,3 @@ fn violations(found: impl IntoIterator<Item = (Check, Found)>, at: Instant) -> V
     };
     found.into_iter().flat_map(of).collect()
 }
-
-#[cfg(test)]
-mod tests;

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::id::{BootId, ClusterKey, NodeId};
 use crate::node::Node;
-use crate::rumor::LOOPS_MAX;
 use crate::seal::{Key, Sealing};
 use crate::sim::passing::{body_of, is_sealed};
+use crate::types::{BootId, ClusterKey, LOOPS_MAX, NodeId};
 use crate::wire::{Binding, Datagram, Header, MAX_MAX_DATAGRAM};
 
 /// Everything that the processes of a world have known in order to seal and to open datagrams.

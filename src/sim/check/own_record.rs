@@ -4,9 +4,9 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use crate::id::{BootId, Incarnation, NodeId};
-use crate::node::{MemberView, Phase};
+use crate::members::MemberView;
 use crate::sim::HostId;
+use crate::types::{BootId, Incarnation, NodeId, Phase};
 
 /// The record that each node must have of itself, by host.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::id::{Incarnation, NodeId};
-use crate::membership::supersedes;
-use crate::node::MemberView;
+use crate::members::MemberView;
+use crate::members::updates::precedence::supersedes;
 use crate::sim::HostId;
+use crate::types::{Incarnation, NodeId};
 use crate::wire::State;
 
 /// The last record that the check saw in each slot of each node's member table.

@@ -3,8 +3,8 @@
 //! time is usually much shorter, because the mechanisms work at the same time and the worst case is rare.
 
 use crate::config::Params;
-use crate::membership::Spread;
-use crate::time::Span;
+use crate::members::updates::spread::Spread;
+use crate::types::Span;
 
 /// The longest time that each mechanism may take after the last fault. During this time, the network must lose nothing,
 /// and no process may be paused or slow.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::id::{BootId, Incarnation};
-use crate::node::MemberView;
+use crate::members::MemberView;
+use crate::types::{BootId, Incarnation};
 
 /// The highest incarnation that each process has taken.
 #[derive(Debug, Default)]

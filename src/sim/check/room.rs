@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::{Check, Violation, violations};
-use crate::membership::NEWEST_PROTOCOL;
-use crate::merge_rule::MergeRule;
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::sim::{Observer, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, MergeRule, Phase, Span};
+use crate::wire::NEWEST_PROTOCOL;
 
 /// The longest `down_retention` that is over before a random history gives up waiting.
 const RETENTION_MAX: Span = Span::secs(60);

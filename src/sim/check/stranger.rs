@@ -15,9 +15,9 @@ use std::collections::BTreeSet;
 
 use super::opener::Opener;
 use crate::node::Node;
-use crate::rumor::LOOPS_MAX;
 use crate::sim::passing::has_code;
 use crate::sim::{HostId, Passing};
+use crate::types::LOOPS_MAX;
 use crate::wire::{Binding, Datagram, Kind, Section, Sections};
 
 /// The datagram that is being handled, and everything by which a sender can prove that it is no stranger.

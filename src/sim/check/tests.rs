@@ -2,10 +2,10 @@
 //! has the tests with simulated nodes.
 
 use super::census::{Attributes, MemberRecord, ProcessView};
-use super::*;
-use crate::id::{BootId, Incarnation, NodeId};
-use crate::node::Phase;
+use crate::types::{BootId, Incarnation, NodeId, Phase};
 use crate::wire::State;
+
+use super::*;
 
 #[test]
 fn falling_own_incarnation_is_detected() {

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use super::{Check, Violation, violations};
-use crate::id::NodeId;
-use crate::membership::ZONE_RINGS_VERSION;
-use crate::node::{Node, OLDER_PASSED_MAX, Phase};
+use crate::members::probes::further_watch::OLDER_PASSED_MAX;
+use crate::node::Node;
 use crate::sim::{HostId, Observer, World};
+use crate::types::{NodeId, Phase};
+use crate::wire::ZONE_RINGS_VERSION;
 
 /// The number of watchers that every member has, if there are that many other members.
 const WATCHERS: usize = 2;

@@ -16,14 +16,14 @@
 //! of 1,400 bytes to each of 3 peers, and it sends each update of about 100 bytes 20 times. That is enough for about
 //! 4.5 joins and as many departures per second, at 21 kB per node and second.
 
+use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{MemoryNeed, Progress, Runs, trace_of};
-use super::{Base, Distribution, Memory, SetupError, check_capacities, check_watch, millis};
+use super::{Base, Memory, SetupError, check_capacities, check_watch, millis};
 use crate::config::{Params, Profile};
-use crate::id::BootId;
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::sim::{Death, HostId, Spec, World};
-use crate::time::{Instant, Span};
+use crate::types::{BootId, Instant, Phase, Span};
 use crate::wire::State;
 
 /// The cluster lags at a rate if more than 1/`LATE_MAX_ONE_IN` of the joins, or of the departures, become known too

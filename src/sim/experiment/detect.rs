@@ -26,16 +26,17 @@
 //! §4.3). This limits the time until a given member pings the crashed one. It does not change when the first ping by
 //! any member comes.
 
+use libm::{exp, expm1};
+
+use super::distribution::Distribution;
 use super::runs::{Progress, RunEnded, Runs, trace_of};
-use super::{Base, Distribution, Memory, SetupError, check_capacities};
+use super::{Base, Memory, SetupError, check_capacities};
 use crate::config::Profile;
-use crate::event::Event;
-use crate::id::NodeId;
+use crate::events::Event;
 use crate::plan::{Detection, Milestone, Watch as PlannedWatch};
 use crate::sim::{Death, HostId, Latency, Observer, Passing, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, NodeId, Span};
 use crate::wire::Kind;
-use libm::{exp, expm1};
 
 /// The maximum number of crashes in one simulated cluster, one after the other.
 const RUNS_A_CLUSTER: u32 = 20;

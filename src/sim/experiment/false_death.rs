@@ -4,12 +4,13 @@
 //! Motivala 2002, §3), at 20 % loss a detector with one ping and 3 helpers suspects 74 of 1,000 living members per
 //! period.
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, Memory, SetupError, check_capacities, check_watch};
+use super::{Base, Memory, SetupError, check_capacities, check_watch};
 use crate::config::Profile;
-use crate::event::Event;
+use crate::events::Event;
 use crate::sim::{HostId, Link, Observer, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 
 /// The parameters of the experiment, which measures how often living members are declared dead.
 #[derive(Clone, Debug, PartialEq)]

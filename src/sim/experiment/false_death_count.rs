@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::event::Event;
-use crate::id::BootId;
+use crate::events::Event;
 use crate::node::Node;
 use crate::sim::{HostId, Observer};
-use crate::time::Instant;
+use crate::types::{BootId, Instant};
 
 /// Counts how often a running process is declared dead. For this it keeps a list of the running processes.
 #[derive(Debug, Default)]

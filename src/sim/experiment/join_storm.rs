@@ -5,13 +5,13 @@
 //!
 //! For comparison, Akka published a time of 255 s for 1,000 nodes (2013).
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Distribution, Memory, SetupError, check_capacities, millis, run_until_ms};
+use super::{Base, Memory, SetupError, check_capacities, millis, run_until_ms};
 use crate::config::{Params, Profile};
-use crate::node::Phase;
 use crate::sim::{Spec, World};
-use crate::time::Span;
+use crate::types::{Phase, Span};
 use crate::wire::State;
 
 /// The interval of virtual time at which the experiment records how many others each node knows.

@@ -8,10 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::millis;
-use crate::event::Event;
-use crate::id::BootId;
+use crate::events::Event;
 use crate::sim::{HostId, Observer};
-use crate::time::Instant;
+use crate::types::{BootId, Instant};
 
 /// A join or departure never counts as known if more than 1/`LEFT_UNINFORMED_ONE_IN` of the nodes that must learn of it
 /// leave the cluster without knowing of it.
@@ -108,7 +107,7 @@ mod tests {
 
     #[test]
     fn few_departed_nodes_may_miss_changes() {
-        let at = |ms| Instant::ZERO + crate::time::Span::millis(ms);
+        let at = |ms| Instant::ZERO + crate::types::Span::millis(ms);
         let boot = BootId::from_u64(1);
         let known_after = |informed: u32, left: u32| {
             let mut changes = KnownChanges::default();

@@ -27,14 +27,14 @@
 
 use core::time::Duration;
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, SetupError, check_capacities, check_watch};
+use super::{Base, SetupError, check_capacities, check_watch};
 use crate::config::{Config, FANOUT_MAX, Profile, Sends};
-use crate::event::Event;
-use crate::id::NodeId;
-use crate::membership::Spread;
+use crate::events::Event;
+use crate::members::updates::spread::Spread;
 use crate::sim::{Death, HostId, Observer, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, NodeId, Span};
 
 /// SWIM's probe period T.
 const PERIOD: Duration = Duration::from_secs(2);

@@ -7,16 +7,17 @@
 
 use std::collections::BTreeMap;
 
+use super::distribution::Distribution;
 use super::false_death_count::FalseDeathCount;
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Distribution, SetupError, check_capacities, run_until_ms};
+use super::{Base, SetupError, check_capacities, run_until_ms};
 use crate::config::{Params, Profile};
-use crate::id::{BootId, NodeId};
-use crate::node::{MemberView, Node};
+use crate::members::MemberView;
+use crate::node::Node;
 use crate::sim::inserted::Inserted;
 use crate::sim::{Death, HostId, World};
-use crate::time::Span;
+use crate::types::{BootId, NodeId, Span};
 
 /// The time for which the experiment goes on counting false deaths after all nodes are back. It is longer than most
 /// suspicions.

@@ -28,23 +28,24 @@ pub mod stream;
 mod timeline;
 pub mod zones;
 
-use std::fmt;
-use std::sync::Arc;
-
 pub use distribution::Distribution;
 pub use quiet_cluster::Timing;
-use runs::MemoryNeed;
 pub use runs::{Progress, Runs, trace_of};
 pub use timeline::Moment;
 
-use super::{Bounds, Link, Observer, Spec, World};
-use crate::config::{Config, Params, Profile};
-use crate::error::ConfigError;
-use crate::limits::Limits;
+use std::fmt;
+use std::sync::Arc;
+
+use super::link::Link;
+use super::observe::Observer;
+use super::spec::Spec;
+use super::world::{Bounds, World};
+use crate::config::{Config, Limits, Params, Profile};
 use crate::node::Node;
 use crate::plan::PlanError;
-use crate::time::{Instant, Span};
+use crate::types::{ConfigError, Instant, Span};
 use crate::wire::MIN_MAX_DATAGRAM;
+use runs::MemoryNeed;
 
 /// The most suspicions for which all nodes of a cluster together reserve memory. Without this limit, a cluster of
 /// 10,000 nodes would need too much memory.

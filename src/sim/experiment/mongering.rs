@@ -18,14 +18,13 @@
 
 use libm::{floor, log10, pow};
 
+use super::distribution::Distribution;
 use super::quiet_cluster::{ClusterSetup, QuietCluster, Timing, UpdateKind};
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, Engine, SetupError};
-use crate::config::Profile;
-use crate::membership::SENDS_MAX;
+use super::{Base, Engine, SetupError};
+use crate::config::{Profile, SENDS_MAX};
 use crate::plan::{Calls, Counts, Mongering, Outcome, Stops};
-use crate::rng::Rng;
-use crate::rumor;
+use crate::types::Rng;
 
 /// The maximum number of rumors that spread in one simulated cluster, one after the other, each published by a
 /// different node. The cluster is used again because its creation takes longer than the spread of some rumors. More
@@ -214,7 +213,7 @@ fn play_nodes(setup: &Setup, progress: Progress<'_>) -> Result<(Vec<Outcome>, u6
     }
     let sites = f64::from(base.nodes);
     let (feedback, coin) = (setup.rule.counts == Counts::Feedback, setup.rule.stops == Stops::Coin);
-    let rule = rumor::Rule { feedback, coin, k: setup.k };
+    let rule = crate::config::Rule { feedback, coin, k: setup.k };
     let runs_a_cluster = RUNS_A_CLUSTER.min(base.nodes);
     let cluster_setup = ClusterSetup {
         base,

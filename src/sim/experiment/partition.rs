@@ -5,13 +5,14 @@
 //! then never find each other again. With bruit they do, because nodes never stop trying the addresses of forgotten
 //! members and of their seeds.
 
+use super::distribution::Distribution;
 use super::false_death_count::FalseDeathCount;
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Distribution, SetupError, check_capacities, run_until_ms};
+use super::{Base, SetupError, check_capacities, run_until_ms};
 use crate::config::{Params, Profile};
 use crate::sim::{HostId, World};
-use crate::time::Span;
+use crate::types::Span;
 
 /// The time for which the experiment goes on counting false deaths after all nodes see each other again.
 const WATCH_AFTER: Span = Span::secs(30);

@@ -22,20 +22,17 @@
 
 use core::time::Duration;
 
-use super::{Base, MemoryNeed, SetupError};
-use crate::class::Class;
-use crate::config::{Config, Mode, Params, Sends};
-use crate::event::Event;
-use crate::id::{Incarnation, NodeId};
-use crate::id::{RumorId, Topic};
-use crate::limits::Limits;
-use crate::membership::SENDS_MAX;
-use crate::node::{MemberView, Publication, Write};
-use crate::rumor::{Order, Rule};
+use super::runs::MemoryNeed;
+use super::{Base, SetupError};
+use crate::config::{Config, Limits, Params, Rule, SENDS_MAX, Sends};
+use crate::events::Event;
+use crate::members::MemberView;
+use crate::rumors::{Order, Publication};
 use crate::sim::passing::has_kind;
 use crate::sim::{Bounds, Death, Fate, HostId, Latency, Link, Observer, Passing, Spec, World};
-use crate::time::{Instant, Span};
-use crate::wire::{Kind, MIN_MAX_DATAGRAM, Section};
+use crate::state::Write;
+use crate::types::{Class, Incarnation, Instant, NodeId, RumorId, Span, Topic};
+use crate::wire::{Kind, MIN_MAX_DATAGRAM, Mode, Section};
 
 /// The length of a gossip round.
 const INTERVAL: Span = Span::millis(1);

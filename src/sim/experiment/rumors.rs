@@ -9,18 +9,16 @@
 //! stop. Nodes that forward a rumor at first receipt can be faster than this model, and nodes that stop sending can be
 //! slower.
 
+use super::distribution::Distribution;
 use super::runs::{Progress, RunEnded, Runs, trace_of};
-use super::{Base, Distribution, Retained, SetupError, check_capacities, millis};
-use crate::class::Class;
-use crate::config::{Params, Profile};
-use crate::event::Event;
-use crate::id::{RumorId, Topic};
-use crate::node::Publication;
-use crate::plan::{EventTime, Mode, Model, Scenario};
-use crate::rumor::{Order, Rule};
+use super::{Base, Retained, SetupError, check_capacities, millis};
+use crate::config::{Params, Profile, Rule};
+use crate::events::Event;
+use crate::plan::{EventTime, Model, Scenario};
+use crate::rumors::{Order, Publication};
 use crate::sim::{HostId, Latency, Observer, Passing, World};
-use crate::time::{Instant, Span};
-use crate::wire::{Kind, Section};
+use crate::types::{Class, Instant, RumorId, Span, Topic};
+use crate::wire::{Kind, Mode, Section};
 
 /// The maximum number of rumors that are published in one simulated cluster, one after the other, each by a different
 /// node.

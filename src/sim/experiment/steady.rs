@@ -3,10 +3,11 @@
 
 use core::time::Duration;
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, Memory, SetupError, check_capacities, check_watch};
+use super::{Base, Memory, SetupError, check_capacities, check_watch};
 use crate::config::Profile;
-use crate::time::Span;
+use crate::types::Span;
 
 /// The parameters of the experiment, which measures the cost of an idle cluster.
 #[derive(Clone, Debug, PartialEq)]

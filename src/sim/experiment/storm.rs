@@ -12,20 +12,17 @@
 
 use std::collections::BTreeSet;
 
+use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Distribution, Memory, Retained, SetupError, check_watch, millis};
-use crate::class::Class;
+use super::{Base, Memory, Retained, SetupError, check_watch, millis};
 use crate::config::{Params, Profile};
-use crate::event::Event;
-use crate::id::BootId;
-use crate::id::Topic;
-use crate::node::{Phase, Publication};
-use crate::rumor::Order;
+use crate::events::Event;
+use crate::rumors::{Order, Publication};
 use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, Passing, Spec, World};
-use crate::time::{Instant, Span};
+use crate::types::{BootId, Class, Instant, Phase, Span, Topic};
 
 /// The interval of virtual time at which the experiment checks whether all rumors have arrived.
 const CHECK_EVERY: Span = Span::millis(100);

@@ -1,16 +1,14 @@
 //! Measures a steady stream: urgent rumors that one node publishes at a constant rate. After the first of them, nodes
 //! send the payloads along a tree, so that each node gets about one copy.
 
+use super::distribution::Distribution;
 use super::rumors::{Row, Setup};
 use super::runs::{Progress, RunEnded};
-use super::{Distribution, Retained, SetupError, check_capacities, millis};
-use crate::class::Class;
-use crate::event::Event;
-use crate::id::{RumorId, Topic};
-use crate::node::Publication;
-use crate::rumor::Order;
+use super::{Retained, SetupError, check_capacities, millis};
+use crate::events::Event;
+use crate::rumors::{Order, Publication};
 use crate::sim::{HostId, Observer, Passing, World};
-use crate::time::{Instant, Span};
+use crate::types::{Class, Instant, RumorId, Span, Topic};
 use crate::wire::{Kind, Section};
 
 /// The number of rumors at the beginning of each stream that are not measured. While these spread, the nodes form the

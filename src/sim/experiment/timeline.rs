@@ -1,7 +1,7 @@
 //! Records a value at regular intervals during an experiment, and summarizes it over several runs.
 
 use super::millis;
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 
 /// The recorded value at one moment, summarized over all runs.
 #[derive(Clone, Copy, Debug, PartialEq)]

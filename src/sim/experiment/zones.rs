@@ -3,17 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, Retained, SetupError, check_capacities, millis};
-use crate::class::Class;
+use super::{Base, Retained, SetupError, check_capacities, millis};
 use crate::config::{Params, Profile};
-use crate::event::Event;
-use crate::id::{RumorId, Topic};
-use crate::node::Publication;
-use crate::rumor::Order;
+use crate::events::Event;
+use crate::rumors::{Order, Publication};
 use crate::sim::network::HEADER_BYTES;
 use crate::sim::{HostId, Latency, Link, Observer, Passing, Spec, World};
-use crate::time::{Instant, Span};
+use crate::types::{Class, Instant, RumorId, Span, Topic};
 use crate::wire::{MIN_MAX_DATAGRAM, Section};
 
 /// The time after the start of a cluster by which all members have announced themselves to the others.

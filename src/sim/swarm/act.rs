@@ -1,12 +1,8 @@
 //! The actions on a cluster that a random test plan can contain. They refer to nodes by their numbers in the plan.
 
-use crate::class::Class;
-use crate::error::DropReason;
-use crate::limits::Limits;
-use crate::merge_rule::MergeRule;
-use crate::rng::Rng;
+use crate::config::Limits;
 use crate::sim::Death;
-use crate::time::Span;
+use crate::types::{Class, DropReason, MergeRule, Rng, Span};
 
 /// A change to some of a node's own keys, which only this node writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,10 @@
 //! Draws the features of the cluster in a random history. They are drawn independently, so all of them meet.
 
 use super::plan::{Plan, one_of};
-use crate::limits::Limits;
-use crate::membership::NEWEST_PROTOCOL;
-use crate::rng::Rng;
+use crate::config::Limits;
 use crate::sim::{Build, Coverage};
-use crate::time::Span;
+use crate::types::{Rng, Span};
+use crate::wire::NEWEST_PROTOCOL;
 
 /// The fewest members of a large zone.
 const LARGE_ZONE: usize = 3;

@@ -6,10 +6,9 @@ use core::net::SocketAddr;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zerocopy::{Immutable, IntoBytes};
 
-use crate::error::DropReason;
-use crate::id::{BootId, Incarnation, NodeId};
 use crate::node::Node;
 use crate::sim::passing::CHECKSUM_BYTES;
+use crate::types::{BootId, DropReason, Incarnation, NodeId};
 use crate::wire::{
     Binding, Header, Hello, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, RawHello, RawLeave, RawPageRequest,
     RawPing, Writer,

@@ -10,11 +10,10 @@ use super::plan::{Plan, Size, Timed, one_of};
 use super::scenes::Scenes;
 use super::share::Share;
 use super::step::Step;
-use crate::config::{Config, Mode, Profile};
-use crate::limits::Limits;
-use crate::rng::Rng;
+use crate::config::{Config, Limits, Profile};
 use crate::sim::{Latency, Link};
-use crate::time::Span;
+use crate::types::{Rng, Span};
+use crate::wire::Mode;
 
 /// Makes the random numbers of a history differ from those of its plan.
 const SALT: u64 = 0x0068_6973_746f_7279;

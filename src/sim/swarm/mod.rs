@@ -32,8 +32,6 @@ mod shrink;
 mod stage;
 mod step;
 
-use std::ops::Range;
-
 pub use act::{Act, Deed, SharedDeed, value_of, value_within};
 pub use features::Features;
 pub use forge::{NOBODY as JUNK_FROM, junk};
@@ -45,10 +43,12 @@ pub use shrink::shorter;
 pub use stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
 pub use step::{Step, Ways};
 
-use super::Coverage;
+use std::ops::Range;
+
 use super::check::Violation;
+use super::coverage::Coverage;
 use super::experiment::{Progress, Runs};
-use crate::time::Span;
+use crate::types::Span;
 
 /// The maximum number of failed plans that a search shortens.
 const SHORTENED_MAX: usize = 3;

@@ -1,4 +1,4 @@
-//! Predicts the values of shared keys in [orderly](super::Plan::is_orderly) plans, where each write sees all earlier ones.
+//! Predicts the values of shared keys in [orderly](super::plan::Plan::is_orderly) plans, where each write sees all earlier ones.
 //!
 //! The oracle in [`check`](crate::sim::check) must allow for concurrent writes, and for writes whose holders have all died.
 //! This model knows that there are none, so it predicts each value exactly.
@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::act::SharedDeed;
-use crate::merge_rule::MergeRule;
 use crate::node::Node;
-use crate::sim::check::SharedKeyValue as Value;
+use crate::sim::check::oracle::Value;
+use crate::types::MergeRule;
 
 /// The value that each shared key must have at every member.
 #[derive(Debug, Default)]

@@ -4,14 +4,10 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::act::{Act, Deed, SharedDeed};
-use crate::class::Class;
-use crate::config::{Config, Mode, Params, Profile};
-use crate::error::{ConfigError, DropReason};
-use crate::limits::Limits;
-use crate::merge_rule::MergeRule;
-use crate::rng::Rng;
+use crate::config::{Config, Limits, Params, Profile};
 use crate::sim::{Death, Latency, Link};
-use crate::time::Span;
+use crate::types::{Class, ConfigError, DropReason, MergeRule, Rng, Span};
+use crate::wire::Mode;
 
 /// The number of seed nodes, through which all other nodes join. Seed nodes never change their address, no other
 /// process takes their names, and all of them run at the end of each plan. Otherwise two groups of nodes might know no

@@ -10,12 +10,10 @@ use std::collections::BTreeSet;
 
 use super::act::Act;
 use super::plan::{Plan, Size, Timed, one_of};
-use crate::class::Class;
-use crate::config::{Config, Mode, Profile, RumorStart};
-use crate::limits::Limits;
-use crate::rng::Rng;
+use crate::config::{Config, Limits, Profile, RumorStart};
 use crate::sim::{Death, Latency, Link};
-use crate::time::Span;
+use crate::types::{Class, Rng, Span};
+use crate::wire::Mode;
 
 /// The number of the host through which all others join. It never goes down.
 const SEED: u32 = 0;

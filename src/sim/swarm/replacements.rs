@@ -9,13 +9,10 @@ use std::collections::BTreeSet;
 
 use super::act::{Act, Deed, SharedDeed};
 use super::plan::{Plan, SEEDS, Size, Timed, one_of};
-use crate::class::Class;
-use crate::config::{Config, Mode, Profile};
-use crate::limits::Limits;
-use crate::merge_rule::MergeRule;
-use crate::rng::Rng;
+use crate::config::{Config, Limits, Profile};
 use crate::sim::{Death, Latency, Link};
-use crate::time::Span;
+use crate::types::{Class, MergeRule, Rng, Span};
+use crate::wire::Mode;
 
 /// The number of probe intervals in which a write reaches all members, and a new process gets all keys.
 const CALM_INTERVALS: u32 = 10;

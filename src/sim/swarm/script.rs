@@ -6,10 +6,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::history::History;
-use crate::config::{Config, RumorStart};
-use crate::limits::Limits;
+use crate::config::{Config, Limits, RumorStart};
 use crate::sim::{Build, Latency, Link};
-use crate::time::Span;
+use crate::types::Span;
 
 /// A script, to which commands are appended while a plan is played.
 #[derive(Debug, Default)]

@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 
 use super::act::SharedDeed;
 use super::plan::{LEASE_MAX_S, one_of};
-use crate::class::Class;
-use crate::limits::Limits;
-use crate::merge_rule::MergeRule;
-use crate::rng::Rng;
-use crate::time::Span;
+use crate::config::Limits;
+use crate::types::{Class, MergeRule, Rng, Span};
 
 /// The most additions to one counter: 3 to this power fits into an `i64`.
 const ADDITIONS_MAX: u32 = 39;

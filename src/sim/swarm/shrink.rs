@@ -7,11 +7,11 @@
 
 use super::history::History;
 use super::plan::{Plan, SEEDS};
-use crate::config::{Config, Mode};
-use crate::limits::Limits;
+use crate::config::{Config, Limits};
 use crate::sim::Latency;
 use crate::sim::check::{Check, Violation};
-use crate::time::Span;
+use crate::types::Span;
+use crate::wire::Mode;
 
 /// A change that simplifies a history.
 type Change = fn(&mut History);
@@ -153,10 +153,10 @@ impl Shortening<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::act::Act;
-    use super::super::plan::Size;
-    use super::super::step::Step;
     use super::*;
+    use crate::sim::swarm::act::Act;
+    use crate::sim::swarm::plan::Size;
+    use crate::sim::swarm::step::Step;
 
     #[test]
     fn irrelevant_acts_are_removed() {

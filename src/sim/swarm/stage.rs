@@ -3,17 +3,14 @@
 
 use std::sync::Arc;
 
-use crate::class::Class;
-use crate::error::Refusal;
-use crate::id::Topic;
-use crate::merge_rule::MergeRule;
-use crate::node::{Input, Node, Phase, Publication, SharedOp, SharedWrite, Write};
+use crate::config::Voters;
+use crate::node::{Input, Node};
+use crate::rumors::Publication;
 use crate::seal::Sealing;
 use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unfolded, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
-use crate::state::Stamp;
-use crate::time::{Instant, Span};
-use crate::voters::Voters;
+use crate::state::{SharedOp, SharedWrite, Stamp, Write};
+use crate::types::{Class, Instant, MergeRule, Phase, Refusal, Span, Topic};
 
 /// The tag of the voters in random histories and in their scripts.
 pub const VOTER_TAG: (&str, &str) = ("role", "voter");
@@ -235,7 +232,8 @@ pub fn tagged_voters(count: u32) -> Option<Voters> {
 pub fn numbered_keys(numbers: &[u8]) -> Option<Sealing> {
     #[cfg(feature = "seal")]
     {
-        use crate::seal::{Key, Keyring};
+        use crate::seal::Key;
+        use crate::seal::Keyring;
         let candidate = |n: u32| Key::from_bytes(&core::array::from_fn(|at| n.to_le_bytes()[at % 4]));
         let key = |number: &u8| (0..1 << 16).map(candidate).find(|key| key.id().get() == *number);
         Keyring::new(numbers.iter().map(key).collect::<Option<Vec<_>>>()?).ok().map(Sealing::new)

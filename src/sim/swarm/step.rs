@@ -5,7 +5,7 @@ use super::act::Act;
 use super::share::Share;
 use super::stage::Load;
 use crate::sim::Death;
-use crate::time::Span;
+use crate::types::Span;
 
 /// The directions in which a route fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,8 @@
 //! Finds, adds and removes logs. A log has the entries of one generation of an owner.
 
-use super::super::log::Log;
 use super::Store;
-use crate::id::NodeId;
-use crate::time::Instant;
+use super::log::Log;
+use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
 
 impl Store {

@@ -1,8 +1,8 @@
 //! Links the entries of each log in the order of their versions. Also records from which entry on gossip rounds send a
 //! log: they send only entries that have not been sent often enough yet.
 
-use super::super::entry::Entry;
 use super::Store;
+use super::entry::Entry;
 
 impl Store {
     /// Returns the slots of all entries of a log with a higher version than `version`, in the order of their versions.

@@ -8,9 +8,9 @@
 //! From time to time the node computes the sums of one bucket anew, because a memory error could have changed a sum.
 //! The node would then seem to differ from others although it holds the same entries.
 
-use super::super::entry::EntryStage;
-use super::super::log::Log;
 use super::Store;
+use super::entry::EntryStage;
+use super::log::Log;
 use crate::wire::{state_bucket_of, state_bucket_range};
 
 impl Store {
@@ -131,7 +131,7 @@ impl Store {
     #[cfg(any(test, feature = "sim"))]
     #[must_use]
     pub fn recomputed_root(&self) -> u64 {
-        let counts = |entry: &&super::super::entry::Entry| {
+        let counts = |entry: &&super::entry::Entry| {
             let owner_is_up = self.records.logs[entry.log() as usize].owner_is_up;
             matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
                 && (owner_is_up || !entry.is_ephemeral())

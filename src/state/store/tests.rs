@@ -3,12 +3,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::types::{Class, Instant, Rng, Span};
+use crate::wire::{Nature, state_bucket_of};
+
 use super::*;
-use crate::class::Class;
-use crate::rng::Rng;
-use crate::time::{Instant, Span};
-use crate::wire::Nature;
-use crate::wire::state_bucket_of;
 
 const OWNERS: u32 = 5;
 const KEYS: [&[u8]; 6] = [b"a", b"b", b"load", b"zone", &[b'k'; KEY_MAX], b"z"];

@@ -2,10 +2,10 @@
 //! when it ends. So the store records which logs have changed in the meantime, and which copied entries are gone.
 
 use super::Store;
+use super::stamp::Stamp;
 use crate::bounded::{SetQueue, boxed_slice};
-use crate::id::NodeId;
-use crate::limits::Limits;
-use crate::state::Stamp;
+use crate::config::Limits;
+use crate::types::NodeId;
 
 /// The maximum number of removals that wait to be copied. If there are more, the copy begins again.
 const REMOVALS_MAX: usize = 4_096;

@@ -10,11 +10,10 @@
 
 use core::time::Duration;
 
-use crate::class::Class;
-use crate::id::{NodeId, RumorId, Topic};
+use crate::events::RumorRef;
 use crate::net::lock_free::ring::Record;
 use crate::net::values::delivery::{Delivery, Rumor};
-use crate::rumor::RumorRef;
+use crate::types::{Class, NodeId, RumorId, Topic};
 
 const RUMOR: u8 = 0;
 const LOST: u8 = 1;

@@ -5,10 +5,9 @@ use arrayvec::ArrayVec;
 
 use super::record::Marker;
 use super::writer::Deliveries;
-use crate::id::RumorId;
-use crate::limits::Limits;
+use crate::config::Limits;
 use crate::node::Node;
-use crate::time::Instant;
+use crate::types::{Instant, RumorId};
 
 /// The highest number of origins whose rumors can be delivered again at the same time.
 const ORIGINS_MAX: usize = 64;

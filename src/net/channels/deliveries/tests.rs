@@ -5,11 +5,9 @@ use core::time::Duration;
 use crossbeam_channel::TryRecvError;
 
 use super::*;
-use crate::class::Class;
-use crate::id::{NodeId, RumorId, Topic};
+use crate::events::RumorRef;
 use crate::net::{Delivery, Rumor};
-use crate::rumor::RumorRef;
-use crate::time::Span;
+use crate::types::{Class, NodeId, RumorId, Span, Topic};
 
 fn rumor(sequence: u64) -> RumorRef {
     RumorRef {

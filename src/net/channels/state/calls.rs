@@ -2,15 +2,12 @@
 
 use crossbeam_channel::{Receiver, SendTimeoutError, Sender};
 
-use crate::class::Class;
-use crate::id::NodeId;
-use crate::merge_rule::MergeRule;
+use crate::events::StateRef;
 use crate::net::channels::commands::{ANSWER_WITHIN, receive};
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
-use crate::state::StateRef;
-use crate::time::Span;
+use crate::types::{Class, MergeRule, NodeId, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 
 /// The usual capacity of the buffer for an answer, in bytes. A longer list comes in several answers.

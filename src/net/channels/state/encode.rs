@@ -3,16 +3,13 @@
 
 use core::time::Duration;
 
-use crate::aggregate::Aggregate;
-use crate::class::Class;
-use crate::id::{Name, NodeId};
-use crate::membership::ZoneTraffic;
-use crate::merge_rule::MergeRule;
+use crate::averaging::{Aggregate, Estimate};
+use crate::members::ZoneTraffic;
 use crate::net::values::keys::{Contributed, Merged, SharedKey, Surveyed, Value};
 use crate::net::values::stats::{Suspicion, Zone};
-use crate::node::{Coverage, Estimate, Folding, Inability, Node, SharedValue, StateView};
-use crate::state::Stamp;
-use crate::time::{Instant, Span};
+use crate::node::Node;
+use crate::state::{Coverage, Folding, Inability, SharedValue, Stamp, StateView};
+use crate::types::{Class, Instant, MergeRule, Name, NodeId, Span};
 use crate::wire::{Progress, State};
 
 /// Appends one record of an answer to a buffer, part by part. A record that exceeds the buffer's capacity is removed

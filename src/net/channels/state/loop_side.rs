@@ -6,12 +6,11 @@ use super::encode::{
     put_aggregate, put_estimate, put_folding, put_shared, put_surveyed, put_suspicions, put_unable, put_value,
     put_zones,
 };
-use crate::error::Refusal;
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
-use crate::node::{Input, Node, SharedOp, SharedWrite, Write};
-use crate::state::Stamp;
-use crate::time::Instant;
+use crate::node::{Input, Node};
+use crate::state::{SharedOp, SharedWrite, Stamp, Write};
+use crate::types::{Instant, Refusal};
 
 /// The highest number of keys that one prefix query scans. Without this limit, the search for
 /// a rare prefix would hold up the event loop.

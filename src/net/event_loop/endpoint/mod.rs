@@ -18,10 +18,9 @@ use mio::{Interest, Registry, Token};
 
 use self::rumor_loops::GroupedLoop;
 use super::traces::Traces;
-use crate::config::Params;
-use crate::event::Event;
+use crate::config::{Identity, Limits, Params};
+use crate::events::{Event, Notice};
 use crate::folder::FolderError;
-use crate::limits::Limits;
 use crate::net::channels::commands::Command;
 use crate::net::channels::deliveries::{self, Deliveries, Reread};
 use crate::net::channels::loop_group::LoopGroup;
@@ -42,9 +41,9 @@ use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
 use crate::net::wakeups::loop_waker::WakeHandle;
-use crate::node::{Identity, Node, Phase, RestoreError};
-use crate::notice::Notice;
-use crate::time::{Instant, Span};
+use crate::node::Node;
+use crate::snapshot::RestoreError;
+use crate::types::{Instant, Phase, Span};
 
 /// One node of an event loop, with its socket, its counters, and the queues to and from its handles.
 pub(crate) struct Endpoint {

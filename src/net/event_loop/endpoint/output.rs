@@ -2,12 +2,11 @@
 
 use super::Endpoint;
 use super::rumor_loops::GroupedLoop;
-use crate::event::Event;
+use crate::events::{Event, Notice};
 use crate::net::channels::deliveries::Marker;
 use crate::net::socket::buffers::Buffers;
 use crate::net::values::keys::Change;
-use crate::notice::Notice;
-use crate::time::Instant;
+use crate::types::Instant;
 
 impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.

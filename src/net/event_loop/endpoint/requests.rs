@@ -3,13 +3,12 @@
 use arrayvec::ArrayVec;
 
 use super::Endpoint;
-use crate::error::Refusal;
 use crate::net::channels::commands::{Command, Request};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::error::CommandError;
 use crate::net::socket::buffers::Buffers;
-use crate::node::{Input, Node, Phase};
-use crate::time::Instant;
+use crate::node::{Input, Node};
+use crate::types::{Instant, Phase, Refusal};
 
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;

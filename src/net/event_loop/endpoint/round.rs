@@ -15,7 +15,7 @@ use crate::net::socket::batch::Received;
 use crate::net::socket::buffers::Buffers;
 use crate::net::system::Failure;
 use crate::node::Input;
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 
 /// The highest number of batches of datagrams that a node reads in one round of the event loop.

@@ -6,15 +6,13 @@ use core::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::Arc;
 
 use super::Endpoint;
-use crate::id::NodeId;
-use crate::limits::Limits;
+use crate::config::Limits;
 use crate::net::channels::counter_lead::Lead;
 use crate::net::channels::loop_group::{LoopGroup, Passed};
 use crate::net::channels::member_snapshot::Copied;
 use crate::net::channels::shared::Shared;
 use crate::net::socket::buffers::Buffers;
-use crate::node::Phase;
-use crate::time::Instant;
+use crate::types::{Instant, NodeId, Phase};
 use crate::wire::MAX_MAX_DATAGRAM;
 
 /// The highest number of passed datagrams that an event loop handles in one round.

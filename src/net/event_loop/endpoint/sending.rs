@@ -5,7 +5,7 @@ use mio::{Interest, Registry, Token};
 use super::Endpoint;
 use crate::net::socket::batch::Full;
 use crate::net::socket::buffers::Buffers;
-use crate::time::Instant;
+use crate::types::Instant;
 
 impl Endpoint {
     /// Lets the node write its datagrams straight into the outgoing batch. Returns the number written since the batch

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::sim::{FolderEvent, HostId};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Phase, Span};
 
 /// The time that a clock which is 10 % fast needs for a second, in thousandths.
 const FAST_SECOND_PERMILLE: u64 = 900;

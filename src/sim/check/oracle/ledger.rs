@@ -7,12 +7,10 @@
 use std::collections::BTreeSet;
 
 use super::shown::{Shown, Value, text};
-use crate::id::BootId;
-use crate::merge_rule::MergeRule;
-use crate::node::SharedOp;
 use crate::sim::inserted::Inserted;
-use crate::state::greater;
-use crate::time::{Instant, Span};
+use crate::state::SharedOp;
+use crate::state::encoding::greater;
+use crate::types::{BootId, Instant, MergeRule, Span};
 
 /// Some operations on a key, by their positions in its [`Ledger`].
 pub(super) type Ops = BTreeSet<usize>;

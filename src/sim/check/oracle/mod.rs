@@ -7,19 +7,20 @@
 mod accidents;
 mod ledger;
 mod shown;
+#[cfg(test)]
+mod tests;
 mod verdict;
-
-use std::collections::BTreeMap;
 
 pub(crate) use shown::Value;
 
+use std::collections::BTreeMap;
+
 use super::folders::Folders;
-use crate::id::BootId;
-use crate::membership::NEWEST_PROTOCOL;
-use crate::merge_rule::MergeRule;
-use crate::node::{Node, SharedOp, SharedWrite};
+use crate::node::Node;
 use crate::sim::{FolderEvent, HostId};
-use crate::time::{Instant, Span};
+use crate::state::{SharedOp, SharedWrite};
+use crate::types::{BootId, Instant, MergeRule, Span};
+use crate::wire::NEWEST_PROTOCOL;
 use accidents::Accidents;
 use ledger::{Knowledge, Ledger, Op, Reading};
 use shown::Shown;
@@ -220,6 +221,3 @@ impl Key {
 fn describe(name: &[u8], shown: &Shown, what: &str) -> String {
     format!("holds {:?} as {}, but {what}", shown.value, name.escape_ascii())
 }
-
-#[cfg(test)]
-mod tests;

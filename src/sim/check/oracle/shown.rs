@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::node::{Node, SharedValue};
+use crate::node::Node;
 use crate::sim::inserted::Inserted;
+use crate::state::SharedValue;
 
 /// The value of a shared key, which all members may write.
 #[derive(Clone, PartialEq, Eq)]

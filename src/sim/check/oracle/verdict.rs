@@ -2,8 +2,7 @@
 
 use super::ledger::{Change, Knowledge, Ledger, Reading};
 use super::shown::{Shown, Value};
-use crate::merge_rule::MergeRule;
-use crate::time::Instant;
+use crate::types::{Instant, MergeRule};
 
 /// With the rule *latest*, a write follows the clocks of earlier writes that are at most this far ahead of its own.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;

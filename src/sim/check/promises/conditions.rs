@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::CheckedWorld;
-use crate::id::{BootId, NodeId};
-use crate::membership::NEWEST_PROTOCOL;
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::sim::HostId;
-use crate::time::Instant;
-use crate::wire::State;
+use crate::types::{BootId, Instant, NodeId, Phase};
+use crate::wire::{NEWEST_PROTOCOL, State};
 
 /// A link is *rough* if it loses more than this many of a thousand datagrams.
 const SMOOTH_LOSS_PERMILLE: u32 = 20;

@@ -3,11 +3,11 @@
 
 use super::conditions::{Conditions, Instance};
 use super::{CheckedWorld, Promise, Verdicts};
-use crate::event::MemberRef;
+use crate::config::{Standing, Voters};
+use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
-use crate::time::{Instant, Span};
-use crate::voters::{Standing, Voters};
+use crate::types::{Instant, Span};
 
 /// The longest time for which a vote counts or binds, in thousandths of `fence_ttl`, if a clock is slow.
 const SLOWEST_TTL_PERMILLE: u64 = 1_500;
@@ -17,7 +17,7 @@ const VALID_AFTER_TTLS: u32 = 3;
 
 /// The past events on which the promises of fences depend.
 #[derive(Debug, Default)]
-pub(super) struct Fences {
+pub(crate) struct Fences {
     /// The last time at which the cluster was calm, and all members had valid fences.
     held_at: Option<Instant>,
     /// Whether a side of a partition [could not be told from a new cluster](looks_new).

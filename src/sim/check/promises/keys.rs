@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use super::conditions::Conditions;
 use super::members::zone_noticed_within;
 use super::{CheckedWorld, Promise, Verdicts};
-use crate::node::{Node, SharedValue};
+use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::Quiet;
-use crate::time::Instant;
+use crate::state::SharedValue;
+use crate::types::Instant;
 
 /// The fewest keys for which a node has room if no test fills it.
 const AMPLE_KEYS: u32 = 4_096;

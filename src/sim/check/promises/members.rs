@@ -3,11 +3,11 @@
 use super::conditions::{Conditions, Instance};
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::config::Params;
-use crate::event::MemberRef;
+use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::quiet::spreading_time;
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 
 /// Checks that a new member belongs to the same cluster as the node that has added it.
 pub(super) fn judge_newcomer(

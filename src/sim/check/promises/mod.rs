@@ -10,9 +10,9 @@ mod members;
 use core::fmt;
 
 use super::{Check, Checks, Violation};
-use crate::event::MemberRef;
+use crate::events::MemberRef;
 use crate::sim::{Coverage, HostId, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 use conditions::Conditions;
 use fences::Fences;
 use keys::Keys;

@@ -24,11 +24,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::census::{Census, ProcessView};
 use super::folders::Folders;
 use super::oracle::Oracle;
-use crate::id::{BootId, NodeId};
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::sim::inserted::Inserted;
 use crate::sim::{FolderEvent, HostId, Observer, World, Written};
-use crate::time::Instant;
+use crate::types::{BootId, Instant, NodeId, Phase};
 use owned::{OwnEntries, OwnKeys, OwnWrite};
 
 /// Identifies a log: the writes that an owner has made in one generation.

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
-use crate::id::{BootId, NodeId};
-use crate::node::{Node, Write};
+use crate::node::Node;
 use crate::sim::inserted::Inserted;
-use crate::time::{Instant, Span};
+use crate::state::Write;
+use crate::types::{BootId, Instant, NodeId, Span};
 
 /// A write that a node has accepted for one of its own keys.
 #[derive(Clone, Debug)]

@@ -7,9 +7,8 @@
 //! the owner's, the removal is lost, although later versions of the log may have arrived.
 
 use super::LogId;
-use crate::id::NodeId;
 use crate::node::Node;
-use crate::time::Instant;
+use crate::types::{Instant, NodeId};
 
 /// The removals of keys that an earlier generation of their owner has written.
 #[derive(Debug, Default)]
@@ -28,7 +27,7 @@ struct Unspread {
 }
 
 #[derive(Debug)]
-struct Removal {
+pub(super) struct Removal {
     key: Vec<u8>,
     /// The log that has the removed value.
     earlier: LogId,

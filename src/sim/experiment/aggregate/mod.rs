@@ -12,12 +12,12 @@
 
 mod models;
 
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, Engine, SetupError, check_capacities};
+use super::{Base, Engine, SetupError, check_capacities};
 use crate::config::Profile;
-use crate::rng::Rng;
 use crate::sim::{Death, HostId, World};
-use crate::time::Span;
+use crate::types::{Rng, Span};
 use models::{FlowUpdating, Model, PushPull, PushSum};
 
 /// Nodes can compute several averages, each with a name. This is the name of the one that the experiment measures.

@@ -5,7 +5,7 @@
 //! push-sum, each node also holds a weight.
 
 use super::Share;
-use crate::rng::Rng;
+use crate::types::Rng;
 
 /// The number of neighbours that each node picks for flow updating, in which only neighbours exchange values. A node is
 /// also a neighbour of the nodes that pick it, so it has twice as many neighbours on average. Real nodes pick their

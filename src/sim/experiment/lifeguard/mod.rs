@@ -30,12 +30,13 @@ mod watch;
 
 pub use rows::Row;
 
-use self::watch::DetectionWatch;
+use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, SetupError, check_watch};
+use super::{Base, SetupError, check_watch};
 use crate::config::Profile;
 use crate::sim::{Bounds, HostId, World};
-use crate::time::Span;
+use crate::types::Span;
+use watch::DetectionWatch;
 
 /// The time for which the cluster runs before members are first blocked.
 const RUN_BEFORE: Span = Span::secs(15);

@@ -5,11 +5,12 @@
 //! not have.
 
 use core::time::Duration;
+
 use libm::log10;
 
 use crate::config::{Config, Sends};
-use crate::membership::Spread;
-use crate::time::Span;
+use crate::members::updates::spread::Spread;
+use crate::types::Span;
 
 /// The parameter α of the Lifeguard paper. In a cluster of n members, a suspicion lasts at least α · log10(n) probe
 /// periods.

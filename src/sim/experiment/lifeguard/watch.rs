@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::Figures;
-use crate::event::{Event, MemberRef};
-use crate::id::{Incarnation, NodeId};
+use crate::events::{Event, MemberRef};
 use crate::sim::{HostId, Observer, Passing};
-use crate::time::Instant;
+use crate::types::{Incarnation, Instant, NodeId};
 
 /// An observer of a cluster in which the first `blocked` hosts are blocked from time to time.
 #[derive(Debug)]
@@ -122,7 +121,7 @@ impl Observer for DetectionWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Span;
+    use crate::types::Span;
 
     #[test]
     fn verdicts_are_classified_by_both_members() {

@@ -22,18 +22,19 @@ mod theory;
 
 pub use theory::{Closed, Theory};
 
+use super::distribution::Distribution;
 use super::quiet_cluster::{ClusterSetup, SpreadRecord, Timing, UpdateKind};
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Distribution, SetupError};
-use crate::config::{Profile, Sends};
-use crate::plan::{GOALS, Mode, Model, Scenario};
-use crate::sim::Latency;
-use crate::time::Span;
-
+use super::{Base, SetupError};
 #[cfg(doc)]
 use crate::config::Config;
+use crate::config::{Profile, Sends};
 #[cfg(doc)]
-use crate::plan::{EventTime, Rounds};
+use crate::plan::EventTime;
+use crate::plan::{GOALS, Model, Scenario};
+use crate::sim::Latency;
+use crate::types::Span;
+use crate::wire::Mode;
 
 /// The maximum number of updates that spread in one simulated cluster, one after the other. The cluster is used again
 /// because its creation takes longer than the spread of an update.

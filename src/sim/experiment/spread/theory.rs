@@ -1,10 +1,12 @@
 //! The results that theory predicts for the spread of an update: from an exact recurrence or a model in continuous
 //! time, and from a proven formula if there is one.
 
-use super::Setup;
-use crate::plan::{EventTime, Mode, Model, Rounds, Scenario};
-use crate::sim::experiment::{SetupError, Timing};
 use libm::{log, log2};
+
+use super::Setup;
+use crate::plan::{EventTime, Model, Rounds, Scenario};
+use crate::sim::experiment::{SetupError, Timing};
+use crate::wire::Mode;
 
 /// A proven formula for the number of rounds until all nodes are informed.
 #[derive(Clone, Copy, Debug, PartialEq)]

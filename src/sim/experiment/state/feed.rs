@@ -2,14 +2,10 @@
 //! which are the same as those of a member that holds these keys.
 
 use super::{KEYS, VALUE};
-use crate::class::Class;
-use crate::config::{Config, Params};
-use crate::error::ConfigError;
-use crate::id::NodeId;
-use crate::limits::Limits;
+use crate::config::{Config, Limits, Params};
 use crate::sim::{HostId, Observer, World};
-use crate::wire::{Binding, Header, StateEntry, StateHead, Writer};
-use crate::wire::{Draft, Nature};
+use crate::types::{Class, ConfigError, NodeId};
+use crate::wire::{Binding, Draft, Header, Nature, StateEntry, StateHead, Writer};
 
 /// The generation of all owners: the number that counts the starts of an owner.
 const GENERATION: u32 = 1;
@@ -54,7 +50,7 @@ pub(super) fn feed<O: Observer>(
         let bytes = page(world, host, sender, owner(nth), keys);
         world.inject(world.addr(sender), host, &bytes);
         // Let the datagram arrive.
-        world.run_for(crate::time::Span::ZERO);
+        world.run_for(crate::types::Span::ZERO);
     }
 }
 

@@ -3,11 +3,12 @@
 
 use core::time::Duration;
 
-use super::{OwnerKeys, STATE_KINDS, feed, params_for_owners};
+use super::STATE_KINDS;
+use super::feed::{OwnerKeys, feed, params_for_owners};
 use crate::config::{Config, Profile, Sends};
 use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, check_watch, trace_of};
 use crate::sim::{Bounds, Latency, Link, Observer, Passing, Spec, World};
-use crate::time::Span;
+use crate::types::Span;
 
 /// The time for which the nodes run before the measurement, after they have received all keys and values. At the end of
 /// it, both nodes have the same fingerprint of these data, and no longer exchange any of them.

@@ -18,10 +18,8 @@ pub mod repair;
 pub mod unrest;
 
 use super::{Base, SetupError};
-use crate::config::Params;
-use crate::limits::Limits;
+use crate::config::{Limits, Params};
 use crate::wire::Kind;
-use feed::{OwnerKeys, feed, params_for_owners};
 
 /// The kinds of datagram sections that transfer or compare replicated keys and values.
 const STATE_KINDS: [Kind; 4] = [Kind::StateSums, Kind::StateListing, Kind::StateWants, Kind::StatePage];

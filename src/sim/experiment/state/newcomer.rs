@@ -2,16 +2,17 @@
 //!
 //! Three members hold the keys of thousands of owners, which are not members themselves. So the experiment measures
 //! only the transfer of the state, and not the cost of thousands of members. The experiment
-//! [`join_storm`](super::super::join_storm) measures that.
+//! [`join_storm`](crate::sim::experiment::join_storm) measures that.
 
 use core::time::Duration;
 use std::net::SocketAddr;
 
-use super::{KEY, KEYS, OwnerKeys, VALUE, feed, params_for_owners};
+use super::feed::{OwnerKeys, feed, params_for_owners};
+use super::{KEY, KEYS, VALUE};
 use crate::config::{Config, Profile, Sends};
 use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
 use crate::sim::{Bounds, Latency, Link, Observer, Passing, Spec, World};
-use crate::time::Span;
+use crate::types::Span;
 
 /// A run is given up if the new node still lacks some keys after this time.
 const LIMIT: Span = Span::secs(300);
@@ -129,7 +130,7 @@ fn play(setup: &Setup, seed: u64) -> Result<RunResult, SetupError> {
     let mut joined = None;
     let complete = world.run_until(LIMIT, |world| {
         let Some(node) = world.node(newcomer) else { return false };
-        if node.phase() == crate::node::Phase::Joined {
+        if node.phase() == crate::types::Phase::Joined {
             joined.get_or_insert(world.now().since(began));
         }
         joined.is_some() && Some(node.state_root()) == root

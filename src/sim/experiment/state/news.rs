@@ -2,13 +2,13 @@
 //! forward urgent ones at first receipt. So the report also contains the lengths of a round and of a hop.
 
 use super::writer_params;
-use crate::class::Class;
 use crate::config::Profile;
-use crate::node::Write;
-use crate::plan::{EventTime, Mode, Model, Scenario};
+use crate::plan::{EventTime, Model, Scenario};
 use crate::sim::experiment::{Base, Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
 use crate::sim::{HostId, Latency, World};
-use crate::time::{Instant, Span};
+use crate::state::Write;
+use crate::types::{Class, Instant, Span};
+use crate::wire::Mode;
 
 /// A run is given up if some node still lacks the write after this time.
 const LIMIT: Span = Span::secs(60);

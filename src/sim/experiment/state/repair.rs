@@ -6,11 +6,12 @@
 
 use core::time::Duration;
 
-use super::{KEYS, OwnerKeys, STATE_KINDS, feed, params_for_owners};
+use super::feed::{OwnerKeys, feed, params_for_owners};
+use super::{KEYS, STATE_KINDS};
 use crate::config::{Config, Profile, Sends};
 use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
 use crate::sim::{Bounds, Fate, HostId, Latency, Link, Observer, Passing, Spec, World};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
 use crate::wire::Kind;
 
 /// The latency of a datagram.
@@ -94,7 +95,8 @@ struct RunResult {
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     let keys = setup.owners.saturating_mul(KEYS);
-    let ranges = [("owners", setup.owners, 1, super::OWNERS_MAX), ("differ", setup.differ, 1, keys)];
+    let ranges =
+        [("owners", setup.owners, 1, crate::sim::experiment::state::OWNERS_MAX), ("differ", setup.differ, 1, keys)];
     for (field, got, min, max) in ranges {
         if !(min..=max).contains(&got) {
             return Err(SetupError::OutOfRange { field, got: got.into(), min: min.into(), max: max.into() });

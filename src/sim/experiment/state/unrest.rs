@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::writer_params;
-use crate::class::Class;
 use crate::config::Profile;
-use crate::node::{Node, Write};
+use crate::node::Node;
 use crate::sim::experiment::{Base, Distribution, Progress, Runs, SetupError, check_capacities, check_watch, trace_of};
 use crate::sim::{HostId, Observer, World};
-use crate::time::{Instant, Span};
+use crate::state::Write;
+use crate::types::{Class, Instant, Span};
 use crate::wire::{Datagram, Header};
 
 /// The number of keys that are written.

@@ -3,16 +3,13 @@
 use std::net::SocketAddr;
 
 use super::{Player, ProcessState, join_option, names};
-use crate::class::Class;
-use crate::error::DropReason;
-use crate::id::Topic;
-use crate::merge_rule::MergeRule;
-use crate::node::{Publication, SharedOp, SharedWrite, Write};
-use crate::sim::swarm::act::{Act, Deed, SharedDeed, value_within};
-use crate::sim::swarm::forge::{NOBODY, junk};
+use crate::rumors::Publication;
+use crate::sim::swarm::forge::NOBODY;
 use crate::sim::swarm::script::time;
+use crate::sim::swarm::{Act, Deed, SharedDeed, junk, value_within};
 use crate::sim::{Cable, Death, HostId, Latency};
-use crate::time::Span;
+use crate::state::{SharedOp, SharedWrite, Write};
+use crate::types::{Class, DropReason, MergeRule, Span, Topic};
 
 impl Player<'_> {
     /// Performs an action. Returns `None` if the action is impossible at present, such as the crash of a node that is

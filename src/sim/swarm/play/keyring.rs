@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::{Player, ProcessState};
-use crate::node::{Node, Phase};
+use crate::node::Node;
 use crate::seal::KEYS_MAX;
+use crate::sim::swarm::numbered_keys;
 use crate::sim::swarm::script::numbers;
-use crate::sim::swarm::stage::numbered_keys;
+use crate::types::Phase;
 
 /// The key files of all hosts. Keys have numbers, and newer ones have higher numbers.
 #[derive(Debug)]

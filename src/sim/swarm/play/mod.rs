@@ -20,13 +20,14 @@ use super::script::{Script, build_options, link_options, numbers, time};
 use super::share::Arguments;
 use super::stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
 use super::step::Step;
-use crate::config::{Mode, Params, ZoneLinks};
+use crate::config::{Params, ZoneLinks};
 use crate::node::Node;
-use crate::rumor::Order;
+use crate::rumors::Order;
 use crate::sim::addresses::address;
 use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
 use crate::sim::{Coverage, HostId, Link, Spec};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Span};
+use crate::wire::Mode;
 use keyring::KeyFiles;
 
 /// The number of probe intervals for which the members must continue to agree after they have first agreed.

@@ -2,12 +2,12 @@
 //! voters, and the merging of clusters.
 
 use super::{PlannedHost, Player, ProcessState, names};
-use crate::node::{Handover, Node, Phase};
+use crate::node::{Handover, Node};
 use crate::sim::check::CheckedWorld;
 use crate::sim::swarm::script::{build_options, time};
-use crate::sim::swarm::stage::tagged_voters;
+use crate::sim::swarm::tagged_voters;
 use crate::sim::{Build, HostId};
-use crate::time::{Instant, Span};
+use crate::types::{Instant, Phase, Span};
 
 /// An operator gives up waiting after this many probe intervals.
 const PATIENCE_INTERVALS: u32 = 40;

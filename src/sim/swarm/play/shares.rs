@@ -1,13 +1,11 @@
 //! Plays the writes of shared keys that the oracle can tell apart.
 
 use super::{Player, ProcessState};
-use crate::error::Refusal;
-use crate::node::{SharedOp, SharedWrite};
 use crate::sim::HostId;
-use crate::sim::swarm::act::SharedDeed;
 use crate::sim::swarm::script::time;
-use crate::sim::swarm::share::Share;
-use crate::time::Span;
+use crate::sim::swarm::{Share, SharedDeed};
+use crate::state::{SharedOp, SharedWrite};
+use crate::types::{Refusal, Span};
 
 /// The interval at which a writer looks whether its write is stored, and how often it does.
 const LOOK_EVERY: Span = Span::millis(4);

@@ -1,7 +1,7 @@
 //! Plays the steps that concern zones and addresses: bad routes, lost sites, and addresses that another cluster reuses.
 
 use super::{Player, ProcessState, zone_name};
-use crate::sim::swarm::step::Ways;
+use crate::sim::swarm::Ways;
 use crate::sim::{Build, Death, Spec};
 
 impl Player<'_> {

@@ -2,9 +2,8 @@
 
 use super::Scenes;
 use crate::sim::Death;
-use crate::sim::swarm::act::Act;
 use crate::sim::swarm::plan::SEEDS;
-use crate::sim::swarm::step::Step;
+use crate::sim::swarm::{Act, Step};
 
 impl Scenes<'_> {
     /// Cuts the power of all hosts while they write. They start again in any order, and write at once.

@@ -1,14 +1,10 @@
 //! Draws scenes that put shared keys at risk: writers that come and go, long partitions, and accidents of operators.
 
 use super::{CALM_INTERVALS, Scenes, Weighted};
-use crate::class::Class;
-use crate::merge_rule::MergeRule;
 use crate::sim::Death;
-use crate::sim::swarm::act::{Act, Deed, SharedDeed};
 use crate::sim::swarm::plan::SEEDS;
-use crate::sim::swarm::share::Share;
-use crate::sim::swarm::step::Step;
-use crate::time::Span;
+use crate::sim::swarm::{Act, Deed, Share, SharedDeed, Step};
+use crate::types::{Class, MergeRule, Span};
 
 /// The longest retention that a scene waits for.
 const RETENTION_MAX: Span = Span::secs(60);

@@ -11,11 +11,8 @@ use super::features::Features;
 use super::plan::{Plan, SEEDS, one_of};
 use super::stage::Load;
 use super::step::{Step, Ways};
-use crate::class::Class;
-use crate::merge_rule::MergeRule;
-use crate::rng::Rng;
 use crate::sim::Death;
-use crate::time::Span;
+use crate::types::{Class, MergeRule, Rng, Span};
 
 /// How often a scene is drawn, and the function that draws it.
 type Weighted<Draft> = (u32, fn(&mut Draft));

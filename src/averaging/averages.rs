@@ -1,0 +1,287 @@
+//! Keeps the state of gossip averaging: the numbers that this node averages, its neighbours, and a flow for each number
+//! and neighbour. Neighbours give each other parts of their numbers until all nodes hold the mean. A flow is the total
+//! amount that this node has given to one neighbour so far.
+//!
+//! A node picks [`PICKS`] random members as neighbours, and accepts the members that pick it. So each node has about
+//! eight neighbours, however large the cluster is. Two nodes stay neighbours as long as one of them picks the other,
+//! because both have to remember the flow between them.
+
+use crate::bounded::boxed_slice;
+use crate::types::{BootId, Flow, FlowReport, Mass};
+
+/// The number of random members that a node picks as its neighbours. Chosen by simulation: with 3, averaging takes a
+/// quarter more rounds. With 6 it takes a tenth fewer, but a node that leaves or dies disturbs more neighbours.
+pub const PICKS: usize = 4;
+/// The maximum number of neighbours with which a node averages. It picks four of them, which leaves room for 12 nodes
+/// that pick it. On average, four nodes do so, and only one node in 3,700 is picked by more than 12.
+pub const LINKS: usize = 16;
+/// If no node has seemed to contribute to an averaged number for this many rounds, the number rests: this node no
+/// longer asks its neighbours about it.
+const IDLE_ROUNDS: u32 = 64;
+/// An averaged number is forgotten after this many rounds without contributions. By then, no node asks its neighbours
+/// about it any more. If a node forgot it earlier, the nodes that still average it would get a wrong result.
+const RESTING_ROUNDS: u32 = 192;
+/// If this node estimates that fewer members than this contribute to an averaged number, it assumes that none does. The
+/// threshold is below 1, because the estimate is inexact until enough gossip rounds have passed.
+const CONTRIBUTORS_MIN: f64 = 0.25;
+
+const _: () = {
+    assert!(PICKS < LINKS, "there is room for nodes that pick this one");
+    assert!(IDLE_ROUNDS < RESTING_ROUNDS, "a number rests before it is forgotten");
+};
+
+/// A named number that is averaged over all members.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Number {
+    /// The hash of the name under which the number is averaged.
+    id: u64,
+    /// The value that this node contributes to the average, if it contributes one.
+    own: Option<f64>,
+    /// The number of rounds for which this node has averaged the number.
+    rounds: u32,
+    /// The number of successive rounds in which no node has seemed to contribute.
+    idle: u32,
+}
+
+impl Number {
+    /// Returns whether the number rests: this node no longer asks its neighbours about it (see [`IDLE_ROUNDS`]).
+    const fn rests(&self) -> bool {
+        self.own.is_none() && self.idle > IDLE_ROUNDS
+    }
+}
+
+/// The link to a neighbour: another member with which this node averages numbers by gossip.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AveragingLink {
+    /// The slot of the neighbour in the member table.
+    pub slot: u32,
+    /// The boot id of the neighbour, which differs for each instance.
+    pub boot: BootId,
+    /// Whether this node has picked the neighbour.
+    pub picked: bool,
+    /// Whether the neighbour has picked this node, according to its last message.
+    pub wanted: bool,
+    /// The number of successive averaging requests to which the neighbour has not replied.
+    pub missed: u8,
+}
+
+/// Says how to apply a neighbour's report about an averaged number.
+#[derive(Clone, Copy, Debug)]
+pub struct Exchange {
+    /// Whether the report is a request. If so, this node makes the shares (the amounts that the two nodes hold now)
+    /// equal, and answers.
+    pub is_request: bool,
+    /// Whether the neighbour's version of the flow (the amount that one node has given to the other) counts if both
+    /// nodes have changed it at the same time.
+    pub neighbour_decides: bool,
+}
+
+/// The state of gossip averaging. It is allocated once.
+#[derive(Debug)]
+pub struct Averages {
+    numbers: Box<[Option<Number>]>,
+    links: [Option<AveragingLink>; LINKS],
+    /// For each averaged number and each neighbour, the amount that this node has given to that neighbour.
+    flows: Box<[Flow]>,
+}
+
+impl Averages {
+    /// Creates the state of a node that averages nothing yet. It has room for `numbers` averaged numbers.
+    #[must_use]
+    pub fn new(numbers: usize) -> Self {
+        Self {
+            numbers: boxed_slice(numbers, None),
+            links: [None; LINKS],
+            flows: boxed_slice(numbers * LINKS, Flow::default()),
+        }
+    }
+
+    /// Returns the number of bytes that [`Averages::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(numbers: usize) -> usize {
+        numbers * (size_of::<Option<Number>>() + LINKS * size_of::<Flow>())
+    }
+
+    /// Returns how many numbers this node averages. This includes resting numbers, to which no node contributes any
+    /// more.
+    #[must_use]
+    pub fn len(&self) -> u32 {
+        self.numbers.iter().flatten().count() as u32
+    }
+
+    /// Returns whether this node averages no number.
+    #[must_use]
+    pub fn is_off(&self) -> bool {
+        self.numbers.iter().all(Option::is_none)
+    }
+
+    /// Returns whether all numbers rest: no node contributes to them any more, so this node has nothing to ask its
+    /// neighbours.
+    #[must_use]
+    pub fn rests(&self) -> bool {
+        self.numbers.iter().flatten().all(Number::rests)
+    }
+
+    /// Returns the index of the averaged number with this id.
+    #[must_use]
+    pub fn find(&self, id: u64) -> Option<usize> {
+        self.numbers.iter().position(|number| number.is_some_and(|number| number.id == id))
+    }
+
+    /// Makes this node take part in averaging the number with this id, if it does not do so yet. Returns the index of
+    /// the number, or `None` if there is no room.
+    #[must_use]
+    pub fn join(&mut self, id: u64) -> Option<usize> {
+        let free = || self.numbers.iter().position(Option::is_none);
+        let at = self.find(id).or_else(free)?;
+        self.numbers[at].get_or_insert(Number { id, own: None, rounds: 0, idle: 0 });
+        Some(at)
+    }
+
+    /// Sets the value that this node contributes to the averaged number at an index. `None` withdraws it.
+    pub fn contribute(&mut self, at: usize, own: Option<f64>) {
+        debug_assert!(own.is_none_or(f64::is_finite), "one infinite number would spoil the mean of all");
+        if let Some(number) = &mut self.numbers[at] {
+            (number.own, number.idle) = (own, 0);
+        }
+    }
+
+    /// Returns the indexes and ids of the numbers that this node averages. With `resting`, this includes those to which
+    /// no node contributes any more.
+    pub fn numbers(&self, resting: bool) -> impl Iterator<Item = (usize, u64)> + '_ {
+        let all = self.numbers.iter().enumerate().filter_map(|(at, number)| Some((at, number.as_ref()?)));
+        all.filter(move |(_, number)| resting || !number.rests()).map(|(at, number)| (at, number.id))
+    }
+
+    /// Returns this node's share of a number: its own contribution, less the amounts that it has given to its
+    /// neighbours.
+    #[must_use]
+    pub fn share(&self, at: usize) -> Mass {
+        let own = self.numbers[at].and_then(|number| number.own);
+        let own = own.map_or(Mass::default(), |own| Mass { sum: own, count: 1.0 });
+        let given = self.flows[at * LINKS..(at + 1) * LINKS].iter().map(|flow| flow.given);
+        given.fold(own, Mass::minus)
+    }
+
+    /// Returns the number of rounds for which this node has averaged a number.
+    #[must_use]
+    pub fn rounds(&self, at: usize) -> u32 {
+        self.numbers[at].map_or(0, |number| number.rounds)
+    }
+
+    /// Returns whether any of `members` members seems to contribute to an averaged number. `share` is this node's share
+    /// of the number, and its count approaches the fraction of the members that contribute.
+    #[must_use]
+    pub fn has_contributors(share: Mass, members: u32) -> bool {
+        share.count * f64::from(members) >= CONTRIBUTORS_MIN
+    }
+
+    /// Counts a gossip round, and forgets the numbers to which no node has contributed for long.
+    pub fn count_round(&mut self, members: u32) {
+        for at in 0..self.numbers.len() {
+            let share = self.share(at);
+            let Some(number) = &mut self.numbers[at] else { continue };
+            number.rounds = number.rounds.saturating_add(1);
+            let is_used = number.own.is_some() || Self::has_contributors(share, members);
+            number.idle = if is_used { 0 } else { number.idle + 1 };
+            if number.idle > RESTING_ROUNDS {
+                self.numbers[at] = None;
+                self.flows[at * LINKS..(at + 1) * LINKS].fill(Flow::default());
+            }
+        }
+    }
+
+    /// Returns the link to the neighbour at an index.
+    #[must_use]
+    pub const fn link(&self, at: usize) -> Option<&AveragingLink> {
+        self.links[at].as_ref()
+    }
+
+    /// Returns a mutable reference to the link to the neighbour at an index.
+    pub const fn link_mut(&mut self, at: usize) -> Option<&mut AveragingLink> {
+        self.links[at].as_mut()
+    }
+
+    /// Returns the links to all neighbours, with their indexes.
+    pub fn links(&self) -> impl Iterator<Item = (usize, &AveragingLink)> {
+        self.links.iter().enumerate().filter_map(|(at, link)| Some((at, link.as_ref()?)))
+    }
+
+    /// Returns the index of the link to the member with this slot and boot id, or `None` if it is no neighbour.
+    #[must_use]
+    pub fn link_to(&self, slot: u32, boot: BootId) -> Option<usize> {
+        self.links().find(|(_, link)| (link.slot, link.boot) == (slot, boot)).map(|(at, _)| at)
+    }
+
+    /// Returns how many neighbours this node has picked itself. The others have picked this node.
+    #[must_use]
+    pub fn picks(&self) -> usize {
+        self.links().filter(|(_, link)| link.picked).count()
+    }
+
+    /// Makes a member a neighbour of this node. The member must not be a neighbour yet. Returns the index of the link,
+    /// or `None` if there is no room.
+    pub fn add_link(&mut self, slot: u32, boot: BootId) -> Option<usize> {
+        debug_assert!(self.link_to(slot, boot).is_none(), "two nodes have one flow for each number");
+        let at = self.links.iter().position(Option::is_none)?;
+        self.links[at] = Some(AveragingLink { slot, boot, picked: false, wanted: false, missed: 0 });
+        Some(at)
+    }
+
+    /// Forgets a neighbour, and takes back everything that this node has given to it.
+    pub fn drop_link(&mut self, at: usize) {
+        self.links[at] = None;
+        self.flows.iter_mut().skip(at).step_by(LINKS).for_each(|flow| *flow = Flow::default());
+    }
+
+    /// Returns the amount of an averaged number that this node has given to a neighbour so far.
+    #[must_use]
+    pub fn flow(&self, number: usize, link: usize) -> Flow {
+        self.flows[number * LINKS + link]
+    }
+
+    /// Applies a neighbour's report about an averaged number. If the report is a request, this node then gives the
+    /// neighbour a part of its share, or takes a part of the neighbour's, so that both shares are equal.
+    pub fn apply_report(&mut self, number: usize, link: usize, report: &FlowReport, exchange: Exchange) {
+        debug_assert!(self.numbers[number].is_some() && self.links[link].is_some());
+        let at = number * LINKS + link;
+        let theirs = self.flows[at].reconcile(report, exchange.neighbour_decides);
+        if exchange.is_request {
+            let ours = self.share(number);
+            self.flows[at].even_out(ours, theirs, report.flow.version);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropping_a_link_restores_the_share() {
+        let mut averages = Averages::new(2);
+        let at = averages.join(7).expect("room");
+        averages.contribute(at, Some(8.0));
+        let link = averages.add_link(1, BootId::from_u64(1)).expect("room");
+        let report = FlowReport { flow: Flow::default(), share: Mass { sum: 2.0, count: 1.0 } };
+        averages.apply_report(at, link, &report, Exchange { is_request: true, neighbour_decides: false });
+        assert_eq!(averages.share(at), Mass { sum: 5.0, count: 1.0 });
+        averages.drop_link(link);
+        assert_eq!(averages.share(at), Mass { sum: 8.0, count: 1.0 });
+    }
+
+    #[test]
+    fn only_unused_averages_are_forgotten() {
+        let mut averages = Averages::new(1);
+        let at = averages.join(7).expect("room");
+        averages.contribute(at, Some(1.0));
+        assert_eq!((averages.join(7), averages.join(8)), (Some(at), None));
+        (0..1_000).for_each(|_| averages.count_round(10));
+        assert_eq!(averages.find(7), Some(at), "this node contributes");
+        averages.contribute(at, None);
+        (0..=IDLE_ROUNDS).for_each(|_| averages.count_round(10));
+        assert!(averages.rests() && !averages.is_off());
+        (IDLE_ROUNDS..RESTING_ROUNDS).for_each(|_| averages.count_round(10));
+        assert!(averages.is_off());
+    }
+}

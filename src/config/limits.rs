@@ -1,0 +1,224 @@
+//! The capacities of a node. All memory for them is allocated when the node starts.
+
+use crate::types::{ConfigError, in_range};
+use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
+
+/// The highest permitted [`Limits::suspects`]. The records of suspicions are numbered from 1, with 16 bits.
+const SUSPECTS_MAX: u32 = 65_535;
+/// The highest permitted [`Limits::profile_bytes`]. A profile with texts of this length fits into one datagram of the
+/// member list, even with the smallest permitted `max_datagram`.
+pub(crate) const PROFILE_BYTES_MAX: u32 = 1_000;
+/// The default of [`Limits::origins`]. It does not grow with the cluster, because usually only few members publish.
+const ORIGINS: u32 = 256;
+const ORIGINS_MAX: u32 = 1 << 16;
+/// The default of [`Limits::state_keys`].
+const STATE_KEYS: u32 = 4_096;
+/// The highest default of [`Limits::state_owners`]. With the default of `state_keys`, there is room for about as many
+/// logs anyway.
+const STATE_OWNERS_MAX: u32 = 2 * STATE_KEYS;
+
+/// The capacities of a node: how much its tables and queues can hold.
+///
+/// When a capacity is exhausted, new entries are refused and counted. Entries that are in a table already are not
+/// affected, except where a field says so. All memory for the capacities is allocated when the node starts.
+///
+/// With the feature `serde`, missing fields get the values of [`Limits::default`]. They do not grow with `members`, as
+/// those of [`Limits::for_members`] do.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
+pub struct Limits {
+    /// The maximum number of members in the member table, this node included. Default: 1,024. Dead and departed members
+    /// count too. When the table is full, a new member replaces the one that has been down for longest. If all members
+    /// are up, the new member is refused. It is informed of this, and the refusal is counted.
+    ///
+    /// If more nodes join at the same moment than there are free slots, those with the lowest ids stay, so that all
+    /// members keep the same nodes. The other new nodes lose their slots, and try to join again.
+    pub members: u32,
+    /// The maximum length of this node's own name, zone and tags together, in bytes. Default: 256; at most 1,000. If
+    /// they are longer, the node does not start. The texts of other members may have 1,000 bytes, but
+    /// [`Handle::members`](crate::net::Handle::members) leaves out tags beyond this limit.
+    pub profile_bytes: u32,
+    /// The average length of name, zone and tags of a member, in bytes. Default: 64. All members share one block of
+    /// memory, whose size is this limit times [`Limits::members`]. A single member may use more than the average while
+    /// there is room in the block.
+    ///
+    /// If the texts of a new member do not fit into the block, the member is refused as if the table were full. The
+    /// same happens to a member that restarts with longer texts. To make this rare, nodes keep up to an eighth of the
+    /// block free: a node lets no new member join through it if the texts of that member would need this part.
+    pub text_bytes: u32,
+    /// The maximum number of suspicions whose timeout runs at the same time. Default: half of
+    /// [`members`](Self::members), but at least 256 and at most 512, or one in 32 members if there are more than
+    /// 16,384. Beyond this limit, the timeout of a further suspicion starts when another one has ended. Until then the
+    /// suspect can refute, and other members can declare it dead.
+    pub suspects: u32,
+    /// The maximum number of probes that this node has in flight. Default: 16. Beyond this limit, a further probe is
+    /// left out and counted.
+    pub probes: u32,
+    /// The maximum number of pings that this node relays for other members at the same time. Default: 64. Beyond this
+    /// limit, a member that requests a relay gets no answer. Its probe relies on the other helpers.
+    pub relays: u32,
+    /// The maximum number of messages that wait until the program takes the datagrams to send. Default: 256. Beyond
+    /// this limit, messages are dropped and counted. Answers may fill only three quarters of the queue, so that the
+    /// requests of others cannot crowd out this node's own probes.
+    pub outbox: u32,
+    /// The maximum number of unread events. Default: 1,024. Beyond this limit, newer events are lost, and one
+    /// [`Event::Resync`](crate::Event::Resync) says how many.
+    pub events: u32,
+    /// The maximum number of addresses through which this node tries to join, or to reach lost members: its seeds, and
+    /// others that it learns. Default: 16. Beyond this limit, a new seed replaces one that has not answered for
+    /// [`cold_start_wait`](crate::Config::cold_start_wait). If there is no such seed, the new one is refused.
+    pub seeds: u32,
+    /// The maximum number of members whose address and incarnation this node remembers after they were removed from the
+    /// member table. Default: 64. Beyond this limit, the oldest entry is dropped.
+    pub book: u32,
+    /// The maximum number of rumor origins: members that publish, with one entry for each instance (each run of a
+    /// member's process). Default: 256, or the number of members if that is lower. Beyond this limit, the rumors of a
+    /// new origin are refused, counted and reported. An entry becomes free when the origin is no longer a member and
+    /// has been silent for twice [`rumor_retention`](crate::Config::rumor_retention).
+    pub origins: u32,
+    /// The number of sequence numbers that this node tracks for each origin (a member that publishes rumors), from the
+    /// first missing rumor on: a multiple of 64. Default: 4,096. If the origin publishes more rumors than this before
+    /// the missing one arrives, the missing one is reported as lost.
+    pub rumor_window: u32,
+    /// The maximum number of retained rumors, of all origins together. Default: 4,096. Beyond this limit, the oldest
+    /// rumor is dropped. But if this node still has to send that rumor to more members, it refuses to publish a new
+    /// one, see [`Refusal::RumorsWait`](crate::Refusal::RumorsWait).
+    pub rumors: u32,
+    /// The maximum length of all retained payloads together, in bytes. Default: 1 MiB. Beyond this limit, the oldest
+    /// rumors are dropped or new ones refused, as for [`Limits::rumors`].
+    pub rumor_bytes: u32,
+    /// The maximum length of a rumor's payload in bytes. Default: 1,024. A longer one is refused when it is published
+    /// here, and dropped when it arrives from another node.
+    pub rumor_payload: u32,
+    /// The maximum number of topics that this node subscribes to by name. Default: 64. Beyond this limit, a
+    /// subscription is refused.
+    pub topics: u32,
+    /// The number of logs that this node holds: one for each generation of a member that has written keys of its own, and
+    /// up to three for each process that has written shared keys. Default: 1,280, which is a quarter more than the number
+    /// of members, but at most 8,192. Beyond this limit, a new log replaces one without keys, and the members
+    /// [fold](crate::Node::folding) the logs of former writers once there are this many of them.
+    ///
+    /// There is always room for as many logs as [`state_keys`](Self::state_keys), so that each key can have another
+    /// owner. Only a higher limit takes more memory: 230 bytes for each further log.
+    pub state_owners: u32,
+    /// The maximum number of keys of all owners together, including tombstones (the marks of removed keys). Default:
+    /// 4,096. Beyond this limit, this node refuses to write a new key. Before that, older tombstones are forgotten.
+    ///
+    /// A shared key counts once, but has an entry for each process that has written it, and each such process has up to
+    /// three more. A node writes further contributions until it holds 11/8 of this limit in entries. It stores the entries of
+    /// others until it holds three times the limit, because no member knows what others write at the same moment. Further
+    /// ones are refused and counted, and are missing at this node.
+    pub state_keys: u32,
+    /// The maximum length of all keys and values together, in bytes. Default: 512 KiB. Each key with a time to live
+    /// counts four bytes more. Beyond this limit, new entries are refused as for [`Limits::state_keys`]: those of
+    /// others only when this node holds three times as much.
+    pub state_bytes: u32,
+    /// The maximum length of a value that this node writes, in bytes. Default: 1,024; at most 64,000. An entry that is
+    /// too long for one datagram travels in pieces of 1,024 bytes, so it takes longer to reach all members. Values of
+    /// up to 8,900 bytes that other nodes have written are stored even if this limit is lower, unless `state_bytes` is
+    /// so small that one value would take a large part of it. For longer values, set this limit at every node.
+    pub state_value: u32,
+    /// The maximum number of quantities that are averaged by gossip at the same time. Default: 8; at most 16. Beyond
+    /// this limit, this node refuses to contribute to a further one. If a further one arrives from another node, this
+    /// node ignores and counts it. Members that have no room for a quantity are missing from its sum and count. Each
+    /// quantity costs 416 bytes of memory, and 48 bytes in each datagram of the averaging.
+    pub averages: u32,
+    /// The maximum number of key prefixes whose changes this node reports. Default: 16. Beyond this limit, a further
+    /// prefix is refused.
+    pub watches: u32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            members: 1_024,
+            profile_bytes: 256,
+            text_bytes: 64,
+            suspects: 512,
+            probes: 16,
+            relays: 64,
+            outbox: 256,
+            events: 1_024,
+            seeds: 16,
+            book: 64,
+            origins: ORIGINS,
+            rumor_window: 4_096,
+            rumors: 4_096,
+            rumor_bytes: 1 << 20,
+            rumor_payload: 1_024,
+            topics: 64,
+            state_owners: 1_280,
+            state_keys: STATE_KEYS,
+            state_bytes: 512 << 10,
+            state_value: 1_024,
+            averages: 8,
+            watches: 16,
+        }
+    }
+}
+
+impl Limits {
+    /// Returns the defaults with room for this many members.
+    #[must_use]
+    pub fn for_members(members: u32) -> Self {
+        let suspects = (members / 2).clamp(256, 512).max(members / 32).min(SUSPECTS_MAX);
+        Self {
+            members,
+            suspects,
+            origins: members.min(ORIGINS),
+            state_owners: members.saturating_add(members / 4).min(STATE_OWNERS_MAX),
+            ..Self::default()
+        }
+    }
+
+    /// Returns an error if a capacity is out of its range.
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+        let bounds = [
+            ("limits.members", self.members, 2, 1 << 20),
+            ("limits.profile_bytes", self.profile_bytes, 64, u64::from(PROFILE_BYTES_MAX)),
+            ("limits.text_bytes", self.text_bytes, 8, 1_000),
+            ("limits.suspects", self.suspects, 1, u64::from(SUSPECTS_MAX)),
+            ("limits.probes", self.probes, 2, 64),
+            ("limits.relays", self.relays, 1, 4_096),
+            ("limits.outbox", self.outbox, 64, 1 << 16),
+            ("limits.events", self.events, 16, 1 << 20),
+            ("limits.seeds", self.seeds, 1, 64),
+            ("limits.book", self.book, 1, 1 << 16),
+            ("limits.origins", self.origins, 1, u64::from(ORIGINS_MAX)),
+            ("limits.rumor_window", self.rumor_window, 64, 1 << 16),
+            ("limits.rumors", self.rumors, 64, 1 << 20),
+            ("limits.rumor_payload", self.rumor_payload, 0, MAX_MAX_DATAGRAM as u64),
+            ("limits.rumor_bytes", self.rumor_bytes, 2 * MIN_MAX_DATAGRAM as u64, 1 << 30),
+            ("limits.topics", self.topics, 1, 1 << 16),
+            ("limits.state_owners", self.state_owners, 2, 1 << 21),
+            ("limits.state_keys", self.state_keys, 16, 1 << 22),
+            ("limits.state_bytes", self.state_bytes, 2 * MIN_MAX_DATAGRAM as u64, 1 << 30),
+            ("limits.state_value", self.state_value, 8, 64_000),
+            ("limits.averages", self.averages, 1, 16),
+            ("limits.watches", self.watches, 1, 1 << 10),
+        ];
+        for (field, got, min, max) in bounds {
+            in_range(field, u64::from(got), min, max)?;
+        }
+        if self.rumor_window % 64 != 0 {
+            return Err(ConfigError::NotAMultiple {
+                field: "limits.rumor_window",
+                got: u64::from(self.rumor_window),
+                of: 64,
+            });
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_number_of_members_has_limits() {
+        for (members, accepted) in [(0, false), (2, true), (1 << 20, true), ((1 << 20) + 1, false), (u32::MAX, false)] {
+            assert_eq!(Limits::for_members(members).check().is_ok(), accepted, "{members} members");
+        }
+    }
+}

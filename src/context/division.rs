@@ -1,0 +1,129 @@
+//! The part of a node's work that one event loop does, if the node has several. See `src/node/api/loops.rs`.
+
+use core::sync::atomic::AtomicU64;
+use core::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
+
+use super::Context;
+use super::extension::Extension;
+use super::messages::Message;
+use super::timers::Timer;
+use crate::events::{Capacity, Event};
+use crate::types::{NodeId, Part};
+use crate::wire::Datagram;
+
+/// The work of one event loop, if several work for the node.
+#[derive(Debug)]
+pub(crate) struct Division {
+    /// The origins whose rumors this event loop handles.
+    pub part: Part,
+    /// Whether this is a rumor loop, which handles nothing but rumors.
+    pub only_rumors: bool,
+    /// Counts the datagrams of all event loops. `None` if there is only one.
+    pub packet_counter: Option<Arc<AtomicU64>>,
+    /// The fingerprints of the members and of the replicated state that the first event loop holds. Only a rumor loop
+    /// has them here.
+    pub fingerprints: (u64, u64),
+}
+
+impl Division {
+    /// Returns the work of the only event loop of a node: everything.
+    pub(crate) const fn whole(node: NodeId) -> Self {
+        Self { part: Part::whole(node), only_rumors: false, packet_counter: None, fingerprints: (0, 0) }
+    }
+
+    /// Whether this event loop does something about `message`.
+    pub(crate) const fn sends(&self, message: &Message) -> bool {
+        !self.only_rumors || is_about_rumors(message) || matches!(message, Message::Challenge { .. })
+    }
+
+    /// Whether this event loop needs a timer.
+    pub(crate) const fn needs(&self, timer: Timer) -> bool {
+        !self.only_rumors || matches!(timer, Timer::Gossip | Timer::Rumors | Timer::RumorWalk | Timer::RumorPush)
+    }
+
+    /// Whether this event loop reports an event. The first one reports everything about members.
+    pub(crate) const fn reports(&self, event: &Event) -> bool {
+        !self.only_rumors
+            || matches!(
+                event,
+                Event::Rumor(_)
+                    | Event::RumorsLost { .. }
+                    | Event::TableFilling { capacity: Capacity::Origins, .. }
+                    | Event::TableFull { capacity: Capacity::Origins, .. }
+            )
+    }
+
+    /// Returns the fingerprints of the members and of the replicated state for the header of a datagram. `own` are
+    /// those of this `Node`.
+    pub(crate) const fn fingerprints(&self, own: (u64, u64)) -> (u64, u64) {
+        if self.only_rumors { self.fingerprints } else { own }
+    }
+}
+
+const fn is_about_rumors(message: &Message) -> bool {
+    matches!(
+        message,
+        Message::Gossip { .. }
+            | Message::Rumors
+            | Message::RumorWants { .. }
+            | Message::RumorSupply { .. }
+            | Message::RumorFeedback { .. }
+            | Message::RumorSync
+            | Message::RumorPage { .. }
+            | Message::Extension(Extension { is_about_rumors: true, .. })
+    )
+}
+
+impl Context {
+    /// Whether this event loop handles the rumors of an origin. If not, notes that another one needs the present
+    /// datagram.
+    pub(crate) fn handles(&mut self, origin: NodeId) -> bool {
+        let part = self.division.part;
+        let handles = part.is_whole() || part.has(origin);
+        if !handles {
+            self.needed_by |= 1 << part.index_of(origin);
+        }
+        handles
+    }
+
+    /// Notes that all event loops of this node need the present datagram.
+    pub(crate) const fn pass_to_all(&mut self) {
+        self.needed_by = u32::MAX;
+    }
+
+    /// Whether the present datagram is for another event loop of this node, which then gets it.
+    pub(crate) fn is_for_another_loop(&mut self, datagram: &Datagram<'_>) -> bool {
+        let (part, addressed) = (self.division.part, datagram.event_loop());
+        let is_for_another = addressed != part.index();
+        if is_for_another {
+            self.needed_by = 1 << addressed;
+        }
+        is_for_another
+    }
+
+    /// Returns the packet counter of the next datagram.
+    pub(crate) fn next_packet_counter(&self) -> u64 {
+        match &self.division.packet_counter {
+            None => self.me.counter + 1,
+            Some(all) => all.fetch_add(1, Relaxed) + 1,
+        }
+    }
+
+    /// Returns the packet counter of the latest datagram of this node, whichever event loop has written it.
+    pub(crate) fn last_packet_counter(&self) -> u64 {
+        self.division.packet_counter.as_ref().map_or(self.me.counter, |all| all.load(Relaxed))
+    }
+
+    /// Whether another event loop needs the present datagram.
+    pub(crate) const fn is_needed_elsewhere(&self) -> bool {
+        self.needed_by != 0
+    }
+
+    /// Returns which other event loops need the last datagram, with one bit for each, and forgets them.
+    pub(crate) const fn take_needed_by(&mut self) -> u32 {
+        let part = self.division.get().part;
+        let all = ((1_u64 << part.count()) - 1) as u32;
+        core::mem::replace(&mut self.needed_by, 0) & all & !(1 << part.index())
+    }
+}

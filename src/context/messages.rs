@@ -1,0 +1,193 @@
+//! The messages that a node can queue, as plain data. `src/node/transmit/messages.rs` writes them.
+//!
+//! A message is the main content of one datagram. Between members, the datagram can also contain updates, rumors and
+//! state if there is room. New messages are [extensions](crate::extensions).
+
+use super::Context;
+use super::extension::{Extension, QueuedExtension, SendMode};
+use crate::seal::KeyId;
+use crate::types::{Incarnation, NodeId, Span};
+use crate::wire::{Kind, NackReason, SeedStatus, StatePoint, StateWant, Writer};
+
+impl Context {
+    /// Adds a record to a datagram, and counts the record as sent if it fits.
+    pub(crate) fn put<T: zerocopy::IntoBytes + zerocopy::Immutable>(
+        &mut self,
+        writer: &mut Writer<'_>,
+        kind: Kind,
+        record: &T,
+    ) {
+        if writer.push(kind, record) {
+            self.counters.sent_one(kind);
+        }
+    }
+}
+
+/// A ping that is padded to a certain length, to test whether datagrams of this length reach a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PaddedPing {
+    /// The length of the whole datagram in bytes.
+    pub len: u16,
+    /// Whether the datagram must not be fragmented.
+    pub unfragmented: bool,
+    /// The number of the ping among the padded pings to this member; never 0.
+    pub number: u8,
+}
+
+/// Defines [`Message`] from the table below. Each line has the fields of a message, and how the message travels.
+macro_rules! messages {
+    ($($(#[$doc:meta])* $name:ident $({ $($field:ident: $type:ty),* })? $send_mode:ident,)*) => {
+        /// The main content of a datagram.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Message {
+            $($(#[$doc])* $name $({ $($field: $type),* })?,)*
+            /// A message with a section of a kind above 30.
+            Extension(Extension),
+        }
+
+        impl Message {
+            const fn send_mode(&self) -> SendMode {
+                match self {
+                    $(Self::$name { .. } => SendMode::$send_mode,)*
+                    Self::Extension(extension) => extension.mode,
+                }
+            }
+        }
+    };
+}
+
+messages! {
+    /// A direct ping of a probe, or the ping that a helper sends for another member.
+    Ping { nonce: u32 } Immediate,
+    /// A ping that is only sent for the ack, which contains the receiver's fingerprints and new changes of its state.
+    PingForUpdates Alone,
+    /// A ping that is padded to a certain length. Its ack shows that datagrams of this length arrive.
+    PaddedPing { ping: PaddedPing } Alone,
+    /// Answers a ping.
+    Ack { nonce: u32 } Immediate,
+    /// Asks a helper to ping the member at the slot `target`. The answer must arrive within the time `budget`.
+    PingRequest { target: u32, nonce: u32, budget: Span } Immediate,
+    /// Answers a ping request if the target did not answer, or if the helper could not ping it.
+    Nack { nonce: u32, reason: NackReason } Immediate,
+    /// Contains only updates, rumors and state. `continues` is set if the datagram belongs to the same burst as the one
+    /// before it. It then has the content that did not fit there.
+    Gossip { continues: bool } WithUpdates,
+    /// Informs a member that this node leaves. The member answers with an ack.
+    Leave { nonce: u32 } Immediate,
+    /// Asks to join the cluster, or asks which node runs at the receiver's address.
+    Hello { nonce: u64 } Alone,
+    /// A hello whose answer proves that the receiver runs. `key` is set if it is not sealed like other datagrams.
+    Challenge { nonce: u64, key: Option<KeyId> } Alone,
+    /// Answers a hello with a cookie. The receiver must return it when it requests pages of the member list.
+    Cookie { nonce: u64, asker: NodeId, status: SeedStatus } Alone,
+    /// Requests pages of the member list.
+    PageRequest { nonce: u64, cookie: u64, cursor: u32, pages: u8 } Alone,
+    /// A page of the member list. `left` is the number of requested pages that are still to be sent, this one included.
+    Pages { nonce: u64, cursor: u32, left: u8 } Alone,
+    /// Asks an unknown sender to introduce itself.
+    Whois { counter: u32 } Alone,
+    /// Introduces this node to the receiver. Contains only this node's own profile.
+    Introduction Alone,
+    /// The profile in a slot of the member table. It belongs to another instance with the receiver's name.
+    HeldProfile { slot: u32 } Alone,
+    /// Informs the receiver that it was declared dead at the incarnation `at`.
+    DeathNotice { subject: NodeId, at: Incarnation } Alone,
+    /// The fingerprints of all parts of the id space. They show in which parts two member tables differ.
+    Sums Alone,
+    /// The claims about all members with ids in a range.
+    Listing { first: NodeId, last: NodeId } Alone,
+    /// Requests the profiles of members.
+    Want WithUpdates,
+    /// Profiles that the receiver has requested or needs.
+    ProfileReply Alone,
+
+    /// New rumors that are forwarded at once.
+    Rumors WithUpdates,
+    /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
+    OwnDigest Alone,
+    /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
+    RumorWants { origin: u32 } WithUpdates,
+    /// Rumors that the receiver has requested. All of them are from one publisher (origin). Each bit of `which` stands
+    /// for one rumor. The lowest bit is for the sequence number after `base`.
+    RumorSupply { origin: u32, base: u64, which: u64 } Alone,
+    /// Reports to the sender of some rumors which of them this node had already. Each bit of `which` stands for one
+    /// rumor. The lowest bit is for the sequence number after `base`.
+    RumorFeedback { origin: u32, base: u64, which: u64 } WithUpdates,
+    /// Requests the digests of all origins, which are the nodes that publish rumors. The answer is a page of digests,
+    /// in the order of the origins' ids.
+    RumorSync WithUpdates,
+    /// Answers a `RumorSync`: the digests of the origins from the id `from` on, as many as fit into one datagram.
+    RumorPage { nonce: u32, from: NodeId } Alone,
+
+    /// Sends urgent changes of replicated state, without other content.
+    UrgentState Alone,
+    /// The fingerprints of all parts of the replicated state. They show in which parts two nodes differ.
+    StateSums Alone,
+    /// Lists up to which version this node holds the writes of each owner, so that the receiver finds the differences.
+    /// `back` is set if this answers the receiver's own listing.
+    StateListing { first: NodeId, back: bool } Alone,
+    /// Requests the writes of an owner that are later than a version.
+    StateWant { want: StateWant } Alone,
+    /// Pages with the entries that an owner has written after a certain version. The receiver lacks them.
+    StateReply { want: StateWant } Alone,
+    /// Pages of replicated state that the receiver has requested. `index` is the position of the request in the table
+    /// of the requests that this node is answering.
+    StatePart { index: u8 } Alone,
+    /// Requests the replicated state of the whole cluster from the point `from` on, in at most `datagrams` datagrams.
+    StateWalk { from: StatePoint, datagrams: u8 } Alone,
+    /// A part of the whole replicated state, in answer to a `StateWalk`.
+    StateSpan { nonce: u64, from: StatePoint, part: u8, parts: u8 } Alone,
+    /// Asks a member up to which version it holds all writes of an owner.
+    Survey { nonce: u32 } Alone,
+    /// Answers a survey: this node holds all writes of the owner up to the version `complete`.
+    Surveyed { nonce: u32, complete: u64 } Alone,
+
+    /// Contains, for each average, the total amount that this node has given to the receiver so far (the flow). Nodes
+    /// average their numbers by giving amounts to each other. `answer` is set if this answers the receiver's message.
+    Averages { answer: bool } Alone,
+    /// Informs the receiver which averages the nodes compute, so that it can take part.
+    AveragesNotice Alone,
+    /// Refuses the receiver's request to average numbers with this node.
+    AveragesEnd Alone,
+}
+
+impl Message {
+    /// Whether the message is sent even if the budgets are used up or the driver is congested.
+    pub(crate) const fn is_immediate(&self) -> bool {
+        matches!(self.send_mode(), SendMode::Immediate)
+    }
+
+    /// Whether the message can wait, because it belongs to a comparison or a gossip round that is repeated anyway. Such
+    /// a message is sent to another zone only while the link to that zone is idle.
+    pub(crate) const fn can_wait(&self) -> bool {
+        matches!(self, Self::PingForUpdates | Self::Sums | Self::StateSums | Self::Gossip { .. })
+    }
+
+    /// Whether updates, rumors and state may be piggybacked on the message.
+    pub(crate) const fn carries_updates(&self) -> bool {
+        matches!(self.send_mode(), SendMode::Immediate | SendMode::WithUpdates)
+    }
+
+    /// Whether the datagram must not be fragmented, because it tests which length arrives in one piece.
+    pub(crate) const fn stays_whole(&self) -> bool {
+        matches!(self, Self::PaddedPing { ping: PaddedPing { unfragmented: true, .. } })
+    }
+
+    /// Whether the message answers a ping or a ping request.
+    pub(crate) const fn is_answer(&self) -> bool {
+        matches!(self, Self::Ack { .. } | Self::Nack { .. })
+    }
+
+    /// Whether the message answers a node that is joining. Such a node may not know this one, even if this node has an
+    /// entry for it. For example, a node that gave up its name has forgotten all members, but they have not forgotten
+    /// it.
+    pub(crate) const fn is_for_outsiders(&self) -> bool {
+        matches!(self, Self::Cookie { .. } | Self::Pages { .. } | Self::StateSpan { .. })
+    }
+}
+
+impl<T: QueuedExtension> From<T> for Message {
+    fn from(content: T) -> Self {
+        Self::Extension(Extension::new(&content))
+    }
+}

@@ -1,0 +1,177 @@
+//! The context, which all components of a node share. They get it as an argument.
+//!
+//! With `&Context`, a function reads the time, the parameters, the identity and the phase. With `&mut Context`, it can
+//! also queue messages, events and timers, count, draw random numbers and spend budgets, but nothing else.
+
+mod budgets;
+mod differences;
+mod division;
+mod eager_peers;
+mod event_queue;
+mod extension;
+mod implausible;
+mod messages;
+mod outbox;
+mod read_only;
+mod sender;
+mod setting_reports;
+mod stranger_budget;
+mod timers;
+
+pub(crate) use budgets::tenth_at_once;
+pub(crate) use differences::{FingerprintKind, FingerprintPair};
+pub(crate) use division::Division;
+pub(crate) use eager_peers::EagerPeers;
+pub(crate) use event_queue::Events;
+pub(crate) use extension::{Extension, QueuedExtension, SendMode};
+pub(crate) use messages::{Message, PaddedPing};
+pub(crate) use outbox::{Outgoing, Receiver};
+pub(crate) use read_only::{NodeAccess, PhaseAccess};
+pub(crate) use sender::Sender;
+pub(crate) use setting_reports::{Named, Setting};
+pub(crate) use timers::Timer;
+
+use std::sync::Arc;
+
+use crate::bounded::{Deadlines, Ring};
+use crate::config::{Limits, Params};
+use crate::events::{Event, Notice};
+use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
+use crate::types::{BootId, ClusterKey, Instant, Name, NodeId, Phase, Rng, Span};
+use budgets::Budgets;
+use differences::Differences;
+use implausible::Implausible;
+use read_only::ReadOnly;
+use setting_reports::SettingNotices;
+use stranger_budget::StrangerBudget;
+use timers::TimerKeys;
+
+/// The data and services that all components share. The data that only one component changes belongs to that component.
+#[derive(Debug)]
+pub(crate) struct Context {
+    // Components can only read these fields.
+    now: Instant,
+    phase: Phase,
+    /// Whether the program that drives this node cannot send now, because the socket or the network has no room.
+    congested: bool,
+    /// The parameters. The nodes of one process can share them.
+    pub params: ReadOnly<Arc<Params>>,
+    pub me: ReadOnly<Me>,
+    /// The work of this event loop, if several work for this node.
+    pub division: ReadOnly<Division>,
+
+    // The output of the components.
+    /// The time at which each timer is due. `timer_keys` gives the key of each timer in this table.
+    timers: Deadlines,
+    timer_keys: TimerKeys,
+    /// The messages that wait to be sent.
+    pub outbox: Ring<Outgoing>,
+    pub events: Events,
+    pub notices: Ring<Notice>,
+    /// The other event loops that need the present datagram, with one bit for each.
+    needed_by: u32,
+    implausible: Implausible,
+    /// For each setting, the time of the last notice that it is too small.
+    setting_notices: SettingNotices,
+    /// The time of the last [`Event::TableFull`].
+    table_full_at: Option<Instant>,
+    pub counters: Counters,
+    pub refused: Refused,
+    pub histograms: NodeHistograms,
+
+    // The resources that the components share.
+    pub rng: Rng,
+    pub budgets: Budgets,
+    pub eager: EagerPeers,
+    /// The peers whose members, rumors or replicated state differed from this node's at the last comparison.
+    pub differences: Differences,
+}
+
+/// This node's identity and its packet counter.
+#[derive(Debug)]
+pub(crate) struct Me {
+    pub name: Name,
+    /// The time at which the node was created.
+    pub started_at: Instant,
+    // Every datagram contains the following fields, or a part of them.
+    pub id: NodeId,
+    pub boot: BootId,
+    pub cluster: ClusterKey,
+    /// The number of datagrams that this node has written.
+    pub counter: u64,
+    /// The second cluster whose label this node accepts, while the label changes.
+    pub also_accepted: Option<ClusterKey>,
+}
+
+impl Context {
+    /// Returns the context with the rights to change it. `secret` are random numbers for hashes that nobody else can predict.
+    pub(crate) fn new(params: Arc<Params>, me: Me, rng: Rng, secret: (u64, u64)) -> (Self, NodeAccess, PhaseAccess) {
+        let limits = &params.limits;
+        let timer_keys = TimerKeys::new(limits);
+        let cx = Self {
+            now: me.started_at,
+            phase: Phase::Idle,
+            congested: false,
+            events: Events::new(limits.events as usize),
+            notices: Ring::new(Notice::QUEUED),
+            counters: Counters::default(),
+            refused: Refused::default(),
+            histograms: NodeHistograms::default(),
+            outbox: Ring::new(limits.outbox as usize),
+            timers: Deadlines::new(timer_keys.count()),
+            timer_keys,
+            differences: Differences::new(),
+            eager: EagerPeers::default(),
+            budgets: Budgets::new(&params, secret),
+            implausible: Implausible::default(),
+            setting_notices: SettingNotices::default(),
+            table_full_at: None,
+            division: ReadOnly(Division::whole(me.id)),
+            needed_by: 0,
+            params: ReadOnly(params),
+            me: ReadOnly(me),
+            rng,
+        };
+        (cx, NodeAccess(()), PhaseAccess(()))
+    }
+
+    pub(crate) fn emit(&mut self, event: Event) {
+        if self.division.reports(&event) {
+            self.events.emit(event, &mut self.counters);
+        }
+    }
+
+    /// Reports a condition to the embedder. If the queue is full, the notice is dropped. The node repeats most notices
+    /// while their cause lasts.
+    pub(crate) fn notify(&mut self, notice: Notice) {
+        let _ = self.notices.push(notice);
+    }
+
+    /// Returns the time since the node was created.
+    pub(crate) fn uptime(&self) -> Span {
+        self.now.since(self.me.started_at)
+    }
+
+    /// Whether this node is a member. This includes a node that is leaving.
+    pub(crate) const fn is_member(&self) -> bool {
+        matches!(self.phase, Phase::Joined | Phase::Leaving)
+    }
+
+    /// Returns the number of bytes that [`Context::new`] allocates.
+    pub(crate) fn memory_bytes(limits: &Limits) -> usize {
+        Differences::memory_bytes()
+            + 3 * StrangerBudget::memory_bytes()
+            + Deadlines::memory_bytes(TimerKeys::new(limits).count())
+            + Ring::<Outgoing>::memory_bytes(limits.outbox as usize)
+            + Events::memory_bytes(limits.events as usize)
+            + Ring::<Notice>::memory_bytes(Notice::QUEUED)
+            + NodeHistograms::COUNT * Histogram::memory_bytes()
+    }
+}
+
+impl Me {
+    /// Returns the cluster that a header names by its tag, if this node accepts it.
+    pub(crate) fn accepted(&self, tag: u32) -> Option<ClusterKey> {
+        if tag == self.cluster.tag() { Some(self.cluster) } else { self.also_accepted.filter(|key| key.tag() == tag) }
+    }
+}

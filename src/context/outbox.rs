@@ -1,0 +1,97 @@
+//! The messages that wait to be sent.
+//!
+//! A message is written as a datagram only when the driver asks for the next datagram. So each datagram contains the
+//! latest data.
+//!
+//! While the socket or the network has no room for more datagrams, this node only sends immediate messages: probes and
+//! their answers, farewells, vote requests and votes. All other messages wait in the outbox. Once it is three quarters
+//! full, further ones are dropped and counted.
+
+use core::net::SocketAddr;
+
+use super::Context;
+use super::messages::Message;
+use super::sender::Sender;
+use crate::types::{BootId, DropReason};
+
+/// The receiver of a datagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Receiver {
+    /// A member: its slot, and its boot id when the message was queued.
+    Member(u32, BootId),
+    /// A node that is not in the member table, with its boot id if that is known.
+    Stranger(Option<BootId>),
+}
+
+/// A message that waits to be sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outgoing {
+    pub to: SocketAddr,
+    pub receiver: Receiver,
+    pub message: Message,
+}
+
+impl Context {
+    /// Takes from the outbox the next message that may be sent now. The other messages keep their order.
+    pub(crate) fn next_outgoing(&mut self) -> Option<Outgoing> {
+        if !self.congested {
+            return self.outbox.pop();
+        }
+        let mut found = None;
+        let waiting = self.outbox.len();
+        for _ in 0..waiting {
+            let Some(outgoing) = self.outbox.pop() else { break };
+            if found.is_none() && outgoing.message.is_immediate() {
+                found = Some(outgoing);
+            } else {
+                let kept = self.outbox.push(outgoing);
+                debug_assert!(kept, "the message has just left the outbox");
+            }
+        }
+        debug_assert_eq!(self.outbox.len() + usize::from(found.is_some()), waiting);
+        found
+    }
+
+    /// Queues a message that this node sends on its own initiative. If there is no room, the message is dropped and
+    /// counted.
+    pub(crate) fn push(&mut self, outgoing: Outgoing) {
+        let _queued = self.try_push(outgoing);
+    }
+
+    /// Does the same as [`Context::push`]. Returns `false` if there was no room.
+    pub(crate) fn try_push(&mut self, outgoing: Outgoing) -> bool {
+        if !self.division.sends(&outgoing.message) {
+            return false;
+        }
+        let queued = self.has_room_for(outgoing.message) && self.outbox.push(outgoing);
+        self.counters.outbox_full += u64::from(!queued);
+        queued
+    }
+
+    /// Queues an answer. Returns `false` if there is no room. Answers may fill only three quarters of the outbox, so
+    /// that the requests of others cannot crowd out this node's own probes.
+    pub(crate) fn push_answer(&mut self, outgoing: Outgoing) -> bool {
+        let room = self.outbox.len() < self.params.limits.outbox as usize * 3 / 4;
+        room && self.division.sends(&outgoing.message) && self.outbox.push(outgoing)
+    }
+
+    /// Answers a datagram at the address from which it came, never at an address that the datagram contains (M4 in
+    /// `docs/rules.md`).
+    pub(crate) fn answer(&mut self, sender: Sender, message: Message) -> Result<(), DropReason> {
+        let queued = self.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
+        if queued { Ok(()) } else { Err(DropReason::NoRoom) }
+    }
+
+    /// Whether the outbox may take a message. While the socket or the network takes no datagrams, a quarter of the
+    /// outbox is reserved for immediate messages.
+    fn has_room_for(&self, message: Message) -> bool {
+        !self.congested || message.is_immediate() || self.outbox.len() < self.params.limits.outbox as usize * 3 / 4
+    }
+}
+
+impl Sender {
+    /// Returns the sender as the receiver of an answer.
+    pub(crate) fn receiver(&self) -> Receiver {
+        self.slot.map_or(Receiver::Stranger(Some(self.boot)), |slot| Receiver::Member(slot, self.boot))
+    }
+}

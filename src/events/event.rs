@@ -1,0 +1,243 @@
+//! Events: the changes that a node reports to the program that embeds it.
+
+use core::net::SocketAddr;
+
+use super::refusals::{Capacity, JoinRefusal};
+use super::rumor_ref::RumorRef;
+use super::state_ref::StateRef;
+use crate::types::{BootId, Incarnation, Name, NodeId};
+
+/// A member as it was when an event was reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct MemberRef {
+    /// The id of the member: the hash of its name.
+    pub id: NodeId,
+    /// The name of the member.
+    pub name: Name,
+    /// The address at which the member receives.
+    pub addr: SocketAddr,
+    /// The boot id of the member: random bits that each run of its process draws.
+    pub boot: BootId,
+    /// The member's incarnation, which says how often it has restarted and how often it has refuted claims about
+    /// itself.
+    pub incarnation: Incarnation,
+}
+
+/// A change that a node reports.
+///
+/// Unread events wait in a queue of [`Limits::events`](crate::Limits::events) entries. When the queue is full, later
+/// events are lost and counted, until the program has read the queue to its end. Then one [`Event::Resync`] says how
+/// many were lost.
+///
+/// With the feature `serde`, events can be serialized and deserialized. A deserialized [`RumorRef`] or [`StateRef`] has
+/// all its public fields, but no longer refers to the memory of a node. It does not equal the original, and
+/// [`Node::rumor`](crate::Node::rumor) and [`Node::state_at`](crate::Node::state_at) return `None` for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Event {
+    /// This node has become a member: it has copied the member list of a cluster, or has founded one.
+    Joined {
+        /// The number of members that this node knows to be up, itself included.
+        members: u32,
+    },
+    /// This node cannot join now. It keeps trying, at the longest of its retry intervals. A node that was a member gets
+    /// this event too, if it has to give up its name or its slot in the member tables of the others.
+    JoinRefused {
+        /// The reason for the refusal.
+        reason: JoinRefusal,
+        /// The address of the node that has refused.
+        by: SocketAddr,
+    },
+    /// A member is new, or has begun a new generation: its process was restarted, or it has another address or other
+    /// tags, or it has come back after it was removed.
+    Up(MemberRef),
+    /// A member is suspected to have failed, because it has not answered a probe of this node or of another member.
+    Suspected(MemberRef),
+    /// A member that was suspected or declared dead has refuted this with a higher incarnation. Or its zone was
+    /// unreachable and answers again, and then the incarnation may be the same.
+    Refuted(MemberRef),
+    /// A member has been declared dead, by this node or by another member. Or its zone has become unreachable for this
+    /// node (see [`Node::is_unreachable`](crate::Node::is_unreachable)), and then the event is repeated if the member
+    /// is declared dead later.
+    Failed(MemberRef),
+    /// A member has left the cluster, or an operator has removed it.
+    Left(MemberRef),
+    /// A member that was down has been removed from the member table.
+    Forgotten(MemberRef),
+    /// This node has taken a higher incarnation, because another node claimed that it was suspect or dead, or because
+    /// another process has used its name in the same generation.
+    SelfRefuted {
+        /// This node's new incarnation.
+        incarnation: Incarnation,
+    },
+    /// An operator has removed this node from the cluster although it was running. The node stays a member, with a new
+    /// generation (see [`Incarnation::life`]).
+    SelfRemoved {
+        /// This node's new incarnation.
+        incarnation: Incarnation,
+    },
+    /// Two processes run under this node's name. A member keeps the name against a node that is still joining.
+    /// Otherwise the process that has been running longer keeps it.
+    NameConflict {
+        /// The name that both processes use.
+        name: Name,
+        /// This node's address.
+        ours: SocketAddr,
+        /// The address of the other process.
+        theirs: SocketAddr,
+        /// Whether this node keeps the name. If not, it forgets all members, and tries to join again.
+        kept: bool,
+    },
+    /// More than 80 % of a capacity, such as the number of members, is now in use.
+    TableFilling {
+        /// The capacity that is running out.
+        capacity: Capacity,
+        /// The amount in use.
+        used: u32,
+        /// The capacity's limit.
+        max: u32,
+    },
+    /// A new member, or a new origin of rumors, was refused because a capacity is exhausted. There is at most one such
+    /// event in a probe interval. Members and origins that are in the tables already are not affected, except for
+    /// members that have joined at the same moment (see [`Limits::members`](crate::Limits::members)).
+    TableFull {
+        /// The id of the member or origin that was refused.
+        refused: NodeId,
+        /// The capacity that is exhausted.
+        capacity: Capacity,
+        /// The capacity's limit.
+        max: u32,
+    },
+    /// This node has left the cluster: enough peers have acknowledged its departure, or the time for that is over.
+    LeaveDone {
+        /// The number of peers that have acknowledged the departure.
+        told: u32,
+    },
+    /// A rumor has arrived on a topic that this node subscribes to. No rumor is delivered twice. A rumor that cannot be
+    /// delivered is reported in [`Event::RumorsLost`].
+    Rumor(RumorRef),
+    /// These rumors will never be delivered: no member can supply them any more, or they exceed a limit of this node.
+    /// Their topics are unknown, so the event also reports rumors on topics that this node does not subscribe to.
+    RumorsLost {
+        /// The node that published the lost rumors.
+        origin: NodeId,
+        /// The lower half of the origin's boot id, which says which run of its process published the lost rumors.
+        boot: u32,
+        /// The first sequence number that is lost.
+        from: u64,
+        /// The last sequence number that is lost.
+        to: u64,
+    },
+    /// The value of a watched key has changed, or the key has been removed. When a member leaves or dies, its keys that
+    /// are not durable are removed without an event for each key.
+    Changed(StateRef),
+    /// A shared key with the rule [`MergeRule::Conflict`](crate::MergeRule::Conflict) has been written concurrently.
+    /// The key has several values until a member overwrites them. This event is emitted whether the key is watched or
+    /// not.
+    Conflict(StateRef),
+    /// The replicated state of this node and its peers still differs after several comparisons that repaired nothing.
+    /// The node keeps comparing, at growing intervals, and repeats this event after every fifth comparison.
+    Diverged {
+        /// The peer with which this node last compared its replicated state.
+        peer: NodeId,
+        /// The member whose keys were last found to differ: this node and a peer held different entries of that member,
+        /// although both had received all of its writes up to the same version. `None` if no such member was found.
+        owner: Option<NodeId>,
+        /// The number of successive comparisons after which a difference remained.
+        comparisons: u32,
+    },
+    /// Events were lost because the queue was full. To catch up, read the member list and the retained rumors again.
+    Resync {
+        /// The number of lost events. A lost [`Event::RumorsLost`] counts once for each rumor that it reported.
+        lost: u64,
+    },
+}
+
+impl Event {
+    /// The name under which the event is printed.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Joined { .. } => "joined",
+            Self::JoinRefused { .. } => "join_refused",
+            Self::Up(_) => "up",
+            Self::Suspected(_) => "suspected",
+            Self::Refuted(_) => "refuted",
+            Self::Failed(_) => "failed",
+            Self::Left(_) => "left",
+            Self::Forgotten(_) => "forgotten",
+            Self::SelfRefuted { .. } => "self_refuted",
+            Self::SelfRemoved { .. } => "self_removed",
+            Self::NameConflict { .. } => "name_conflict",
+            Self::TableFilling { .. } => "table_filling",
+            Self::TableFull { .. } => "table_full",
+            Self::LeaveDone { .. } => "leave_done",
+            Self::Rumor(_) => "rumor",
+            Self::RumorsLost { .. } => "rumors_lost",
+            Self::Changed(_) => "changed",
+            Self::Conflict(_) => "conflict",
+            Self::Diverged { .. } => "diverged",
+            Self::Resync { .. } => "resync",
+        }
+    }
+
+    /// The member that the event is about, if it is about one.
+    #[must_use]
+    pub const fn member(&self) -> Option<&MemberRef> {
+        match self {
+            Self::Up(m)
+            | Self::Suspected(m)
+            | Self::Refuted(m)
+            | Self::Failed(m)
+            | Self::Left(m)
+            | Self::Forgotten(m) => Some(m),
+            Self::Joined { .. }
+            | Self::JoinRefused { .. }
+            | Self::SelfRefuted { .. }
+            | Self::SelfRemoved { .. }
+            | Self::NameConflict { .. }
+            | Self::TableFilling { .. }
+            | Self::TableFull { .. }
+            | Self::LeaveDone { .. }
+            | Self::Rumor(_)
+            | Self::RumorsLost { .. }
+            | Self::Changed(_)
+            | Self::Conflict(_)
+            | Self::Diverged { .. }
+            | Self::Resync { .. } => None,
+        }
+    }
+}
+
+#[cfg(feature = "serde")]
+mod forms {
+    use serde::{Deserialize, Deserializer};
+
+    use crate::events::RumorRef;
+    use crate::types::Span;
+    use crate::types::{Class, RumorId, Topic};
+
+    /// The fields of a [`RumorRef`] that are serialized.
+    #[derive(Deserialize)]
+    #[serde(rename = "RumorRef")]
+    struct Fields {
+        id: RumorId,
+        topic: Topic,
+        class: Class,
+        age: Span,
+        hops: u8,
+        len: u16,
+    }
+
+    /// The result does not say where a node stores the rumor. So it does not equal the original, and
+    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it. [`Node::retained`](crate::Node::retained)
+    /// finds the rumor by its id.
+    impl<'de> Deserialize<'de> for RumorRef {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let Fields { id, topic, class, age, hops, len } = Fields::deserialize(deserializer)?;
+            // No store has this index.
+            Ok(Self { id, topic, class, age, hops, len, index: u32::MAX })
+        }
+    }
+}

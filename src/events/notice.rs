@@ -1,0 +1,277 @@
+//! Notices: conditions that an operator should know about, and that do not change the membership.
+
+use core::net::SocketAddr;
+
+use super::event::MemberRef;
+use super::key::Key;
+#[cfg(feature = "net")]
+use crate::config::Params;
+use crate::seal::KeyId;
+use crate::types::{BootId, Name, NodeId, Span};
+
+/// A condition that an operator may have to act on. Changes of the membership are reported as [`Event`](crate::Event)s
+/// instead.
+///
+/// If the condition lasts, most notices are repeated, at growing intervals, so a lost one does no harm. The variants
+/// that report a change are not repeated. Later versions may add variants: a `match` needs a wildcard arm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub enum Notice {
+    /// This node is still joining, and none of the addresses that it asks has answered.
+    NoSeedAnswers {
+        /// The number of addresses that this node asks.
+        asked: u32,
+        /// The time for which this node has been joining.
+        waited: Span,
+    },
+    /// This node is still joining, and a node with another cluster label runs at one of the addresses that it asks.
+    OtherCluster {
+        /// The address of the node with the other label.
+        at: SocketAddr,
+    },
+    /// A node of this cluster seals its datagrams with a key that this node does not have. So this node cannot join, or
+    /// is about to lose touch with the others. It needs the key in its [`Keyring`](crate::seal::Keyring).
+    UnknownKey {
+        /// The address from which the datagram came.
+        at: SocketAddr,
+        /// The id of the key.
+        key: KeyId,
+    },
+    /// A node of this cluster does not seal its datagrams, and this node accepts only sealed ones.
+    Unsealed {
+        /// The address from which the datagram came.
+        at: SocketAddr,
+    },
+    /// This node has asked members to ping it at the address that it advertises, and no ping has arrived. Members that
+    /// cannot reach this node will declare it dead again and again.
+    Unreachable {
+        /// The address that this node advertises.
+        addr: SocketAddr,
+        /// The address from which this node's datagrams arrive, if all members that were asked reported the same one.
+        seen: Option<SocketAddr>,
+        /// The number of members that reported the address `seen`.
+        members: u32,
+    },
+    /// This node now advertises another address: see [`Node::set_addr`](crate::Node::set_addr).
+    AddressChanged {
+        /// The former address.
+        from: SocketAddr,
+        /// The new address.
+        to: SocketAddr,
+    },
+    /// This node now has other tags: see [`Node::set_tags`](crate::Node::set_tags). The other members report that it is
+    /// [up](crate::Event::Up) again.
+    TagsChanged,
+    /// This node has refused data of a member, because a limit in this node's configuration is too small.
+    SettingTooSmall {
+        /// The name of the setting as in the configuration, such as `limits.state_keys`.
+        setting: &'static str,
+        /// The value of the setting at this node.
+        ours: u64,
+        /// The setting must be at least this high for the refused data to fit.
+        needed: u64,
+        /// The id of the member whose data was refused.
+        member: NodeId,
+        /// The name of that member, if this node knows it.
+        name: Option<Name>,
+    },
+    /// A member has sent something that cannot be true, and this node has ignored it. The member's memory may be
+    /// defective, or somebody else may send in its name. Correct members do not forward such data.
+    Implausible {
+        /// The impossible number: `incarnation` if a member would have restarted more than a million times since it was
+        /// last heard of, `rumor` if it would have published more than four billion rumors, or `version` if it would
+        /// have written more than a trillion keys.
+        what: &'static str,
+        /// The id of the member that has sent this.
+        sender: NodeId,
+        /// The name of that member, if this node knows it.
+        name: Option<Name>,
+        /// The address from which the datagram came.
+        at: SocketAddr,
+    },
+    /// Datagrams of the configured length do not reach a member. This node sends it shorter ones.
+    NarrowPath {
+        /// The name of the member.
+        name: Name,
+        /// The address at which the member receives.
+        addr: SocketAddr,
+        /// The length in bytes of the longest datagram that is known to arrive.
+        arrives: u32,
+        /// The `max_datagram` of this node.
+        configured: u32,
+        /// The length in bytes of a datagram that this node would have to send to the member, but that is longer than
+        /// `arrives` and cannot be split. Its content does not reach the member. `None` if there was no such datagram.
+        needed: Option<u32>,
+    },
+    /// No member of another zone answers this node or the members that it has asked. The zone may have failed, or the
+    /// network to it. Until it answers again, its members are not up at this node: there is an
+    /// [`Event::Failed`](crate::Event::Failed) for each of them. No other member is told so.
+    ZoneUnreachable {
+        /// The name of the zone.
+        zone: Name,
+        /// The number of its members that were up.
+        members: u32,
+    },
+    /// A zone that was unreachable answers again.
+    ZoneReachable {
+        /// The name of the zone.
+        zone: Name,
+        /// The time for which nothing had arrived from the zone.
+        after: Span,
+    },
+    /// The fence of this node has become valid, or is no longer valid. Only nodes that have [a
+    /// fence](crate::Params::with_fence) report this and [`Notice::Released`].
+    Fence {
+        /// Whether the fence is valid now.
+        valid: bool,
+    },
+    /// A member that is dead or has left holds no fence any more, so that others can take over its work. This notice
+    /// follows each [`Event::Failed`](crate::Event::Failed) and [`Event::Left`](crate::Event::Left), but not before
+    /// this node has a valid fence itself. If the member comes back or is forgotten before this notice is due, the
+    /// notice is left out.
+    ///
+    /// Every fence that any process of this name has held until now has expired, on this and all other nodes. The
+    /// member may come back later and get a new fence. It must not go on with its former work then, because another
+    /// member may have taken it over.
+    Released(MemberRef),
+    /// An event loop was to have a processor core of its own (`Loops::pinned`), and the system has refused that. The
+    /// loop runs on any core. Each event loop reports this once, when it begins to run.
+    NotPinned {
+        /// The number of the event loop among those of the node, counted from 0.
+        event_loop: u32,
+        /// The error code of the operating system. `None` on systems other than Linux, where no thread is pinned.
+        os_error: Option<i32>,
+    },
+    /// A member refuses the datagrams of this node, and seals its own with another key that this node has. So this node
+    /// now seals with that key: see [`Node::adopted_key`](crate::Node::adopted_key). This notice is not repeated.
+    KeyAdopted {
+        /// The address of the member.
+        at: SocketAddr,
+        /// The id of the key.
+        key: KeyId,
+    },
+    /// This node has keys, and its boot id is not fit to be the nonce of their cipher. An attacker may be able to read
+    /// and forge datagrams. Create each node with [`BootId::random`], and replace the keys.
+    UnsafeBootId {
+        /// The boot id of this node.
+        boot: BootId,
+        /// Whether a member remembers an earlier node with this id. Otherwise the id is evidently not random.
+        reused: bool,
+    },
+    /// This node has become [ready](crate::Node::is_ready) although no member has confirmed that it holds all keys. They
+    /// may not fit, or the members that have them may have gone. The node goes on comparing its keys with those of others.
+    StateIncomplete {
+        /// The time for which this node has waited.
+        waited: Span,
+    },
+    /// Another zone does not answer this node, but it answers other members. So its members stay up, and this node
+    /// exchanges data with them through others, which takes longer.
+    ZoneDetour {
+        /// The name of the zone.
+        zone: Name,
+        /// A member that reaches the zone.
+        through: Name,
+        /// Whether that member is in this node's zone. If so, the fault is probably at this node's host.
+        same_zone: bool,
+    },
+    /// A zone that answered only other members answers this node again.
+    ZoneDirect {
+        /// The name of the zone.
+        zone: Name,
+    },
+    /// This node cannot store its state, for instance because the disk is full or read-only. It goes on working, and
+    /// tries again. After a restart it would have the last state that was stored.
+    StoreFailed {
+        /// The error code of the operating system, if there is one.
+        os_error: Option<i32>,
+        /// The number of attempts in succession that have failed.
+        failures: u32,
+    },
+    /// This node has stored its state again, after [`Notice::StoreFailed`].
+    StoreRecovered {
+        /// The number of attempts in succession that had failed.
+        failures: u32,
+    },
+    /// One of the two files of the data folder is damaged, and this node has started from the other one, which may be
+    /// older. The damaged file is kept, with `.damaged` after its name. This notice is not repeated.
+    FileDamaged {
+        /// The name of the file in the folder.
+        file: &'static str,
+    },
+    /// A write to a shared key does not count, or an unset has not removed all that it should. The cluster has
+    /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member was
+    /// away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was restored,
+    /// or clusters that were founded apart have met. Check the value of the key: a node that has missed several folds
+    /// cannot tell which of its writes they contain, and reports all. This notice is not repeated.
+    WriteDropped {
+        /// The key.
+        key: Key,
+        /// The member that has written, if it is known.
+        writer: Option<NodeId>,
+    },
+    /// So many writes were dropped at once that there was no room to name all in a [`Notice::WriteDropped`].
+    MoreWritesDropped {
+        /// The number of writes that were not named.
+        count: u64,
+    },
+    /// The shared keys need a [fold](crate::Node::folding), which waits for a member. If the store fills up meanwhile,
+    /// writes are refused.
+    FoldWaits {
+        /// The id of the member.
+        member: NodeId,
+        /// Its name, if this node knows it.
+        name: Option<Name>,
+    },
+}
+
+impl Notice {
+    /// The maximum number of unread notices in a node. When there are this many, a new notice is dropped.
+    pub(crate) const QUEUED: usize = 16;
+
+    /// The number of unread notices up to which an event loop adds those about dropped writes.
+    #[cfg(feature = "net")]
+    pub(crate) const DROPPED_WRITES_QUEUED: usize = 32;
+
+    /// Returns the maximum number of notices that an event loop keeps for a program. If the node has a fence, there is
+    /// room for a [`Notice::Released`] about every member, since this notice is not repeated.
+    #[cfg(feature = "net")]
+    pub(crate) fn queued(params: &Params) -> usize {
+        Self::QUEUED
+            + Self::DROPPED_WRITES_QUEUED
+            + if params.fence.is_some() { params.limits.members as usize } else { 0 }
+    }
+
+    /// Returns the name of the notice for logs and other output.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::NoSeedAnswers { .. } => "no_seed_answers",
+            Self::OtherCluster { .. } => "other_cluster",
+            Self::UnknownKey { .. } => "unknown_key",
+            Self::Unsealed { .. } => "unsealed",
+            Self::Unreachable { .. } => "unreachable",
+            Self::AddressChanged { .. } => "address_changed",
+            Self::TagsChanged => "tags_changed",
+            Self::SettingTooSmall { .. } => "setting_too_small",
+            Self::Implausible { .. } => "implausible",
+            Self::NarrowPath { .. } => "narrow_path",
+            Self::ZoneUnreachable { .. } => "zone_unreachable",
+            Self::ZoneReachable { .. } => "zone_reachable",
+            Self::ZoneDetour { .. } => "zone_detour",
+            Self::ZoneDirect { .. } => "zone_direct",
+            Self::Fence { .. } => "fence",
+            Self::Released(_) => "released",
+            Self::NotPinned { .. } => "not_pinned",
+            Self::KeyAdopted { .. } => "key_adopted",
+            Self::UnsafeBootId { .. } => "unsafe_boot_id",
+            Self::StateIncomplete { .. } => "state_incomplete",
+            Self::WriteDropped { .. } => "write_dropped",
+            Self::MoreWritesDropped { .. } => "more_writes_dropped",
+            Self::FoldWaits { .. } => "fold_waits",
+            Self::StoreFailed { .. } => "store_failed",
+            Self::StoreRecovered { .. } => "store_recovered",
+            Self::FileDamaged { .. } => "file_damaged",
+        }
+    }
+}

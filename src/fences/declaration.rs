@@ -1,0 +1,64 @@
+//! Changes the declared voters of a running node.
+
+use super::Fences;
+use super::electorate::Declared;
+use super::seating::Seating;
+use crate::config::{SeenVoters, Voters, VotersError};
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::{NodeId, Phase};
+
+impl Fences {
+    /// Returns the seats as this node knows them.
+    pub(crate) const fn seating(&self) -> &Seating {
+        &self.seating
+    }
+
+    /// Whether members may become voters or stop being voters while they run.
+    ///
+    /// Without seats, the votes of a former voter may still count for a while, and those of a new voter would count at
+    /// once. So more votes could count at the same time than are declared. This cannot happen after a restart, because
+    /// a voter first waits until the votes of its earlier instance have expired.
+    fn may_change_voters(&self, phase: Phase) -> bool {
+        phase == Phase::Idle || self.ttl.is_none() || !self.seating.is_void
+    }
+
+    /// Returns the key of the voters' tag, if this node must not go from the tags `former` to `new` because of it.
+    pub(crate) fn forbidding_tag(&self, phase: Phase, former: &[u8], new: &[u8]) -> Option<&str> {
+        let declared = &self.electorate.declared;
+        let (key, _) = declared.tag.as_ref()?;
+        (declared.includes(former) != declared.includes(new) && !self.may_change_voters(phase)).then_some(key)
+    }
+
+    /// Declares another number or tag of the voters.
+    pub(crate) fn declare(&mut self, cx: &mut Context, voters: &Voters) -> Result<(), VotersError> {
+        let (declared, max) = (Declared::from(voters), cx.params.limits.members);
+        if voters.count() > max {
+            return Err(VotersError::TooMany { got: voters.count(), max });
+        }
+        if declared.tag != self.electorate.declared.tag && !self.may_change_voters(cx.phase()) {
+            return Err(VotersError::NoSeats);
+        }
+        self.electorate.declared = declared;
+        if cx.phase() == Phase::Joined {
+            self.agreement.hurry(cx);
+        }
+        Ok(())
+    }
+
+    /// Counts the voters at once.
+    pub(crate) fn recount(&mut self, cx: &mut Context, members: &Members) {
+        self.is_outdated = true;
+        self.refresh(cx, members);
+    }
+
+    /// Returns how many voters there are, and how many of them this node sees.
+    pub(crate) fn seen_voters(&self) -> SeenVoters {
+        self.former_count.map_or(self.electorate.seen(), |(seen, _)| seen)
+    }
+
+    /// Removes a voter that only has its seat left. Returns whether there was one with this id.
+    pub(crate) fn remove_voter(&mut self, id: NodeId) -> bool {
+        self.electorate.remove(id)
+    }
+}

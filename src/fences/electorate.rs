@@ -1,0 +1,247 @@
+//! Finds the voters among the members, and decides which of them make a majority. The standing of a node, its fence and
+//! the release of others all follow from this.
+
+use arrayvec::ArrayString;
+
+use super::poll::Poll;
+use super::seating::{SEATS_MAX, Seating, Seats, majority_of};
+use crate::config::{SeenVoters, Voters};
+use crate::members::table::Member;
+use crate::members::{Members, Tags};
+use crate::types::{Instant, NodeId};
+use crate::wire::State;
+
+/// The protocol version from which on a member takes part in the agreement on seats, and has the wider margin for
+/// clocks.
+pub(super) const SEATS_VERSION: u8 = 4;
+
+/// Whether a member is of a build that knows no seats.
+pub(super) const fn is_older(member: &Member) -> bool {
+    member.protocol.1 < SEATS_VERSION
+}
+
+/// The key or the value of a tag.
+type TagText = ArrayString<{ u8::MAX as usize }>;
+
+/// A copy of [`Voters`] that needs no heap, so that it can be replaced while the node runs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Declared {
+    pub count: usize,
+    pub tag: Option<(TagText, TagText)>,
+}
+
+impl From<&Voters> for Declared {
+    fn from(voters: &Voters) -> Self {
+        // No member has a tag that is too long, and none has one with a control character.
+        let text = |text| TagText::from(text).or_else(|_| TagText::from("\0")).unwrap_or_default();
+        Self { count: voters.count() as usize, tag: voters.tag().map(|(key, value)| (text(key), text(value))) }
+    }
+}
+
+impl Declared {
+    /// Whether a member with these encoded tags is a voter.
+    pub fn includes(&self, tags: &[u8]) -> bool {
+        let is_among = |(key, value): &(TagText, TagText)| Tags::new(tags).any(|tag| tag == (&**key, &**value));
+        self.tag.as_ref().is_none_or(is_among)
+    }
+}
+
+/// A voter that counts even if the member table has forgotten it.
+#[derive(Clone, Copy, Debug)]
+struct Remembered {
+    id: NodeId,
+    /// Whether the last thing known about it is that it has left, or that it votes no more.
+    is_gone: bool,
+}
+
+/// The members that vote, as this node knows them.
+#[derive(Debug)]
+pub(super) struct Electorate {
+    pub declared: Declared,
+    /// The slots of the members that are up and whose votes count: the voters, and others that still have a seat.
+    up: Vec<u32>,
+    /// The voters with a seat. Without seats, the most voters that were up at the same time. They keep the majority
+    /// from shrinking when dead voters are forgotten.
+    remembered: Vec<Remembered>,
+    /// The voters with a proposed seat that have left. They may be forgotten before they get the seat.
+    left_proposal: Seats,
+    /// The number of voters if seats are ignored.
+    counted: usize,
+    /// The number of members with the tag of the voters that are up and can be reached.
+    reachable: usize,
+    /// Whether members with a seat count although they lack the tag of the voters.
+    counts_retiring: bool,
+    seen: SeenVoters,
+}
+
+impl Electorate {
+    pub fn new(voters: &Voters, members: usize) -> Self {
+        Self {
+            declared: voters.into(),
+            up: Vec::with_capacity(members),
+            remembered: Vec::with_capacity(members + SEATS_MAX),
+            left_proposal: Seats::new(),
+            counted: voters.count() as usize,
+            reachable: 0,
+            counts_retiring: false,
+            seen: SeenVoters { declared: voters.count(), up: 0, known: 0 },
+        }
+    }
+
+    pub const fn memory_bytes(members: usize) -> usize {
+        members * size_of::<u32>() + (members + SEATS_MAX) * size_of::<Remembered>()
+    }
+
+    /// Whether the member has the tag of the voters.
+    pub fn is_voter(&self, members: &Members, slot: u32) -> bool {
+        self.declared.includes(members.table.texts(slot).2)
+    }
+
+    /// Returns the slots of all members with the tag of the voters, in whatever state.
+    pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = u32> + 'a {
+        members.table.slots().filter(|slot| self.is_voter(members, *slot))
+    }
+
+    /// Whether a vote of this member counts.
+    pub fn counts(&self, members: &Members, seating: &Seating, slot: u32) -> bool {
+        let member = members.table.get(slot);
+        member.state != State::Left && (self.is_voter(members, slot) || self.counts_retiring && seating.has(member.id))
+    }
+
+    /// Remembers the voters of new seats.
+    pub fn note_seats(&mut self, members: &Members, former: &Seating, seating: &Seating) {
+        if seating.is_void {
+            // Another member may know that voters are gone which this node has forgotten.
+            let is_given_up = |id| former.epoch == seating.epoch && !seating.seats.contains(&id);
+            for voter in &mut self.remembered {
+                voter.is_gone |= is_given_up(voter.id) && members.table.find(voter.id).is_none();
+            }
+            return;
+        }
+        self.remembered.retain(|voter| seating.has(voter.id));
+        for id in &seating.seats {
+            if !self.remembered.iter().any(|voter| voter.id == *id) {
+                self.remembered.push(Remembered { id: *id, is_gone: self.left_proposal.contains(id) });
+            }
+        }
+    }
+
+    /// Notes that the operator has removed a voter that the member table has forgotten. Returns whether it counted.
+    pub fn remove(&mut self, id: NodeId) -> bool {
+        let voter = self.remembered.iter_mut().find(|voter| voter.id == id && !voter.is_gone);
+        voter.map(|voter| voter.is_gone = true).is_some()
+    }
+
+    /// Whether the voter has left or was removed, as far as this node remembers.
+    pub fn is_gone(&self, id: NodeId) -> bool {
+        self.remembered.iter().any(|voter| voter.id == id && voter.is_gone)
+    }
+
+    /// Whether the voters with these seats could agree on others, if all that are dead came back.
+    pub fn can_agree(&self, members: &Members, seats: &Seats) -> bool {
+        let takes_part = |id: &&NodeId| match members.table.find(**id).map(|slot| members.table.get(slot)) {
+            Some(member) => member.state != State::Left && !is_older(member),
+            None => !self.is_gone(**id),
+        };
+        seats.iter().filter(takes_part).count() >= majority_of(seats.len())
+    }
+
+    /// Whether a majority of the voters with these seats is up.
+    pub fn has_majority_up(&self, members: &Members, seats: &Seats) -> bool {
+        self.up.iter().filter(|slot| seats.contains(&members.table.get(**slot).id)).count() >= majority_of(seats.len())
+    }
+
+    /// Counts the voters again.
+    pub fn update(&mut self, members: &Members, seating: &Seating) {
+        let table = &members.table;
+        let is_up = |slot: u32| members.shown_state(slot).is_up();
+        for voter in &mut self.remembered {
+            if let Some(slot) = table.find(voter.id) {
+                let has_retired = seating.is_void && !self.declared.includes(table.texts(slot).2);
+                voter.is_gone = has_retired || table.get(slot).state == State::Left;
+            }
+        }
+        let has_left = |id: &NodeId| match table.find(*id) {
+            Some(slot) => table.get(slot).state == State::Left,
+            None => self.left_proposal.contains(id),
+        };
+        self.left_proposal = seating.proposal.iter().copied().filter(has_left).collect();
+        let (mut known, mut up) = (0, 0);
+        for slot in self.voters(members) {
+            known += usize::from(table.get(slot).state != State::Left);
+            up += usize::from(is_up(slot));
+        }
+
+        // Seats outlast the tag only to bridge the time until other voters have them.
+        let (declared, seats) = (self.declared.count, seating.seats.len());
+        self.counts_retiring = up >= majority_of(declared.min(seats));
+        self.up.clear();
+        for slot in table.slots() {
+            if is_up(slot) && self.counts(members, seating, slot) {
+                self.up.push(slot);
+            }
+        }
+
+        let mut remaining = self.remembered.iter().filter(|voter| !voter.is_gone).count();
+        if seating.is_void && up >= remaining {
+            self.remembered.clear();
+            self.remembered.extend(self.up.iter().map(|slot| Remembered { id: table.get(*slot).id, is_gone: false }));
+            remaining = up;
+        }
+        known = known.max(remaining);
+        (self.counted, self.reachable) = (known.max(declared), up);
+
+        let holders = seating.seats.iter().filter_map(|id| table.find(*id)).map(|slot| table.get(slot));
+        // An older member ignores seats, so it may belong to any majority of the declared voters.
+        let has_older_seat = holders.filter(|member| member.state != State::Left).any(is_older);
+        let (declared, up, known) = if seating.is_void {
+            (declared, up, known)
+        } else {
+            let declared = if has_older_seat { declared } else { declared.min(seats) };
+            let up = self.up.iter().filter(|slot| seating.has(table.get(**slot).id)).count();
+            (declared, up, if seats > declared { seats } else { remaining })
+        };
+        self.seen = SeenVoters { declared: declared as u32, up: up as u32, known: known as u32 };
+    }
+
+    /// Returns the slots of the members that are asked for votes.
+    pub fn up(&self) -> &[u32] {
+        &self.up
+    }
+
+    /// Returns the number of voters if seats are ignored.
+    pub const fn counted(&self) -> usize {
+        self.counted
+    }
+
+    /// Whether this node counts more voters than are declared, and reaches no majority of them.
+    pub const fn is_outnumbered(&self) -> bool {
+        self.counted > self.declared.count && self.reachable < majority_of(self.counted)
+    }
+
+    /// Returns numbers of which one differs after each change that may call for other seats.
+    pub fn summary(&self) -> impl Eq + use<> {
+        (self.counted, self.reachable, self.up.len(), self.seen)
+    }
+
+    /// Returns how many voters there are, and how many of them this node saw at the last count.
+    pub const fn seen(&self) -> SeenVoters {
+        self.seen
+    }
+
+    /// Returns the time until which the votes of a poll are a majority. Zero if they are none.
+    pub fn majority_until(&self, seating: &Seating, poll: &Poll) -> Instant {
+        let by_number = poll.until(majority_of(self.counted));
+        let by_seats = |only_informed: bool| {
+            let lists = [(!seating.is_void, &seating.seats), (seating.has_proposal(), &seating.proposal)];
+            let until = |seats: &Seats| poll.until_among(seats, majority_of(seats.len()), only_informed);
+            lists.into_iter().filter(|(applies, _)| *applies).map(|(_, seats)| until(seats)).min()
+        };
+        // A voter that has just started may have forgotten a change of the seats. With its vote, seats are not enough.
+        let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
+        match by_seats(true) {
+            Some(informed) if !seating.is_void => with_all.max(informed.min(poll.until(self.seen.majority() as usize))),
+            Some(_) | None => with_all,
+        }
+    }
+}

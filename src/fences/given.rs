@@ -1,0 +1,151 @@
+//! Remembers the votes that this node has given, so that it never gives two that contradict each other.
+
+use crate::types::{Instant, NodeId, Span};
+
+/// How much longer a vote binds its voter than it counts. The votes are safe as long as the voter's clock is not faster
+/// than the asker's by more than this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Margin {
+    /// A quarter. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be 22.4 % faster than
+    /// another.
+    Wide,
+    /// One part in 32, the margin of older members.
+    Narrow,
+}
+
+impl Margin {
+    /// Returns for how long a voter must not give the opposite vote, if its vote names the time `span`.
+    pub fn binding_time(self, span: Span) -> Span {
+        match self {
+            Self::Wide => span + span / 4,
+            Self::Narrow => span + span / 32,
+        }
+    }
+
+    /// Returns for how long a vote that names the time `span` may count, so that the wide margin remains.
+    pub fn safe_time(self, span: Span) -> Span {
+        self.binding_time(span).permille(800)
+    }
+}
+
+/// The two votes that a voter can give about a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Vote {
+    /// The member may hold a fence, the proof that it belongs to the majority.
+    Fence,
+    /// The member holds no fence, so others may take over its work.
+    Release,
+}
+
+/// A vote that this node has given.
+#[derive(Clone, Copy, Debug)]
+struct GivenVote {
+    /// The member that the vote is about.
+    member: NodeId,
+    vote: Vote,
+    /// Until this time, this node does not give the opposite vote about the member.
+    until: Instant,
+}
+
+/// The last vote that this node has given about each member. It is kept for as long as this node must not contradict
+/// it.
+#[derive(Debug)]
+pub(super) struct GivenVotes {
+    /// Sorted by member.
+    votes: Vec<GivenVote>,
+    max: usize,
+    /// No vote is given before this time. An earlier instance of this node may have given votes that still count, and
+    /// this one does not know them.
+    votes_from: Instant,
+    /// Until this time, a vote for a release binds this node.
+    releases_until: Instant,
+    margin: Margin,
+}
+
+impl GivenVotes {
+    /// Creates an empty list of given votes, for a node that was started at `now`. It has room for votes about `max`
+    /// members. `ttl` is the time for which votes count.
+    pub fn new(max: usize, now: Instant, ttl: Span, margin: Margin) -> Self {
+        let votes_from = now + margin.binding_time(ttl);
+        Self { votes: Vec::with_capacity(max), max, votes_from, releases_until: Instant::ZERO, margin }
+    }
+
+    /// Whether all votes of earlier instances of this node have expired.
+    pub fn may_vote(&self, now: Instant) -> bool {
+        now >= self.votes_from
+    }
+
+    /// Whether a vote of this node for a release may still count somewhere.
+    pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
+        now < self.releases_until
+    }
+
+    pub const fn memory_bytes(max: usize) -> usize {
+        max * size_of::<GivenVote>()
+    }
+
+    /// Gives a vote that counts for `span`. Returns `false`, and gives none, if that would contradict a vote that still
+    /// binds this node, or if there is no room to remember it.
+    pub fn give(&mut self, now: Instant, member: NodeId, vote: Vote, span: Span) -> bool {
+        if !self.may_vote(now) {
+            return false;
+        }
+        if self.votes.len() == self.max {
+            self.votes.retain(|given| now < given.until);
+        }
+        let new = GivenVote { member, vote, until: now + self.margin.binding_time(span) };
+        match self.votes.binary_search_by_key(&member, |given| given.member) {
+            Ok(at) if self.votes[at].vote != vote && now < self.votes[at].until => return false,
+            Ok(at) => self.votes[at] = new,
+            Err(_) if self.votes.len() == self.max => return false,
+            Err(at) => self.votes.insert(at, new),
+        }
+        if vote == Vote::Release {
+            self.releases_until = new.until;
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TTL: Span = Span::millis(2_640);
+
+    fn at(millis: u64) -> Instant {
+        Instant::ZERO + Span::millis(millis)
+    }
+
+    fn member(n: u64) -> NodeId {
+        NodeId::from_u64(n)
+    }
+
+    #[test]
+    fn opposite_votes_never_overlap() {
+        let mut given = GivenVotes::new(4, at(100), TTL, Margin::Wide);
+        let cases = [
+            (3_399, Vote::Fence, false, "an earlier instance may have given the opposite vote"),
+            (3_400, Vote::Fence, true, "that vote is over by now"),
+            (5_000, Vote::Fence, true, "the same vote again"),
+            (8_299, Vote::Release, false, "the second vote still binds"),
+            (8_300, Vote::Release, true, "it does not any more"),
+            (8_301, Vote::Fence, false, "the release binds in turn"),
+            (11_600, Vote::Fence, true, "until it is over"),
+        ];
+        for (now, vote, expected, why) in cases {
+            assert_eq!(given.give(at(now), member(1), vote, TTL), expected, "at {now} ms: {why}");
+        }
+        assert!(given.give(at(11_600), member(2), Vote::Release, TTL), "each member by itself");
+    }
+
+    #[test]
+    fn a_full_memory_gives_no_votes() {
+        let mut given = GivenVotes::new(2, at(0), TTL, Margin::Wide);
+        let now = at(10_000);
+        assert_eq!([3, 1, 2].map(|n| given.give(now, member(n), Vote::Fence, TTL)), [true, true, false]);
+        assert!(given.give(now, member(3), Vote::Fence, TTL), "a member that it remembers");
+        assert!(given.give(now + TTL * 2, member(2), Vote::Release, TTL), "the others are over");
+        assert_eq!(given.votes.capacity(), 2);
+    }
+}

@@ -1,0 +1,172 @@
+//! Section kind 58, seating: the voters that have a seat, and the state of their agreement on the next seats.
+//!
+//! ```text
+//!  0  epoch u64
+//!  8  highest ballot u64
+//! 16  ballot of the proposal u64
+//! 24  number of seats u8     25  flags u8     26  zero, 6 bytes
+//! 32  node ids u64: the seats, then those of the proposal
+//! ```
+//! The section's count is 1. Each list is in ascending order.
+
+pub use crate::fences::seating::{Seating, Seats};
+
+use zerocopy::little_endian::U64;
+use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
+
+use crate::context::{QueuedExtension, SendMode};
+use crate::fences::Fences;
+use crate::fences::seating::SEATS_MAX;
+use crate::types::{Instant, NodeId};
+use crate::wire::{Body, Writer};
+
+/// The code of the section on the wire.
+pub(crate) const CODE: u8 = 58;
+
+/// The seats decide nothing.
+const VOID: u8 = 1;
+/// The sender wants the receiver's seating in answer.
+const ASKS: u8 = 2;
+/// The leader of a ballot may count the section as the sender's promise or acceptance.
+const BINDING: u8 = 4;
+
+/// The fixed part of the section, in front of the ids.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+struct RawSeating {
+    epoch: U64,
+    promised: U64,
+    proposed: U64,
+    seats: u8,
+    flags: u8,
+    zero: [u8; 6],
+}
+
+const _: () = assert!(size_of::<RawSeating>() == 32 && core::mem::offset_of!(RawSeating, seats) == 24);
+
+/// The seating of a member, as a view into the datagram.
+#[derive(Clone, Copy, Debug)]
+pub struct SeatingSection<'a> {
+    head: &'a RawSeating,
+    seats: &'a [U64],
+    proposal: &'a [U64],
+}
+
+impl SeatingSection<'_> {
+    /// Adds a seating to a datagram. Returns whether there was room.
+    #[must_use]
+    pub fn write(writer: &mut Writer<'_>, seating: &Seating, asks: bool, is_binding: bool) -> bool {
+        let head = RawSeating {
+            epoch: seating.epoch.into(),
+            promised: seating.promised.into(),
+            proposed: seating.proposed.into(),
+            seats: seating.seats.len() as u8,
+            flags: (VOID * u8::from(seating.is_void)) | (ASKS * u8::from(asks)) | (BINDING * u8::from(is_binding)),
+            zero: [0; 6],
+        };
+        let len = (seating.seats.len() + seating.proposal.len()) * size_of::<U64>();
+        let Some(room) = writer.push_long_extension(CODE, &head, len) else { return false };
+        for (bytes, id) in room.chunks_exact_mut(size_of::<U64>()).zip(seating.seats.iter().chain(&seating.proposal)) {
+            bytes.copy_from_slice(&id.as_u64().to_le_bytes());
+        }
+        true
+    }
+
+    /// Returns the seating of the sender.
+    #[must_use]
+    pub fn seating(&self) -> Seating {
+        let ids = |raw: &[U64]| raw.iter().take(SEATS_MAX).map(|id| NodeId::from_u64(id.get())).collect();
+        Seating {
+            epoch: self.head.epoch.get(),
+            is_void: self.head.flags & VOID != 0,
+            seats: ids(self.seats),
+            promised: self.head.promised.get(),
+            proposed: self.head.proposed.get(),
+            proposal: ids(self.proposal),
+        }
+    }
+
+    /// Whether the sender wants the receiver's seating in answer.
+    #[must_use]
+    pub const fn asks(&self) -> bool {
+        self.head.flags & ASKS != 0
+    }
+
+    /// Whether the leader of a ballot may count the section as the sender's promise or acceptance.
+    #[must_use]
+    pub const fn is_binding(&self) -> bool {
+        self.head.flags & BINDING != 0
+    }
+}
+
+impl<'a> Body<'a> for SeatingSection<'a> {
+    fn read(count: u8, body: &'a [u8]) -> Option<Self> {
+        let (head, rest) = RawSeating::ref_from_prefix(body).ok()?;
+        let (seats, proposal) = <[U64]>::ref_from_bytes(rest).ok()?.split_at_checked(head.seats.into())?;
+        (count == 1).then_some(Self { head, seats, proposal })
+    }
+
+    fn check(&self) -> bool {
+        let is_list = |ids: &[U64]| ids.len() <= SEATS_MAX && ids.is_sorted_by(|a, b| a.get() < b.get());
+        let RawSeating { promised, proposed, flags, zero, .. } = *self.head;
+        zero == [0; 6]
+            && flags & !(VOID | ASKS | BINDING) == 0
+            && is_list(self.seats)
+            && is_list(self.proposal)
+            && (flags & VOID != 0 || !self.seats.is_empty())
+            && (proposed.get() == 0) == self.proposal.is_empty()
+            && proposed.get() <= promised.get()
+    }
+}
+
+/// Stands in the outbox for this node's seating, which is read when the datagram is written.
+#[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C)]
+pub(crate) struct OwnSeating {
+    /// Whether the receiver is to answer with its own.
+    pub asks: bool,
+}
+
+impl QueuedExtension for OwnSeating {
+    const CODE: u8 = CODE;
+    // Fences cannot be renewed while their holder lacks the seating.
+    const MODE: SendMode = SendMode::Immediate;
+}
+
+impl Fences {
+    /// Writes this node's seating. `asks` is set if the receiver is to answer with its own.
+    pub(crate) fn write_seating(&self, now: Instant, asks: bool, writer: &mut Writer<'_>) {
+        let written = SeatingSection::write(writer, self.seating(), asks, self.is_binding(now));
+        debug_assert!(written, "the datagram is still empty");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seatings_have_the_specified_bytes() {
+        let words = |words: &[u64]| words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>();
+        let bytes = words(&[3, 9, 8, 0x0602, 10, 20, 30]);
+        let section = SeatingSection::read(1, &bytes).expect("a whole section");
+        let ids = |ids: &[u64]| ids.iter().copied().map(NodeId::from_u64).collect();
+        let (seats, proposal) = (ids(&[10, 20]), ids(&[30]));
+        assert_eq!(section.seating(), Seating { epoch: 3, is_void: false, seats, promised: 9, proposed: 8, proposal });
+        assert!(section.check() && section.asks() && section.is_binding());
+
+        let too_many: Vec<u64> = [3, 0, 0, 33].into_iter().chain(0..33).collect();
+        let wrong: [(&[u64], &str); 7] = [
+            (&[3, 0, 0, 2, 10], "fewer ids than seats"),
+            (&[3, 0, 0, 2, 10, 10], "one voter twice"),
+            (&[3, 0, 0, 0], "no seats, but in force"),
+            (&[3, 9, 0, 1, 10, 20], "a proposal without a ballot"),
+            (&[3, 7, 8, 1, 10, 20], "a proposal above the highest ballot"),
+            (&[3, 0, 0, 0x0801, 10], "an unknown flag"),
+            (&too_many, "too many seats"),
+        ];
+        for (section, why) in wrong {
+            assert!(!SeatingSection::read(1, &words(section)).is_some_and(|section| section.check()), "{why}");
+        }
+    }
+}

@@ -1,0 +1,460 @@
+//! A *fence* proves that a node belongs to the majority of the voters. The *release* of a dead member is the finding
+//! that it holds no fence any more.
+//!
+//! Fences and releases follow from votes. A node asks the voters again and again whether it may hold a fence, and each
+//! of their votes counts for a fixed time. After a member has died or left, a node asks them whether that member holds
+//! none. A voter never gives two opposite votes that could count at the same time. So the member's fence and its
+//! release cannot both have a majority at any moment. `docs/protocol.md` specifies this, and has the whole argument.
+//!
+//! The voters agree on which of them have a *seat*, so that voters can come and go. A node that declares voters but has
+//! no fence takes part in that agreement too, and neither asks for votes nor gives any.
+//!
+//! - `electorate`: finds the voters among the members, and decides what a majority is.
+//! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
+//! - `given`: the votes that this node has given to others.
+//! - `poll`: the votes that this node has received.
+
+mod agreement;
+mod choice;
+mod declaration;
+mod electorate;
+mod given;
+pub(crate) mod messages;
+mod poll;
+pub(crate) mod seating;
+
+use crate::bounded::SetQueue;
+use crate::config::{Params, SeenVoters, Standing};
+use crate::context::{Context, Sender, Timer};
+use crate::events::Notice;
+use crate::members::table::MembershipChange;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::types::{Instant, NodeId, Phase, Span};
+use agreement::Agreement;
+use electorate::{Electorate, SEATS_VERSION, is_older};
+use given::{GivenVotes, Margin, Vote};
+use messages::seating::OwnSeating;
+use messages::seating_vote::RawSeatingVote;
+use messages::vote::RawVote;
+use messages::vote_request::RawVoteRequest;
+use poll::{Poll, ReceivedVote};
+use seating::{SEATS_MAX, Seating};
+
+/// The time between two requests to the same voter, in thousandths of the time for which a vote counts. If two requests
+/// in a row are lost, the third one still renews the vote before it expires.
+const REQUEST_INTERVAL_PERMILLE: u64 = 300;
+/// The number of this node's latest seatings that a vote may name. A change of the seats has three steps.
+const DIGESTS_KEPT: usize = 4;
+/// The probe intervals in which a node hears of the holders of new seats.
+const NEWS_INTERVALS: u32 = 4;
+/// The time from a change of the members until the voters are counted, for each member. So counting takes a bounded
+/// share of the time while thousands of members join.
+const COUNT_DELAY: Span = Span::micros(10);
+
+/// The voters, this node's fence, and the fences that members may still hold although they are down.
+#[derive(Debug)]
+pub(crate) struct Fences {
+    /// The time for which a vote counts. `None` if this node has no fence.
+    ttl: Option<Span>,
+    /// Whether this node speaks a protocol version with seats.
+    knows_seats: bool,
+    seating: Seating,
+    /// The digests of the present seating and of those before it.
+    digests: [u32; DIGESTS_KEPT],
+    agreement: Agreement,
+    /// Whether this process has held a fence. It then knows all that a majority knew about the seats after its start.
+    is_informed: bool,
+    /// Whether members have changed since the voters were last counted.
+    is_outdated: bool,
+    /// The time at which the next voters are asked for the fence of this node.
+    poll_at: Instant,
+    /// Whether a vote did not count because it named an unknown seating.
+    has_missed_a_vote: bool,
+    /// The count under the former seats, and the time until which it is shown. The node may hear of new seats before it
+    /// hears of their holders.
+    former_count: Option<(SeenVoters, Instant)>,
+    /// No member is released before this time, because it may hold a fence from a former majority.
+    releases_from: Instant,
+    electorate: Electorate,
+    given_votes: GivenVotes,
+    /// The votes for the fence of this node.
+    own_poll: Poll,
+    /// The time until which the fence of this node is valid.
+    pub valid_until: Instant,
+    /// Whether the last notice to the embedder said that the fence of this node is valid.
+    was_valid: bool,
+    /// The votes that the member `release_subject` holds no fence.
+    release_poll: Poll,
+    release_subject: Option<NodeId>,
+    /// The slots of the members that are down and may still hold a fence, except for `release_subject`.
+    unreleased: SetQueue,
+}
+
+impl Fences {
+    /// Returns `None` if no voters are declared.
+    pub(crate) fn new(params: &Params, now: Instant) -> Option<Box<Self>> {
+        let (voters, ttl) = (params.voters.as_ref()?, params.fence.as_ref().map(|fence| fence.ttl));
+        let (members, knows_seats) = (Self::members_with_votes(params), params.newest_protocol >= SEATS_VERSION);
+        let margin = if knows_seats { Margin::Wide } else { Margin::Narrow };
+        Some(Box::new(Self {
+            ttl,
+            knows_seats,
+            seating: Seating::none(),
+            digests: [Seating::none().digest(); DIGESTS_KEPT],
+            agreement: Agreement::default(),
+            is_informed: false,
+            is_outdated: true,
+            poll_at: Instant::ZERO,
+            has_missed_a_vote: false,
+            former_count: None,
+            releases_from: Instant::ZERO,
+            electorate: Electorate::new(voters, params.limits.members as usize),
+            given_votes: GivenVotes::new(members, now, ttl.unwrap_or_default(), margin),
+            own_poll: Poll::new(members),
+            valid_until: Instant::ZERO,
+            was_valid: false,
+            release_poll: Poll::new(members),
+            release_subject: None,
+            unreleased: SetQueue::new(members),
+        }))
+    }
+
+    /// Returns the number of members for whose votes this node needs room.
+    const fn members_with_votes(params: &Params) -> usize {
+        if params.fence.is_some() { params.limits.members as usize } else { 0 }
+    }
+
+    pub(crate) const fn memory_bytes(params: &Params) -> usize {
+        let members = Self::members_with_votes(params);
+        if params.voters.is_none() {
+            return 0;
+        }
+        size_of::<Self>()
+            + Electorate::memory_bytes(params.limits.members as usize)
+            + GivenVotes::memory_bytes(members)
+            + 2 * Poll::memory_bytes(members)
+            + SetQueue::memory_bytes(members)
+    }
+
+    /// Begins to ask for the seats, and for votes at the time `at`, because this node has become a member.
+    pub(crate) fn begin(&mut self, cx: &mut Context, at: Instant) {
+        (self.poll_at, self.is_outdated) = (at, true);
+        self.agreement.begin(cx);
+        if self.ttl.is_some() {
+            cx.arm(Timer::Release, at);
+        }
+    }
+
+    /// Handles a change of the membership. Begins to ask the voters about a member that has gone down.
+    pub(crate) fn on_change(&mut self, cx: &mut Context, members: &Members, change: MembershipChange) {
+        let now = cx.now();
+        self.is_outdated = true;
+        cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
+        if let MembershipChange::Down(id) = change {
+            self.former_count = None;
+            if self.ttl.is_some() {
+                self.await_release(members, id);
+                cx.arm_earlier(Timer::Release, now);
+            }
+        }
+    }
+
+    /// Counts the voters again if members have changed. Declares the seats void if they can never change again.
+    fn refresh(&mut self, cx: &mut Context, members: &Members) {
+        if !core::mem::take(&mut self.is_outdated) {
+            return;
+        }
+        self.count(cx, members);
+        let Seating { epoch, is_void, seats, .. } = &self.seating;
+        if cx.phase() == Phase::Joined && !is_void && !self.electorate.can_agree(members, seats) {
+            let remaining = seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
+            self.adopt(cx, members, Seating::new(*epoch, true, remaining));
+        }
+    }
+
+    /// Counts the voters, and drops the votes of members that are no voters any more.
+    fn count(&mut self, cx: &mut Context, members: &Members) {
+        let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
+        self.electorate.update(members, &self.seating);
+        let (electorate, seating) = (&self.electorate, &self.seating);
+        let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
+        self.own_poll.retain(counts);
+        self.release_poll.retain(counts);
+        if self.seating.is_void && self.electorate.counted() < counted {
+            self.delay_releases(cx);
+        }
+        if cx.phase() == Phase::Joined && self.electorate.summary() != summary {
+            self.agreement.hurry(cx);
+        }
+    }
+
+    /// Replaces the seating by one that knows at least as much.
+    fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
+        if seating == self.seating {
+            return;
+        }
+        self.digests.rotate_right(1);
+        self.digests[0] = seating.digest();
+        let former = core::mem::replace(&mut self.seating, seating);
+        if former.rank() != self.seating.rank() {
+            let seen = self.electorate.seen();
+            self.electorate.note_seats(members, &former, &self.seating);
+            self.count(cx, members);
+            let standings = [seen, self.electorate.seen()].map(|seen| seen.standing());
+            if !former.is_void && !self.seating.is_void && standings == [Standing::Majority, Standing::Minority] {
+                self.former_count = Some((seen, cx.now() + cx.params.probe_interval * NEWS_INTERVALS));
+            }
+            self.delay_releases(cx);
+            // The new seats may be out of date already.
+            self.is_outdated = true;
+            self.agreement.note_new_seats(cx, self.ttl);
+        }
+    }
+
+    /// Releases no member until all votes have expired that were given before now.
+    fn delay_releases(&mut self, cx: &Context) {
+        self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
+    }
+
+    /// Counts the voters, emits a notice if the fence of this node has become valid or invalid, asks the next voters for
+    /// their votes, and looks after the seats.
+    pub(crate) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
+        let (now, me) = (cx.now(), cx.me.id);
+        self.refresh(cx, members);
+        self.notify_if_changed(cx);
+        self.former_count
+            .take_if(|(_, until)| now >= *until || self.electorate.seen().standing() == Standing::Majority);
+        if let Some((_, until)) = self.former_count {
+            cx.arm_earlier(Timer::Fence, until);
+        }
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        let polls = self.ttl.is_some() && now >= self.poll_at;
+        if polls {
+            self.poll_at = now + self.request_votes(cx, members, Vote::Fence, me);
+        }
+        if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
+            self.tend_seats(cx, members);
+        }
+        if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.agreement.retry_at).min() {
+            cx.arm_earlier(Timer::Fence, at);
+        }
+    }
+
+    /// Asks the voters again soon if votes did not count, because this node has now heard of their seating.
+    fn repeat_missed_poll(&mut self, cx: &mut Context) {
+        if core::mem::take(&mut self.has_missed_a_vote) {
+            self.poll_at = self.poll_at.min(cx.now() + self.request_interval() / 8);
+            cx.arm_earlier(Timer::Fence, self.poll_at);
+        }
+    }
+
+    /// Asks the voters whether a member that is down still holds a fence. All such members take turns, until the voters
+    /// agree that a member holds none, or it comes back or is forgotten.
+    pub(crate) fn on_release_timer(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        if !self.is_valid(cx) {
+            // Without a valid fence, this node probably reaches no majority of the voters. So it asks them later.
+            if cx.phase() == Phase::Joined && !(self.unreleased.is_empty() && self.release_subject.is_none()) {
+                cx.arm(Timer::Release, now + self.request_interval());
+            }
+            return;
+        }
+        self.refresh(cx, members);
+        if now < self.releases_from {
+            cx.arm(Timer::Release, self.releases_from);
+            return;
+        }
+        if self.release_poll.begins_anew() {
+            // All voters were asked about `release_subject`, if there is one, and it was not released. Ask about the
+            // other members that are down before it gets another turn.
+            self.release_poll.clear();
+            if let Some(unreleased) = self.release_subject.take() {
+                self.await_release(members, unreleased);
+            }
+        }
+        let subject = loop {
+            if let Some(subject) = self.release_subject {
+                break subject;
+            }
+            let Some(slot) = self.unreleased.pop() else { return };
+            self.release_subject =
+                members.table.at(slot).filter(|_| !members.shown_state(slot).is_up()).map(|member| member.id);
+        };
+        let wait = self.request_votes(cx, members, Vote::Release, subject);
+        cx.arm_earlier(Timer::Release, now + wait);
+    }
+
+    /// Adds a member that is down to those about which the voters are asked.
+    fn await_release(&mut self, members: &Members, id: NodeId) {
+        if let Some(slot) = members.table.find(id) {
+            self.unreleased.push(slot);
+        }
+    }
+
+    fn request_interval(&self) -> Span {
+        self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
+    }
+
+    /// Asks the next few voters for a vote about a member. Returns how long to wait before asking the few after them.
+    fn request_votes(&mut self, cx: &mut Context, members: &Members, vote: Vote, subject: NodeId) -> Span {
+        let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
+        let may_vote = self.may_give(now, vote);
+        let voters = self.electorate.up();
+        let turn = match vote {
+            Vote::Fence => self.own_poll.next_voters(voters.len()),
+            Vote::Release => self.release_poll.next_voters(voters.len()),
+        };
+        // Shorten each wait by a random part, so that nodes that were started at the same time do not always ask at the
+        // same time.
+        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
+        let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
+        let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
+        let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
+        let mut votes_itself = false;
+        for slot in &voters[turn] {
+            if *slot == LOCAL_SLOT {
+                votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
+                continue;
+            }
+            // A voter that has just started may reach nobody else who knows the seats.
+            let voter = members.table.get(*slot);
+            let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
+            if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
+                cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
+            }
+            cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
+        }
+        if votes_itself {
+            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
+            self.count_vote(cx, members, subject, vote);
+        }
+        wait
+    }
+
+    /// Whether this voter knows seats that its votes do not name, because its process has not held a fence yet.
+    const fn sends_seating_with_votes(&self) -> bool {
+        !self.is_informed && !self.seating.is_void
+    }
+
+    /// Whether the seating permits this kind of vote. A proposal waits for the end of all votes for releases, so none
+    /// are given while there is one, or while one is about to come.
+    fn may_give(&self, now: Instant, vote: Vote) -> bool {
+        let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
+        vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
+    }
+
+    /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
+    /// it.
+    pub(crate) fn on_vote_request(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        request: &RawVoteRequest,
+    ) {
+        let Some(ttl) = self.ttl else { return };
+        let (now, subject) = (cx.now(), request.subject());
+        // If a request is about its sender, it asks for a vote that the sender may hold a fence. If it is about another
+        // member, it asks for a vote that this member holds none.
+        let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
+        let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
+        let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
+        let misleads = if self.seating.is_void {
+            // The asker may not know the voters on the other side, and count a majority of the declared number.
+            self.knows_seats && self.electorate.is_outnumbered()
+        } else {
+            // An older member would count the vote of a voter that still waits for a seat.
+            asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
+        };
+        let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
+        if may_vote && !misleads && self.may_give(now, vote) && self.given_votes.give(now, subject, vote, ttl) {
+            cx.counters.votes_given += 1;
+            let answer = if self.knows_seats && self.is_informed && !asker_is_older {
+                RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
+            } else {
+                request.answer(ttl).into()
+            };
+            if let Err(reason) = cx.answer(sender, answer) {
+                cx.counters.count_drop(reason);
+            }
+        } else {
+            cx.counters.votes_refused += 1;
+        }
+    }
+
+    /// Counts a vote that a voter has sent. The time for which the vote counts began when this node sent the request.
+    /// `digest` is that of the voter's seating, if the vote names one.
+    pub(crate) fn on_vote(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        (vote, digest): (&RawVote, Option<u32>),
+    ) {
+        let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
+        self.refresh(cx, members);
+        if !self.electorate.up().contains(&slot) || vote.sent() > cx.now() {
+            return;
+        }
+        if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
+            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
+            // The voter may know of seats among which this node has no majority.
+            if !self.digests.contains(&digest) {
+                self.has_missed_a_vote = true;
+                return;
+            }
+        }
+        let is_older = self.knows_seats && is_older(members.table.get(slot));
+        let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
+        // An older voter never accepts a proposal, so it cannot have forgotten one.
+        let is_informed = is_older || digest.is_some();
+        let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
+        self.count_vote(cx, members, vote.subject(), received);
+    }
+
+    /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
+    /// holds no fence any more.
+    fn count_vote(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
+        let now = cx.now();
+        if subject == cx.me.id {
+            let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
+            if is_first && cx.phase() == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
+                self.agreement.hurry(cx);
+            }
+            self.own_poll.count_vote(vote);
+            self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
+            self.is_informed |= self.is_valid(cx);
+            self.notify_if_changed(cx);
+        } else if self.release_subject == Some(subject) {
+            self.release_poll.count_vote(vote);
+            if now >= self.releases_from && self.electorate.majority_until(&self.seating, &self.release_poll) > now {
+                self.release_subject = None;
+                self.release_poll.clear();
+                cx.arm(Timer::Release, now);
+                if let Some(slot) = members.table.find(subject).filter(|slot| !members.shown_state(*slot).is_up()) {
+                    cx.notify(Notice::Released(members.member_ref(cx, slot)));
+                }
+            }
+        }
+    }
+
+    /// Whether the fence of this node is valid now.
+    fn is_valid(&self, cx: &Context) -> bool {
+        cx.phase() == Phase::Joined && cx.now() < self.valid_until
+    }
+
+    /// Emits a notice if the fence of this node has become valid or invalid. While it is valid, makes sure that the
+    /// timer fires when it ends.
+    fn notify_if_changed(&mut self, cx: &mut Context) {
+        let valid = self.is_valid(cx);
+        if valid {
+            cx.arm_earlier(Timer::Fence, self.valid_until);
+        }
+        if valid != self.was_valid {
+            self.was_valid = valid;
+            cx.notify(Notice::Fence { valid });
+        }
+    }
+}

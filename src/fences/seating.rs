@@ -1,0 +1,117 @@
+//! The voters that have agreed to vote together, and how far they have come in agreeing on their successors.
+//!
+//! Two copies merge field by field, whatever their order. So one message serves for all steps of the agreement, and any
+//! member may pass it on.
+
+use core::cmp::Ordering;
+
+use arrayvec::ArrayVec;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::types::NodeId;
+
+/// The maximum number of seats. Two lists of this length fit into a datagram.
+pub const SEATS_MAX: usize = 32;
+
+/// The ids of the voters that have a seat, in ascending order.
+pub type Seats = ArrayVec<NodeId, SEATS_MAX>;
+
+/// Returns how many of `count` are more than half.
+pub(super) const fn majority_of(count: usize) -> usize {
+    count / 2 + 1
+}
+
+/// The seats as one member knows them, with the state of the agreement on the next ones (single-decree Paxos).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seating {
+    /// The number of agreements that have led to these seats.
+    pub epoch: u64,
+    /// Whether the seats decide nothing, so that voters are only counted. That is so before the first agreement, and
+    /// after too many voters with a seat have gone. `seats` then has the remaining ones.
+    pub is_void: bool,
+    /// The voters with a seat.
+    pub seats: Seats,
+    /// The highest known ballot for the next epoch, or 0.
+    pub promised: u64,
+    /// The highest known ballot in which seats were proposed for the next epoch, or 0.
+    pub proposed: u64,
+    /// The seats of that proposal. Empty if there is none.
+    pub proposal: Seats,
+}
+
+impl Seating {
+    /// Returns the seating of a node that knows of no agreement.
+    pub(super) fn none() -> Self {
+        Self::new(0, true, Seats::new())
+    }
+
+    /// Returns a seating for whose successor no ballot has begun.
+    pub(super) fn new(epoch: u64, is_void: bool, seats: Seats) -> Self {
+        Self { epoch, is_void, seats, promised: 0, proposed: 0, proposal: Seats::new() }
+    }
+
+    /// Whether the member has a seat that is in force.
+    pub(super) fn has(&self, id: NodeId) -> bool {
+        !self.is_void && self.seats.binary_search(&id).is_ok()
+    }
+
+    pub(super) const fn has_proposal(&self) -> bool {
+        self.proposed > 0
+    }
+
+    /// Returns the key by which later seats replace earlier ones. Void seats get fewer as voters go. Seats that are in
+    /// force differ within an epoch only if they were founded apart, and then the larger cluster wins.
+    pub(super) fn rank(&self) -> impl Ord + use<'_> {
+        let len = self.seats.len();
+        (self.epoch, self.is_void, if self.is_void { SEATS_MAX - len } else { len }, &self.seats)
+    }
+
+    /// Returns the seating that has everything that this one and `other` know.
+    pub(super) fn merged(&self, other: &Self) -> Self {
+        let newer = |seating: &Self| (seating.proposed, seating.proposal.clone());
+        match self.rank().cmp(&other.rank()) {
+            Ordering::Less => other.clone(),
+            Ordering::Greater => self.clone(),
+            Ordering::Equal => {
+                let (proposed, proposal) = newer(self).max(newer(other));
+                Self { promised: self.promised.max(other.promised), proposed, proposal, ..self.clone() }
+            }
+        }
+    }
+
+    /// Returns the hash by which a vote names this seating.
+    #[must_use]
+    pub fn digest(&self) -> u32 {
+        let head = [self.epoch, self.promised, self.proposed, self.seats.len() as u64, u64::from(self.is_void)];
+        let words = head.into_iter().chain(self.seats.iter().chain(&self.proposal).map(|id| id.as_u64()));
+        words.fold(0, |seed, word| xxh3_64_with_seed(&word.to_le_bytes(), seed)) as u32
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seats(ids: &[u64]) -> Seats {
+        ids.iter().copied().map(NodeId::from_u64).collect()
+    }
+
+    #[test]
+    fn copies_merge_in_any_order() {
+        let first = Seating::new(1, false, seats(&[1, 2, 3]));
+        let proposed = Seating { promised: 5, proposed: 5, proposal: seats(&[1, 2, 4]), ..first.clone() };
+        let promised = Seating { promised: 7, ..first.clone() };
+        let both = Seating { promised: 7, ..proposed.clone() };
+        let (void, second) = (Seating::new(1, true, seats(&[3])), Seating::new(2, false, seats(&[1, 2, 4])));
+        let cases = [
+            (&Seating::none(), &first, &first, "any agreement replaces none"),
+            (&proposed, &promised, &both, "a higher ballot keeps the proposal of a lower one"),
+            (&both, &void, &void, "void seats stay void"),
+            (&void, &second, &second, "a later agreement replaces them"),
+        ];
+        for (a, b, expected, why) in cases {
+            assert_eq!([&a.merged(b), &b.merged(a)], [expected; 2], "{why}");
+            assert_ne!(a.digest(), b.digest(), "{why}");
+        }
+    }
+}

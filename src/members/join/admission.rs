@@ -1,0 +1,239 @@
+//! Gives up the membership of this node if the other members have no slot for it.
+//!
+//! If many nodes join through different members at the same time, they may be more than the tables have slots for. All
+//! members then decide alike: of the nodes that have joined so recently that some members may not know them yet, those
+//! with the lowest ids keep their slots (`replace_newcomer`).
+//!
+//! A node that has just joined checks whether the other members have kept it, by asking a few of them. It does so if
+//! its own table is full, or if a member that should know it by then asks who it is. If more of the asked members lack
+//! a slot for it than have one, the node leaves and tries to join again.
+
+use core::net::SocketAddr;
+
+use crate::context::{Context, Message, Outgoing, Receiver, Timer};
+use crate::events::{Capacity, Event, JoinRefusal};
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{Instant, NodeId, Phase};
+use crate::wire::{Claim, Cookie, SeedStatus, State};
+
+/// The number of members that this node asks at once whether they have a slot for it. The majority of the answers
+/// decides.
+const ASKED_MEMBERS: usize = 3;
+/// The maximum number of times that a node asks other members whether they have a slot for it.
+const TRIES_MAX: u8 = 5;
+/// A node checks whether the others have a slot for it only for a limited time after it has joined. This is the length
+/// of that time, in multiples of the time in which an update reaches all members.
+const CHECKED_FOR: u32 = 64;
+/// The maximum number of members that are probed at once because they have been silent for long.
+const PROBED_MAX: usize = 4;
+/// When the table is full, a member that has only just joined may be removed to make room for another. To find one,
+/// this node looks at no more than this many members whose entries have changed recently.
+const NEWCOMERS_MAX: usize = 64;
+
+/// Whether this node gives up its membership because the other members have no slot for it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum GivingUp {
+    /// The node keeps its membership, or leaves for another reason.
+    #[default]
+    No,
+    /// The node is leaving, and will then try to join again.
+    Leaving {
+        /// The address of a member that has no slot for this node.
+        refused_by: SocketAddr,
+    },
+    /// The node has left, and tries to join again.
+    Left,
+}
+
+/// The answers of other members to the question whether they have a slot for this node.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    /// The nonces of the hellos that ask other members whether they have a slot for this node. A nonce becomes 0 when
+    /// its hello is answered.
+    nonces: [u64; ASKED_MEMBERS],
+    /// The number of members that have a slot for this node.
+    admitted: u8,
+    /// The number of members that have no slot for this node.
+    refused: u8,
+    /// One of the members that have no slot for this node.
+    refused_by: Option<SocketAddr>,
+    /// The number of times that this node has asked a few members whether they have a slot for it.
+    tries: u8,
+    /// Whether a member has asked who this node is, although all members should know this node by now.
+    is_doubtful: bool,
+    giving_up: GivingUp,
+}
+
+impl Admission {
+    /// Takes the answer to a hello. Returns `false` if this hello was not sent to find out whether another member has a
+    /// slot for this node.
+    ///
+    /// `own_slots` is the number of slots in this node's own table. A refusal counts only if the member that refuses
+    /// knows at least this many members that are up. Otherwise its table is smaller than this node's, and other members
+    /// may still have a slot.
+    pub(super) fn take_answer(&mut self, cookie: &Cookie, by: SocketAddr, own_slots: u32) -> bool {
+        let nonce = cookie.nonce;
+        let Some(asked) = self.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else { return false };
+        *asked = 0;
+        match cookie.status {
+            SeedStatus::Joined => self.admitted += 1,
+            SeedStatus::Full if cookie.members >= own_slots => {
+                (self.refused, self.refused_by) = (self.refused + 1, Some(by));
+            }
+            SeedStatus::Full | SeedStatus::Joining | SeedStatus::Taken => {}
+        }
+        debug_assert!(usize::from(self.admitted + self.refused) <= ASKED_MEMBERS, "each hello is answered once");
+        true
+    }
+
+    /// Whether this node is leaving because the other members have no slot for it. It then tries to join again as soon
+    /// as it has said farewell.
+    pub(crate) const fn rejoins_after_leaving(&self) -> bool {
+        matches!(self.giving_up, GivingUp::Leaving { .. })
+    }
+
+    /// Makes this node stop when it has left, instead of joining again, because the user has told it to leave.
+    pub(in crate::members) fn leave_for_good(&mut self) {
+        debug_assert!(self.rejoins_after_leaving(), "otherwise it ends anyway");
+        self.giving_up = GivingUp::No;
+    }
+
+    /// Whether this node was a member, but has left because the other members had no slot for it.
+    pub(in crate::members) fn gave_up(&self) -> bool {
+        self.giving_up == GivingUp::Left
+    }
+}
+
+impl Members {
+    /// Schedules the check whether the other members have a slot for this node, which has just become a member. The
+    /// check begins when all members should know this node.
+    pub(super) fn schedule_admission_check(&mut self, cx: &mut Context) {
+        self.admission = Admission::default();
+        cx.arm(Timer::Admission, self.join.known_from);
+    }
+
+    /// Checks whether the other members have a slot for this node, because a member has asked who this node is. Once
+    /// all members should know this node, only a member without a slot for it would ask.
+    pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if now >= self.join.known_from
+            && self.is_recent_member(now)
+            && cx.phase() == Phase::Joined
+            && !cx.is_armed(Timer::Admission)
+        {
+            self.admission.is_doubtful = true;
+            cx.arm(Timer::Admission, now);
+        }
+    }
+
+    /// Probes the members that have been silent for longest, because a new member was refused. One of them may have
+    /// left without the knowledge of this node.
+    ///
+    /// A node that leaves because other members have no slot for it says farewell only to the members in its own table.
+    /// If this node is not in that table, it gets no farewell, and keeps a slot for the node that has left.
+    pub(in crate::members) fn probe_longest_silent(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if cx.phase() != Phase::Joined || !self.is_recent_member(now) {
+            return;
+        }
+        for _ in 0..PROBED_MAX {
+            let candidates = self.roster.up().iter().copied().filter(|slot| self.table.get(*slot).probe.is_none());
+            if let Some(slot) = candidates.min_by_key(|slot| self.table.get(*slot).heard_at) {
+                self.probe(cx, slot);
+            }
+        }
+    }
+
+    /// Whether this node has joined so recently that other members may have no slot for it, or for nodes that have
+    /// joined at the same time.
+    fn is_recent_member(&self, now: Instant) -> bool {
+        now.since(self.join.known_from) < self.settle_time() * CHECKED_FOR
+    }
+
+    /// Asks a few random members whether they have a slot for this node.
+    fn ask_for_admission(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        let mut asked = [0; ASKED_MEMBERS];
+        let found = self.roster.sample(&mut cx.rng, &mut asked, |_| true);
+        self.admission = Admission { tries: self.admission.tries + 1, ..Admission::default() };
+        for (nth, slot) in asked[..found].iter().enumerate() {
+            let nonce = cx.rng.next_u64().max(1);
+            self.admission.nonces[nth] = nonce;
+            cx.push(Outgoing {
+                to: self.table.addr(*slot),
+                receiver: Receiver::Stranger(None),
+                message: Message::Hello { nonce },
+            });
+        }
+        cx.arm(Timer::Admission, now + cx.params.ack_ceiling);
+    }
+
+    /// Makes room for a new member in a full table, by removing another new member with a higher id. New means that
+    /// some members may not know the member yet. Since every table keeps the lowest ids, all tables end up with the same
+    /// new members, in whatever order they hear of them. Returns whether there is room now.
+    pub(in crate::members) fn replace_newcomer(
+        &mut self,
+        cx: &mut Context,
+        newcomer: NodeId,
+        capacity: Capacity,
+    ) -> bool {
+        let now = cx.now();
+        if capacity != Capacity::Members {
+            return false;
+        }
+        let others = (0..NEWCOMERS_MAX).map_while(|nth| self.fingerprint.settling_slot(nth));
+        let others = others.filter(|slot| self.table.at(*slot).is_some_and(|member| member.is_newcomer()));
+        let Some(last) = others.max_by_key(|slot| self.table.get(*slot).id) else { return false };
+        let member = self.table.get(last);
+        if member.id < newcomer {
+            return false;
+        }
+        let claim = Claim { state: State::Left, ..member.claim() };
+        self.apply_member_state(cx, last, &claim, now);
+        // Do not call `forget`, which would also make this node ignore later claims about the member's present
+        // generation. The member may well come back in the same generation.
+        let forgotten = self.member_ref(cx, last);
+        self.greetings.end(forgotten.id, forgotten.addr);
+        self.free_slot(cx, last);
+        debug_assert_ne!(self.table.missing_capacity(0), Some(Capacity::Members), "the newcomer gets the slot");
+        cx.emit(Event::Forgotten(forgotten));
+        self.refuse_member(cx, forgotten.id, capacity);
+        true
+    }
+
+    /// Asks a few members whether they have a slot for this node if there is any doubt, and leaves if most have none.
+    pub(crate) fn check_admission(&mut self, cx: &mut Context) {
+        let most_refuse = self.admission.refused > self.admission.admitted;
+        if let Some(refused_by) = self.admission.refused_by.filter(|_| most_refuse) {
+            self.admission.giving_up = GivingUp::Leaving { refused_by };
+            let left = self.on_leave_command(cx);
+            debug_assert!(left.is_ok(), "a member can leave");
+            return;
+        }
+        let is_doubtful =
+            self.admission.is_doubtful || self.admission.admitted == 0 && self.table.missing_capacity(0).is_some();
+        if is_doubtful && self.admission.tries < TRIES_MAX {
+            self.ask_for_admission(cx);
+        }
+    }
+
+    /// Begins to join again, after the member at `by` has refused this node.
+    pub(crate) fn join_after_refusal(&mut self, cx: &mut Context, by: SocketAddr) {
+        let now = cx.now();
+        self.table.get_mut(LOCAL_SLOT).state = State::Alive;
+        self.set_phase(cx, Phase::Joining);
+        self.join.started_at = now;
+        self.join.targets.iter_mut().for_each(|target| target.answer = None);
+        cx.emit(Event::JoinRefused { reason: JoinRefusal::Full, by });
+        self.send_hellos_rarely(cx);
+    }
+
+    /// Ends the farewell of a node for which there was no slot. Returns the member that has refused it.
+    pub(crate) fn end_refused_membership(&mut self, cx: &mut Context) -> Option<SocketAddr> {
+        let GivingUp::Leaving { refused_by } = self.admission.giving_up else { return None };
+        self.admission.giving_up = GivingUp::Left;
+        cx.disarm(Timer::Leave);
+        Some(refused_by)
+    }
+}

@@ -1,0 +1,130 @@
+//! Answers hellos, handles the cookies with which other nodes answer, and finally begins the membership.
+
+use super::progress::JoinStep;
+use super::targets::{LeadsBack, TargetKind};
+use crate::context::{Context, Message, Sender, Timer};
+use crate::events::Capacity;
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::members::updates::queue::Form;
+use crate::types::{DropReason, Incarnation, Instant, Span};
+use crate::wire::{Cookie, Hello, SeedStatus};
+
+impl Members {
+    /// Answers a hello with this status. `missing` is the capacity that the table lacks for the sender.
+    pub(crate) fn answer_hello(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        hello: Hello,
+        status: SeedStatus,
+        missing: Option<Capacity>,
+    ) -> Result<(), DropReason> {
+        let now = cx.now();
+        // A restored node has a cluster, and does not follow any node that asks to join it.
+        if status == SeedStatus::Joining && !hello.joined && !self.recall.may_found {
+            // The sender is joining as well, so this node may found a cluster with it.
+            let answer = Some((sender.id, now, SeedStatus::Joining));
+            let index = self.join.targets.add(sender.addr, TargetKind::Joiner);
+            let target = index.and_then(|index| self.join.targets.get_mut(index));
+            if let Some(target) = target {
+                (target.answer, target.joiner) = (answer, Some(sender.boot));
+                // With the nonce 0, this node may send one more hello to this address. So each hello from there permits
+                // one in return.
+                target.nonce = 0;
+            }
+            self.note_other_joiner(cx);
+        } else if status == SeedStatus::Joining && hello.joined {
+            self.note_greeter(cx, sender.addr);
+        }
+        if !cx.admit_stranger(sender.addr) {
+            return Err(DropReason::OverBudget);
+        }
+        if let Some(capacity) = missing.filter(|_| status == SeedStatus::Full) {
+            self.refuse_member(cx, sender.id, capacity);
+        }
+        cx.counters.hellos_answered += 1;
+        cx.answer(sender, Message::Cookie { nonce: hello.nonce, asker: sender.id, status })
+    }
+
+    /// Passes a cookie to the task that has sent the hello. Returns whether it is the answer of a join target.
+    pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
+        let (now, id) = (cx.now(), sender.id);
+        if self.reachability.note_cookie(sender, &cookie) {
+            self.conclude_reachability(cx, false);
+            return false;
+        }
+        if self.join.walk().is_some_and(|walk| walk.next_nonce == Some(cookie.nonce)) {
+            if sender.slot.is_some() {
+                self.note_held_by(cx, &cookie);
+            }
+            self.continue_walk_at(cx, sender, &cookie);
+            return false;
+        }
+        if self.admission.take_answer(&cookie, sender.addr, cx.params.limits.members) {
+            return false;
+        }
+        let Some(target) = self.join.targets.by_nonce(cookie.nonce) else {
+            cx.counters.late_answers += 1;
+            return false;
+        };
+        target.nonce = 0;
+        target.answer = Some((id, now, cookie.status));
+        target.unopened_at = None;
+        target.leads_back = LeadsBack::No;
+        let is_up = sender.slot.is_some_and(|slot| self.table.get(slot).state.is_up());
+        if is_up {
+            self.greetings.end(id, target.addr);
+        }
+        target.wanted &= match cookie.status {
+            SeedStatus::Joined => !is_up,
+            SeedStatus::Joining => true,
+            SeedStatus::Full | SeedStatus::Taken => false,
+        };
+        true
+    }
+
+    /// Ends the joining, and makes this node alive in its own table.
+    pub(crate) fn take_incarnation(&mut self, cx: &mut Context, incarnation: Incarnation) {
+        self.join.step = JoinStep::HELLOS;
+        self.join.namesake = None;
+        cx.disarm(Timer::Join);
+        self.join.targets.retain(|target| target.kind == TargetKind::Seed);
+        let member = self.table.get_mut(LOCAL_SLOT);
+        member.incarnation = incarnation;
+        member.state = crate::wire::State::Alive;
+    }
+
+    /// Announces this node, and starts the timers of a member. Returns the time at which all members should know it.
+    pub(crate) fn begin_membership(&mut self, cx: &mut Context) -> Instant {
+        let now = cx.now();
+        self.update_fingerprint(cx, LOCAL_SLOT);
+        self.note_changed(LOCAL_SLOT);
+        self.announce(cx, LOCAL_SLOT, Form::Profile, None);
+        self.join.known_from = now + self.settle_time();
+        self.schedule_admission_check(cx);
+        // Begin the first probe interval after a random time, so that the nodes of a cluster do not all probe at the
+        // same time.
+        let offset = Span::nanos(cx.rng.next_u64() % cx.params.probe_interval.as_nanos().max(1));
+        cx.arm(Timer::Probe, self.next_on_grid(now + offset));
+        if cx.params.ring_watch {
+            let first = self.next_on_grid(now + cx.params.probe_interval);
+            cx.arm(Timer::Predecessor, first);
+        }
+        cx.arm(Timer::Reconnect, now + cx.params.revive_interval + offset);
+        if self.zones.uses_bridges() {
+            cx.arm_earlier(Timer::Zones, now);
+        }
+        let known_at = self.join.known_from;
+        self.reachability.begin(now, known_at);
+        known_at
+    }
+
+    /// Introduces this node to the seeds that have answered.
+    pub(crate) fn introduce_to_seeds(&mut self, cx: &mut Context) {
+        for index in 0..cx.params.limits.seeds as usize {
+            let answered = self.join.targets.get_mut(index).and_then(|target| Some((target.answer?.0, target.addr)));
+            answered.into_iter().for_each(|(id, addr)| self.send_introduction(cx, id, addr));
+        }
+    }
+}

@@ -1,0 +1,327 @@
+//! Joins a cluster or founds one, and answers other nodes that want to join.
+//!
+//! A joining node sends hellos to its seeds. A member answers with a cookie, and with this the node fetches the list of
+//! all members (`walk`). Only then does it become visible to the others.
+
+use core::net::SocketAddr;
+
+use super::progress::{BACKOFF_MAX, JoinStep};
+use super::targets::{LeadsBack, TargetKind};
+use super::unopened::answers_unreadably;
+use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::events::{Capacity, Notice};
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{Incarnation, NodeId, Phase, Span};
+use crate::wire::{Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawWhois, SECTION_HEADER, Section, SeedStatus};
+
+/// A joining node sends this many rounds of hellos before the interval between the rounds begins to double. A member
+/// that was given new seeds sends them about this many rounds of hellos.
+pub(super) const EAGER_ROUNDS: u32 = 10;
+/// After this many doublings, the interval between two rounds of hellos has reached its maximum.
+pub(super) const DOUBLINGS_MAX: u32 = 6;
+
+const _: () = assert!(BACKOFF_MAX <= 1 << DOUBLINGS_MAX);
+
+/// While no seed answers, the node reports this in notices that become rarer and rarer: the pause after each notice is
+/// this many times as long as the node has tried to join so far.
+const SILENCE_FACTOR: u32 = 8;
+/// The longest time between two notices that no seed answers.
+const SILENCE_MAX: Span = Span::secs(3_600);
+
+impl Members {
+    /// Sends a hello to an address, if it is a join target: the address of a seed, of another joining node or of a lost
+    /// member. All hellos to an address have the same nonce until one of them is answered, because an answer may take
+    /// longer than the interval between two hellos.
+    pub(in crate::members) fn send_hello(&mut self, cx: &mut Context, addr: SocketAddr) {
+        let drawn = cx.rng.next_u64().max(1);
+        let Some(target) = self.join.targets.iter_mut().find(|target| target.addr == addr) else { return };
+        if target.nonce == 0 {
+            target.nonce = drawn;
+        }
+        let message = Message::Hello { nonce: target.nonce };
+        cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message });
+    }
+
+    /// Marks a seed as wanted, unless its address leads back to this node. While this node is a member, it sends hellos
+    /// to the wanted seeds until a member that is up in its table answers from there.
+    pub(super) fn mark_wanted(&mut self, seed: SocketAddr) {
+        self.join
+            .targets
+            .iter_mut()
+            .filter(|target| target.addr == seed)
+            .for_each(|target| target.wanted = !target.leads_back_directly());
+    }
+
+    /// Sends hellos to the wanted seeds, while this node is a member. A seed is wanted if it is new, and no member that
+    /// this node knows has answered there yet. After `EAGER_ROUNDS` rounds, no seed is wanted any more. All seeds are
+    /// still tried in turn, but less often (`reconnect.rs`).
+    pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if self.join.walk().is_some() || !self.join.targets.iter().any(|target| target.wanted) {
+            return;
+        }
+        if self.join.hello_rounds >= EAGER_ROUNDS {
+            self.join.targets.iter_mut().for_each(|target| target.wanted = false);
+            return;
+        }
+        self.join.hello_rounds += 1;
+        for index in 0..cx.params.limits.seeds as usize {
+            let addr = self.join.targets.get_mut(index).filter(|target| target.wanted).map(|target| target.addr);
+            addr.into_iter().for_each(|addr| self.send_hello(cx, addr));
+        }
+        cx.arm(Timer::Join, now + cx.params.hello_interval);
+    }
+
+    /// Marks the address of a member as wanted again, so that it gets another hello. The member has sent its list of
+    /// members, but could not be added to this node's own table.
+    ///
+    /// The usual reason is that the table holds another instance with the same name and the same generation. This node
+    /// has sent the profile of that instance to the member, which then takes a higher generation. So another hello can
+    /// succeed.
+    pub(crate) fn want_again(&mut self, addr: SocketAddr) {
+        if self.join.hello_rounds < EAGER_ROUNDS {
+            self.mark_wanted(addr);
+        }
+    }
+
+    /// Permits at least two more rounds of hellos to wanted seeds. This is called at each attempt to reconnect.
+    pub(in crate::members) fn allow_more_hellos(&mut self) {
+        self.join.hello_rounds = self.join.hello_rounds.min(EAGER_ROUNDS - 2);
+    }
+
+    /// Reports that no join target has answered. The first report comes after about 30 times `hello_interval`, and the
+    /// others at growing intervals.
+    pub(super) fn report_silent_seeds(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if self.join.targets.iter().any(|target| target.answer.is_some()) {
+            return;
+        }
+        let first = self.join.started_at + cx.params.hello_interval * (3 * EAGER_ROUNDS) + cx.params.ack_ceiling;
+        if now >= self.join.silence_notice_at.unwrap_or(first) {
+            let waited = now.since(self.join.started_at);
+            let is_first = self.join.silence_notice_at.is_none();
+            self.join.silence_notice_at = Some(now + (waited * SILENCE_FACTOR).min(SILENCE_MAX));
+            if self.join.targets.iter().any(|target| target.other_cluster) {
+                if !is_first {
+                    // A node of another cluster has answered. This was reported when its datagram arrived, and the flag
+                    // prevents further reports. Clear it, so that the next datagram from there is reported again. The
+                    // first time, the report is still recent, so the flag stays.
+                    self.join.targets.iter_mut().for_each(|target| target.other_cluster = false);
+                }
+                return;
+            }
+            cx.notify(Notice::NoSeedAnswers { asked: self.join.targets.len(), waited });
+        }
+    }
+
+    /// Handles a datagram with the label of another cluster.
+    ///
+    /// If its sender wants to join, this node answers with the label of its own cluster. The sender cannot decode the
+    /// answer. But it sees that a node of another cluster has answered at this address, and reports that its own label
+    /// is probably wrong.
+    pub(crate) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
+        const ANSWER: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
+        let header = &datagram.header;
+        match cx.phase() {
+            Phase::Joining => {
+                let Some(index) = self.join.targets.index_of(from) else { return };
+                let is_new = self
+                    .join
+                    .targets
+                    .get_mut(index)
+                    .is_some_and(|target| !core::mem::replace(&mut target.other_cluster, true));
+                if is_new {
+                    cx.notify(Notice::OtherCluster { at: from });
+                }
+            }
+            // The answer contains no introduction, so two nodes never go on answering each other.
+            Phase::Joined
+                if header.intro.is_some()
+                    && header.receiver.is_none()
+                    && datagram.len() >= ANSWER + self.seal_len() =>
+            {
+                if cx.admit_stranger(from) {
+                    let message = Message::Whois { counter: header.counter };
+                    cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message });
+                }
+            }
+            Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
+        }
+    }
+
+    /// Sends a hello to the other instance with this node's name.
+    pub(crate) fn send_hello_to_namesake(&mut self, cx: &mut Context) {
+        if let Some((addr, _)) = self.join.namesake {
+            self.send_hello(cx, addr);
+        }
+    }
+
+    /// Makes a joining node send its next hellos after the shortest interval, and begins to count the rounds again.
+    pub(crate) fn send_hellos_soon(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        self.join.hello_rounds = 0;
+        if matches!(self.join.step, JoinStep::Hellos { .. }) {
+            cx.arm_earlier(Timer::Join, now + cx.params.hello_interval);
+        }
+    }
+
+    /// Makes this node wait for the longest interval before it sends the next hellos, for instance because a member has
+    /// refused it.
+    ///
+    /// This node also forgets that other nodes are joining. It founds a cluster with them only after one of them has
+    /// answered another hello.
+    pub(crate) fn send_hellos_rarely(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        self.join.note_other_joiner(None);
+        self.recall.may_found = false;
+        self.join.hello_rounds = EAGER_ROUNDS + DOUBLINGS_MAX;
+        cx.arm(Timer::Join, now + cx.params.hello_interval * BACKOFF_MAX);
+    }
+
+    /// Whether this node may found a cluster.
+    ///
+    /// If this node has no seeds, or if all seeds lead directly back to it, it may do so at once. If some of them lead
+    /// back through address translation, it must first have waited for `cold_start_wait`.
+    ///
+    /// Otherwise it must know of other joining nodes, and its id must be the smallest of all. If a seed has answered
+    /// that it is a member already, this node may not found a cluster. If some seeds are silent, this node must have
+    /// waited for `cold_start_wait`. While any seed leads to other nodes, this node never founds a cluster alone. It
+    /// founds none either if members have answered with datagrams for which it has no key, because the cluster exists
+    /// then.
+    ///
+    /// A node that was restored from a snapshot holds the state of its cluster. So it also founds one alone, if no member
+    /// answers for a while.
+    pub(crate) fn may_found(&self, cx: &Context) -> bool {
+        let now = cx.now();
+        let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
+        let mut others = self.join.targets.iter().filter(|target| !target.leads_back_directly()).peekable();
+        if others.peek().is_none() {
+            return true;
+        }
+        let waited = now.since(self.join.started_at);
+        let long_enough = waited >= cx.params.cold_start_wait;
+        let (mut joiners, mut silent, mut translated, mut is_smallest, mut any_member) = (0, 0, 0, true, false);
+        for target in others {
+            if answers_unreadably(cx, target) {
+                return false;
+            }
+            match target.answer.filter(|(_, at, _)| now.since(*at) <= answers_count_for) {
+                Some((id, _, SeedStatus::Joining)) => {
+                    joiners += 1;
+                    is_smallest &= cx.me.id < id;
+                }
+                Some((_, _, SeedStatus::Joined | SeedStatus::Full | SeedStatus::Taken)) => any_member = true,
+                None if target.kind != TargetKind::Seed => {}
+                None if target.leads_back == LeadsBack::No => silent += 1,
+                None => translated += 1,
+            }
+        }
+        if !any_member
+            && self.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait)
+        {
+            return true;
+        }
+        if translated > 0 && joiners == 0 && !any_member && silent == 0 {
+            // The addresses of all seeds are translated, for instance by a load balancer, and lead back to this node
+            // for now. They may lead other joining nodes to this one, so wait for these nodes first.
+            return long_enough;
+        }
+        // Another joining node may become a member of an existing cluster at any moment. So it has to answer another
+        // hello before this node founds a cluster with it.
+        let has_lasted =
+            self.join.other_joiner_since().is_some_and(|since| now.since(since) >= cx.params.hello_interval * 2);
+        joiners > 0 && is_smallest && !any_member && has_lasted && (silent == 0 || long_enough)
+    }
+
+    /// Notes that another node is joining too, and sends the next hellos soon. This node may found a cluster with it,
+    /// or join the cluster that the other node founds.
+    pub(crate) fn note_other_joiner(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if cx.phase() != Phase::Joining || self.join.other_joiner_since().is_some() {
+            return;
+        }
+        self.join.note_other_joiner(Some(now));
+        self.send_hellos_soon(cx);
+    }
+
+    /// Notes that another node's table contains this node's name with the incarnation `held`. When this node becomes a
+    /// member, it takes a higher generation.
+    pub(in crate::members) fn note_held(&mut self, cx: &mut Context, held: Incarnation) {
+        if !held.plausible_after(Incarnation::default()) {
+            cx.counters.claims_implausible += 1;
+            return;
+        }
+        self.join.highest_held = Some(self.join.highest_held.map_or(held, |h| h.max(held)));
+    }
+
+    /// Handles a datagram of this node that has come back to it. The nonce of a hello shows which seed leads back to
+    /// this node. If the datagram comes from another address than the seed's, a NAT or a load balancer translates the
+    /// seed's address.
+    pub(crate) fn on_own_datagram(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        datagram: &Datagram<'_>,
+        room: &mut [u8],
+    ) {
+        let now = cx.now();
+        let Some((_, counter_high)) = datagram.header.intro else { return };
+        let Some(cluster) = cx.me.accepted(datagram.header.cluster) else { return };
+        let binding = Binding { cluster, sender: cx.me.boot, receiver: None, counter_high };
+        if let Some(sections) = self.read_sections(datagram, &binding, room) {
+            for section in sections {
+                let Section::Hello(raw) = section else { continue };
+                if let Some(target) = self.join.targets.by_nonce(raw.get().nonce) {
+                    target.nonce = 0;
+                    target.wanted = false;
+                    target.leads_back =
+                        if target.addr == from { LeadsBack::Directly(now) } else { LeadsBack::Translated(now) };
+                }
+            }
+        }
+    }
+
+    /// If this node's member table has no room for the sender of a hello, returns the capacity that is used up. Returns
+    /// `None` if there is room, or if a member that is down could be evicted. The sender's name, zone and tags are not
+    /// known yet, so they are assumed to be as long as this node's own.
+    pub(crate) fn missing_capacity_for(&self, sender: Sender) -> Option<Capacity> {
+        let own = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).text_len();
+        let has_room = self.table.find(sender.id).is_some() || self.roster.down_len() > 0;
+        self.table.missing_capacity(own).filter(|_| !has_room)
+    }
+
+    /// Notes which instance with this node's name is in the member table of a cookie's sender, and with which
+    /// incarnation. This only matters while this node is joining.
+    pub(crate) fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
+        let Some(held) = cookie.held.filter(|_| cx.phase() == Phase::Joining) else { return };
+        self.note_held(cx, held.incarnation);
+        if held.boot != Held::NO_BOOT {
+            self.join.predecessors.note(cx, held.boot.short());
+        }
+        let elsewhere = held.addr.filter(|addr| held.state.is_up() && *addr != self.table.addr(LOCAL_SLOT));
+        if let Some(addr) = elsewhere.filter(|_| held.boot != cx.me.boot) {
+            self.join.namesake = Some((addr, held.boot));
+        }
+    }
+
+    /// Sends this node's profile to the address `addr` of a member, if the member advertises another address.
+    ///
+    /// Gossip goes to the advertised address. If that address is wrong, no gossip from this node ever reaches the
+    /// member. Once it has the profile, it can ask this node to check its address (`reachability.rs`).
+    pub(crate) fn send_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
+        let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
+        if elsewhere && cx.phase() == Phase::Joined {
+            cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message: Message::Introduction });
+        }
+    }
+}
+
+impl Hello {
+    /// Whether the sender of this hello keeps a name that the sender of `other` claims too. A member takes precedence
+    /// over a joining node, then the one that has run for longer, then the one with the smaller boot id.
+    pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
+        let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
+        rank(self, boot) > rank(other, other_boot)
+    }
+}

@@ -1,0 +1,138 @@
+//! Introduces nodes to each other if one of them lacks the other's profile, or only has that of an earlier instance.
+
+use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
+
+use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::members::Members;
+use crate::members::table::{Introduction, LOCAL_SLOT};
+use crate::types::Phase;
+use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
+
+/// The number of earlier instances of its own name that a node remembers.
+const PREDECESSORS_MAX: usize = 4;
+
+/// The short boot ids of the instances that had this node's name in its cluster, the latest last.
+#[derive(Debug, Default)]
+pub(crate) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
+
+impl Predecessors {
+    /// Whether an instance with this short boot id had this node's name.
+    pub(crate) fn contains(&self, boot: u16) -> bool {
+        self.0.contains(&boot)
+    }
+
+    /// Whether no other instance is known to have had this node's name.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the short boot ids of the last instances, followed by `own`.
+    pub(crate) fn with(&self, own: u16) -> ArrayVec<u16, PREDECESSORS_MAX> {
+        self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()
+    }
+
+    /// Notes an instance that a member holds under this node's name.
+    pub(crate) fn note(&mut self, cx: &Context, boot: u16) {
+        if boot != cx.me.boot.short() && !self.0.contains(&boot) {
+            if self.0.is_full() {
+                self.0.remove(0);
+            }
+            self.0.push(boot);
+        }
+    }
+}
+
+impl Members {
+    /// Asks the sender of a datagram to introduce itself, because this node cannot decode the datagram.
+    ///
+    /// This request is not longer than that datagram, unless only the request is encrypted. A datagram that names no
+    /// receiver causes no request, because it may be such a request itself.
+    pub(in crate::members) fn send_whois(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
+        const WHOIS: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
+        let askable = datagram.header.receiver.is_some() && datagram.unsealed_len() >= WHOIS;
+        if cx.phase() == Phase::Joined && askable && cx.admit_stranger(from) {
+            let message = Message::Whois { counter: datagram.header.counter };
+            cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message });
+        }
+    }
+
+    /// Handles a member's request that this node introduces itself. The member cannot decode this node's datagrams.
+    pub(crate) fn on_whois(&mut self, cx: &mut Context, sender: Sender, counter: u32) {
+        let Some(slot) = sender.slot else { return };
+        // The question contains the counter of the datagram that the member could not decode. If no recent datagram had
+        // this counter, the question is old or forged, and changes nothing (rule R5 in `docs/rules.md`).
+        if (cx.last_packet_counter() as u32).wrapping_sub(counter) > 4_096 {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        if self.is_asking_about_key(sender.id) {
+            // Repeated refusals of a key do not show that the member's table is full.
+            self.table.get_mut(slot).introduction = Introduction::NotNeeded;
+        }
+        self.introduce_to(cx, slot);
+    }
+
+    /// Introduces this node to a member: the pings to the member contain this node's whole profile, until it acks one.
+    /// If no probe of the member is in flight, one begins now.
+    pub(crate) fn introduce_to(&mut self, cx: &mut Context, slot: u32) {
+        self.table.get_mut(slot).note_whois();
+        self.probe(cx, slot);
+    }
+
+    /// Whether a claim says that an instance other than the one in `slot` is up, in the same generation. This happens
+    /// if a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
+    pub(in crate::members) fn is_namesake_in_generation(&self, slot: u32, claim: &Claim) -> bool {
+        let held = self.table.get(slot);
+        claim.state.is_up() && claim.incarnation.life() == held.incarnation.life() && claim.boot != held.boot.short()
+    }
+
+    /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
+    /// begins a higher generation, so that this node can accept it. Otherwise this node would ignore it until the two
+    /// talk to each other, which members of different zones may never do.
+    pub(in crate::members) fn send_held_profile_to_namesake(
+        &self,
+        cx: &mut Context,
+        slot: u32,
+        namesake: &Profile<'_>,
+    ) {
+        if cx.phase() == Phase::Joined && cx.budgets.repair.spend(cx.now(), 1) {
+            let receiver = Receiver::Stranger(Some(namesake.boot));
+            cx.push(Outgoing { to: namesake.addr, receiver, message: Message::HeldProfile { slot } });
+        }
+    }
+
+    /// Answers a datagram that was meant for another instance of this node, because its sender does not know the
+    /// present instance.
+    ///
+    /// When all nodes restart at once, each of them only knows the former instances of the others. Without this answer,
+    /// no update would reach any of them. If this node knows the sender's present instance, it pings the sender.
+    /// If it knows the sender's name, or the datagram is for a predecessor of this node, it sends an introduction, provided
+    /// that this is not longer than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
+    /// asked who it is, which makes it look for its member if that has this node's name.
+    pub(crate) fn answer_for_other_instance(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
+        let header = &datagram.header;
+        if cx.phase() != Phase::Joined || header.sender == cx.me.id {
+            return;
+        }
+        let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
+        if self.table.find(header.sender).is_none()
+            && !header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot))
+        {
+            self.send_whois(cx, from, datagram);
+            return;
+        }
+        if !cx.admit_stranger(from) {
+            return;
+        }
+        if let Some(slot) = known {
+            self.introduce_to(cx, slot);
+            return;
+        }
+        let profile = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).wire_len();
+        if datagram.len() >= self.overhead() + SECTION_HEADER + profile {
+            cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message: Message::Introduction });
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! How far this node has come in joining.
+
+use core::net::SocketAddr;
+
+use super::cookie::CookieIssuer;
+use super::introductions::Predecessors;
+use super::other_clusters::Successors;
+use super::targets::JoinTargets;
+use super::walk_progress::MemberListWalk;
+use crate::types::{BootId, Incarnation, Instant};
+
+/// The data for joining, for letting others join, and for resolving name conflicts.
+#[derive(Debug)]
+pub(crate) struct Joining {
+    pub step: JoinStep,
+    pub targets: JoinTargets,
+    /// Makes and checks the cookies of nodes that join through this one.
+    pub cookies: CookieIssuer,
+    /// The highest incarnation of this node's name in the member tables of other nodes, as far as this node knows.
+    pub highest_held: Option<Incarnation>,
+    /// The address and the boot id of another instance with this node's name, if such an instance is up according to
+    /// other members.
+    pub namesake: Option<(SocketAddr, BootId)>,
+    /// The time at which this node last began to join.
+    pub started_at: Instant,
+    /// The time of the next notice that no seed answers; `None` before the first one.
+    pub silence_notice_at: Option<Instant>,
+    /// The number of rounds of hellos since the interval between the rounds was last reset. In each round, a joining
+    /// node sends hellos to all its join targets, and a member only to seeds at which it has found no member yet.
+    pub hello_rounds: u32,
+    /// The last name conflict that was reported: the boot id of the other instance with this node's name, and whether
+    /// this node keeps the name.
+    pub reported_conflict: Option<(BootId, bool)>,
+    /// Whether any node from which a datagram has arrived holds replicated state.
+    pub cluster_has_state: bool,
+    /// The time from which on all members should know that this node is a member.
+    pub known_from: Instant,
+    pub predecessors: Predecessors,
+    pub successors: Successors,
+}
+
+impl Joining {
+    /// Returns the progress of fetching the member list, if this node is fetching it.
+    pub(crate) const fn walk(&self) -> Option<&MemberListWalk> {
+        if let JoinStep::Walk(walk) = &self.step { Some(walk) } else { None }
+    }
+
+    /// Returns the progress of fetching the member list, and stops fetching it. Returns `None` if this node is not
+    /// fetching it.
+    pub(crate) fn take_walk(&mut self) -> Option<MemberListWalk> {
+        let walk = *self.walk()?;
+        self.step = JoinStep::HELLOS;
+        Some(walk)
+    }
+
+    /// Returns the time since which this node has known that other nodes are joining too.
+    pub(super) const fn other_joiner_since(&self) -> Option<Instant> {
+        if let JoinStep::Hellos { other_joiner_since } = self.step { other_joiner_since } else { None }
+    }
+
+    /// Sets the time since which this node has known that other nodes are joining too. Does nothing unless this node is
+    /// at the step `Hellos`.
+    pub(crate) const fn note_other_joiner(&mut self, since: Option<Instant>) {
+        if let JoinStep::Hellos { other_joiner_since } = &mut self.step {
+            *other_joiner_since = since;
+        }
+    }
+
+    pub(crate) fn new(targets: usize, secret: (u64, u64), now: Instant) -> Self {
+        Self {
+            targets: JoinTargets::new(targets),
+            cookies: CookieIssuer::new(secret),
+            step: JoinStep::HELLOS,
+            highest_held: None,
+            namesake: None,
+            started_at: now,
+            silence_notice_at: None,
+            hello_rounds: 0,
+            known_from: now,
+            reported_conflict: None,
+            cluster_has_state: false,
+            predecessors: Predecessors::default(),
+            successors: Successors::default(),
+        }
+    }
+}
+
+/// The present step of joining. A node that is a member already takes the same steps to find the other half of a
+/// partitioned cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum JoinStep {
+    /// Sends hellos to the seeds and to other joining nodes, and waits for a member to answer.
+    Hellos {
+        /// The time since which this node has known that other nodes are joining too.
+        other_joiner_since: Option<Instant>,
+    },
+    /// Fetches the list of all members, page by page.
+    Walk(MemberListWalk),
+    /// Sends hellos to another instance with this node's name. If that instance has not answered by the time `until`,
+    /// this node becomes a member under the name.
+    CheckNamesake { until: Instant },
+}
+
+impl JoinStep {
+    /// The first step of joining, while this node knows of no other joining node.
+    pub const HELLOS: Self = Self::Hellos { other_joiner_since: None };
+}
+
+/// The longest interval between two rounds of hellos, as a multiple of the first one.
+pub(super) const BACKOFF_MAX: u32 = 50;

@@ -1,0 +1,228 @@
+//! Finds the cluster again through the members that a snapshot remembers.
+//!
+//! A restored node greets the remembered addresses in turn, while it joins and afterwards, until each member is in its
+//! table. It greets them as a member would, so that a node of another cluster that has taken over an address does not
+//! take it for a fellow joiner. The answers are checked like those of lost members (`other_clusters.rs`). Members that
+//! never answer end up among the forgotten ones.
+
+use core::net::SocketAddr;
+
+use super::targets::TargetKind;
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::members::table::{ForgottenMember, LOCAL_SLOT};
+use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
+use crate::wire::State;
+
+/// The maximum number of addresses that are greeted in one round.
+const GREETED_MAX: usize = 8;
+/// The number of rounds at the shortest interval, in addition to those that greet each address once. The interval then
+/// doubles up to `revive_interval`.
+const EAGER_ROUNDS: u32 = 10;
+/// For this many times `revive_interval`, a node that is alone does not take itself for the whole cluster.
+const MISSED_FOR: u32 = 60;
+
+/// The last known state of a member, with its code in a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Up = 0,
+    Dead = 1,
+    Left = 2,
+    Forgotten = 3,
+}
+
+impl Presence {
+    /// All states, in the order of their codes.
+    pub const ALL: [Self; 4] = [Self::Up, Self::Dead, Self::Left, Self::Forgotten];
+
+    /// Whether the member is expected to come back.
+    pub const fn is_awaited(self) -> bool {
+        matches!(self, Self::Up | Self::Dead)
+    }
+}
+
+/// A member or former member, as a snapshot has it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Known {
+    pub id: NodeId,
+    pub incarnation: Incarnation,
+    pub boot: BootId,
+    pub addr: SocketAddr,
+    pub presence: Presence,
+}
+
+/// A position in the list of all members that this node knows of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KnownCursor {
+    /// A slot of the member table.
+    Table(u32),
+    /// The remembered members with a higher id.
+    Recalled(Option<NodeId>),
+    /// An index among the forgotten members.
+    Forgotten(usize),
+}
+
+impl KnownCursor {
+    /// The position of the first member after this node.
+    pub const FIRST: Self = Self::Table(LOCAL_SLOT + 1);
+}
+
+/// The search of a restored node for its former members.
+#[derive(Debug, Default)]
+pub(crate) struct Recall {
+    /// The remembered members that this node has not met yet, in the order of their ids.
+    missing: Vec<Known>,
+    /// The index of the member that is greeted next.
+    next: usize,
+    /// The number of rounds since this node began to join, or became a member.
+    rounds: u32,
+    /// The time at which this node became a member.
+    joined_at: Option<Instant>,
+    /// Whether this node may found a cluster if no member answers, because it has been a member before its restart.
+    pub may_found: bool,
+    /// Whether the cluster consists of the remembered members, as far as this node knows.
+    is_restored: bool,
+}
+
+impl Recall {
+    /// Returns a remembered member that this node has not met yet.
+    pub fn get(&self, id: NodeId) -> Option<&Known> {
+        self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
+    }
+
+    /// Returns the number of members that are expected back, and that this node has not met yet.
+    fn missed(&self) -> u32 {
+        self.missing.iter().filter(|known| known.presence.is_awaited()).count() as u32
+    }
+}
+
+impl Members {
+    /// Returns the first member from a position on, and the position after it.
+    pub(crate) fn next_known(&self, cursor: KnownCursor) -> Option<(Known, KnownCursor)> {
+        match cursor {
+            KnownCursor::Table(first) => {
+                let Some(slot) = (first..self.table.end()).find(|slot| self.table.at(*slot).is_some()) else {
+                    return self.next_known(KnownCursor::Recalled(None));
+                };
+                let member = self.table.get(slot);
+                let presence = match member.state {
+                    State::Alive | State::Suspect => Presence::Up,
+                    State::Dead => Presence::Dead,
+                    State::Left => Presence::Left,
+                };
+                let (id, incarnation, boot, addr) = (member.id, member.incarnation, member.boot, self.table.addr(slot));
+                Some((Known { id, incarnation, boot, addr, presence }, KnownCursor::Table(slot + 1)))
+            }
+            KnownCursor::Recalled(after) => {
+                let missing = &self.recall.missing;
+                let rest = &missing[missing.partition_point(|known| Some(known.id) <= after)..];
+                match rest.iter().find(|known| self.table.find(known.id).is_none()) {
+                    Some(known) => Some((*known, KnownCursor::Recalled(Some(known.id)))),
+                    None => self.next_known(KnownCursor::Forgotten(0)),
+                }
+            }
+            KnownCursor::Forgotten(first) => {
+                let (at, ForgottenMember { id, boot, floor, addr }) = self.forgotten.first_from(first)?;
+                let known = Known { id, incarnation: floor, boot, addr, presence: Presence::Forgotten };
+                Some((known, KnownCursor::Forgotten(at + 1)))
+            }
+        }
+    }
+
+    /// Returns an upper bound on the number of members that [`Members::next_known`] lists.
+    pub(crate) fn known_count(&self) -> usize {
+        (self.table.len() + self.forgotten.len()) as usize + self.recall.missing.len()
+    }
+
+    /// Allocates the room for the members of a snapshot.
+    pub(crate) fn begin_recall(&mut self, cx: &Context) {
+        let missing = Vec::with_capacity((cx.params.limits.members + cx.params.limits.book) as usize);
+        self.recall = Recall { missing, may_found: true, is_restored: true, ..Recall::default() };
+    }
+
+    /// Remembers a member of a snapshot, if there is room. Members lead to each other, so a part of them is enough.
+    pub(crate) fn recall(&mut self, known: Known) {
+        if self.recall.missing.len() < self.recall.missing.capacity() {
+            self.recall.missing.push(known);
+        }
+    }
+
+    /// Orders the remembered members after the last one was added.
+    pub(crate) fn sort_recalled(&mut self) {
+        let missing = &mut self.recall.missing;
+        missing.sort_unstable_by_key(|known| (known.id, known.presence as u8));
+        missing.dedup_by_key(|known| known.id);
+        // Each node begins with its neighbours by id, so that all nodes together greet all others.
+        let own = self.table.get(LOCAL_SLOT).id;
+        self.recall.next = missing.partition_point(|known| known.id < own);
+    }
+
+    /// Begins the rounds of greetings again, because this node begins to join or has become a member.
+    pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
+        self.recall.rounds = 0;
+        if cx.phase() == Phase::Joined {
+            (self.recall.joined_at, self.recall.may_found) = (self.recall.joined_at.or(Some(cx.now())), false);
+        }
+        self.greet_recalled(cx);
+    }
+
+    /// Sends hellos to the next remembered members that are not in the table.
+    pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
+        if !self.recall.is_restored {
+            return;
+        }
+        let (now, params) = (cx.now(), &cx.params);
+        let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize);
+        let late_rounds =
+            self.recall.rounds.saturating_sub(EAGER_ROUNDS + (self.recall.missing.len() / at_once) as u32);
+        let wait = (params.hello_interval * (1 << late_rounds.min(8))).min(params.revive_interval);
+        let joined_at = self.recall.joined_at.filter(|_| late_rounds > 0);
+        let is_over = joined_at.is_some_and(|at| now.since(at) >= params.down_retention);
+        let Self { recall, table, forgotten, join, .. } = self;
+        recall.missing.retain(|&Known { id, incarnation, boot, addr, presence }| {
+            let is_met = table.find(id).is_some() || forgotten.get(id).is_some();
+            let is_given_up = is_over || joined_at.is_some() && !presence.is_awaited();
+            if is_given_up && !is_met {
+                forgotten.remember(ForgottenMember { id, boot, floor: incarnation, addr });
+            }
+            !is_met && !is_given_up
+        });
+        let (count, first) = (recall.missing.len(), recall.next);
+        let turn = (0..count.min(at_once)).map(|nth| recall.missing[(first + nth) % count].addr);
+        let turn: arrayvec::ArrayVec<_, GREETED_MAX> = turn.collect();
+        join.targets.retain(|target| target.kind != TargetKind::Recalled || turn.contains(&target.addr));
+        if count == 0 || !matches!(cx.phase(), Phase::Joining | Phase::Joined) {
+            return;
+        }
+        (recall.next, recall.rounds) = ((first + turn.len()) % count, recall.rounds.saturating_add(1));
+        for addr in turn {
+            let is_new = self.join.targets.index_of(addr).is_none();
+            let is_target = !is_new || self.join.targets.add(addr, TargetKind::Recalled).is_some();
+            // A joining node sends hellos to all its targets anyway.
+            if is_target && (is_new || cx.phase() == Phase::Joined) && addr != self.table.addr(LOCAL_SLOT) {
+                self.send_hello(cx, addr);
+            }
+        }
+        cx.arm(Timer::Recall, now + wait);
+    }
+
+    /// Returns for how long a restored node waits for a member before it founds a cluster. `has_silent_seed` says whether
+    /// a seed has not answered, and `is_smallest` whether no other joining node has a smaller id.
+    pub(super) fn founding_wait(&self, cx: &Context, has_silent_seed: bool, is_smallest: bool) -> Option<Span> {
+        let params = &cx.params;
+        let answer = params.ack_prior.max(params.hello_interval * 2);
+        let wait = if has_silent_seed || !is_smallest { params.cold_start_wait + answer } else { answer };
+        self.recall.may_found.then_some(wait)
+    }
+
+    /// Whether this node was restored, and has met all members that it expects back.
+    pub(crate) fn has_met_all_recalled(&self) -> bool {
+        self.recall.is_restored && self.recall.missed() == 0
+    }
+
+    /// Returns the number of members that a restored node misses while it is alone, for a limited time.
+    pub(crate) fn missed_while_alone(&self, cx: &Context) -> u32 {
+        let is_recent = |at: Instant| cx.now().since(at) < cx.params.revive_interval * MISSED_FOR;
+        if self.up_count() == 1 && self.recall.joined_at.is_some_and(is_recent) { self.recall.missed() } else { 0 }
+    }
+}

@@ -1,0 +1,344 @@
+//! Keeps the join targets: the addresses to which this node sends hellos, with the last answer from each. A hello asks
+//! the node at an address who it is, and whether this node can join through it. Join targets are seeds, other joining
+//! nodes, live nodes with this node's name, and members that are dead or forgotten.
+
+use core::net::SocketAddr;
+
+use crate::bounded::boxed_slice;
+use crate::types::{BootId, Instant, NodeId, Span};
+use crate::wire::SeedStatus;
+
+/// After a hello to a seed has reached this node itself, [`JoinTargets::next_seed`] skips the seed for this time. The
+/// address may belong to a load balancer, which chooses a node for each flow, and forgets a silent flow after 30 s
+/// (`nf_conntrack_udp_timeout`). If this node tried again sooner, it would always reach itself.
+const LED_BACK_PAUSE: Span = Span::secs(60);
+
+/// The reason why this node sends hellos to an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetKind {
+    /// The operator has named the address as a seed. The address stays in the list, unless no node answers there and a
+    /// new seed needs the room.
+    Seed,
+    /// Another joining node has sent a hello from the address, while this node was not a member yet either.
+    Joiner,
+    /// A member has greeted this node from the address, while no seed has let it join.
+    Greeter,
+    /// A live node with this node's own name was seen at the address.
+    Namesake,
+    /// A member that is dead or was removed from the member table had the address. It may have come back.
+    Lost,
+    /// The snapshot from which this node was restored has a member at the address.
+    Recalled,
+}
+
+/// Whether hellos to an address reach this node itself, as far as is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeadsBack {
+    /// Hellos to the address reach another node, or none.
+    No,
+    /// At the given time, a hello to the address reached this node itself, and its source was the same address. So the
+    /// address is one of this node's own, or that of a proxy, which may lead to other nodes later.
+    Directly(Instant),
+    /// At the given time, a hello to the address reached this node itself, but its source was another address. So the
+    /// address is translated, and may lead to other nodes too. For instance, it may belong to a load balancer.
+    Translated(Instant),
+}
+
+/// An address to which this node sends hellos in order to join or to find lost members, and the last answer from there.
+#[derive(Clone, Copy, Debug)]
+pub struct JoinTarget {
+    /// The address.
+    pub addr: SocketAddr,
+    /// The reason why this node sends hellos to the address.
+    pub kind: TargetKind,
+    /// The instance whose hello has last made the address a [`TargetKind::Joiner`]. No other may answer there.
+    pub joiner: Option<BootId>,
+    /// Whether the address is a seed only because the node there has kept this node's name. No node with another name
+    /// may answer there.
+    pub is_name_holder: bool,
+    /// The nonce of the hellos that wait for an answer from the address; 0 if there are none. An answer repeats this
+    /// nonce.
+    pub nonce: u64,
+    /// The last answer to a hello: the node that sent it, the time of its arrival, and whether this node can join
+    /// through that node. `None` before the first answer.
+    pub answer: Option<(NodeId, Instant, SeedStatus)>,
+    /// Whether hellos to the address come back to this node itself, for instance through a load balancer.
+    pub leads_back: LeadsBack,
+    /// The time at which the address was last named as a seed; zero for other addresses.
+    pub named_at: Instant,
+    /// Whether this node, which is a member already, sends hellos to the address at the shortest interval. It does so
+    /// until a member that is up in its table answers from there, or until it has tried often enough. This is for new
+    /// seeds, which may belong to another part of the cluster.
+    pub wanted: bool,
+    /// The last time at which this node received a datagram of its own cluster from the address, but did not open it:
+    /// this node lacks the key, or accepts only sealed datagrams. Such a datagram proves that the cluster exists.
+    pub unopened_at: Option<Instant>,
+    /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
+    pub other_cluster: bool,
+    /// The slot of the member that was last found to have this address. The next search for the member with this
+    /// address begins there.
+    pub member: Option<u32>,
+}
+
+impl JoinTarget {
+    /// Whether a hello to the address has come back to this node, and its source was that address too.
+    #[must_use]
+    pub const fn leads_back_directly(&self) -> bool {
+        matches!(self.leads_back, LeadsBack::Directly(_))
+    }
+
+    /// Whether the address was not named as a seed within the last `patience`, and no hello to it was answered within
+    /// that time.
+    #[must_use]
+    pub fn is_silent(&self, now: Instant, patience: Span) -> bool {
+        let is_old = |at: Instant| now.since(at) > patience;
+        is_old(self.named_at) && self.answer.is_none_or(|(_, at, _)| is_old(at))
+    }
+}
+
+/// The addresses to which this node sends hellos, in order to join or to find lost members.
+#[derive(Debug)]
+pub struct JoinTargets {
+    targets: Box<[Option<JoinTarget>]>,
+    /// All entries have a lower index than this. Searches stop here, because usually there are only one or two entries.
+    end: usize,
+    /// The index of the seed that `next_seed` has returned last.
+    last_seed: usize,
+}
+
+impl JoinTargets {
+    /// Creates an empty list with room for `targets` addresses.
+    #[must_use]
+    pub fn new(targets: usize) -> Self {
+        Self { targets: boxed_slice(targets, None), end: 0, last_seed: 0 }
+    }
+
+    /// Returns the number of bytes that [`JoinTargets::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(targets: usize) -> usize {
+        targets * size_of::<Option<JoinTarget>>()
+    }
+
+    /// Returns the number of addresses.
+    #[must_use]
+    pub fn len(&self) -> u32 {
+        self.iter().count() as u32
+    }
+
+    /// Returns all entries.
+    pub fn iter(&self) -> impl Iterator<Item = &JoinTarget> {
+        self.targets[..self.end].iter().flatten()
+    }
+
+    /// Returns mutable references to all entries.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut JoinTarget> {
+        self.targets[..self.end].iter_mut().flatten()
+    }
+
+    /// Returns the index of the entry for an address.
+    #[must_use]
+    pub fn index_of(&self, addr: SocketAddr) -> Option<usize> {
+        self.targets[..self.end].iter().position(|target| target.is_some_and(|target| target.addr == addr))
+    }
+
+    /// Whether an address is that of a seed.
+    #[must_use]
+    pub fn is_seed(&self, addr: SocketAddr) -> bool {
+        self.iter().any(|target| target.addr == addr && target.kind == TargetKind::Seed)
+    }
+
+    /// Returns the entry at an index.
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut JoinTarget> {
+        self.targets.get_mut(index)?.as_mut()
+    }
+
+    /// Adds an address. If the address is in the list already, its entry gets the new kind, but a seed stays a seed.
+    /// Returns the index of the entry, or `None` if there is no room.
+    ///
+    /// If the list is full, a new seed replaces one entry that is not a seed. A new address of another kind only
+    /// replaces that of a dead or forgotten member ([`TargetKind::Lost`]), or one from a snapshot.
+    pub fn add(&mut self, addr: SocketAddr, kind: TargetKind) -> Option<usize> {
+        let index = match self.index_of(addr) {
+            Some(index) => index,
+            None => {
+                let free = self.targets.iter().position(Option::is_none);
+                let replaceable = |target: &Option<JoinTarget>| {
+                    target.is_some_and(|target| match kind {
+                        TargetKind::Seed => target.kind != TargetKind::Seed,
+                        TargetKind::Joiner | TargetKind::Greeter | TargetKind::Namesake => {
+                            matches!(target.kind, TargetKind::Lost | TargetKind::Recalled)
+                        }
+                        TargetKind::Lost | TargetKind::Recalled => target.kind == TargetKind::Lost,
+                    })
+                };
+                let index = free.or_else(|| self.targets.iter().position(replaceable))?;
+                self.put(index, addr, kind);
+                index
+            }
+        };
+        if let Some(target) = &mut self.targets[index] {
+            if target.kind != TargetKind::Seed {
+                target.kind = kind;
+            }
+        }
+        Some(index)
+    }
+
+    /// Writes a new entry at an index, in place of any other entry.
+    fn put(&mut self, index: usize, addr: SocketAddr, kind: TargetKind) {
+        debug_assert_eq!(self.index_of(addr), None, "each address is listed once");
+        self.targets[index] = Some(JoinTarget {
+            addr,
+            kind,
+            joiner: None,
+            is_name_holder: false,
+            nonce: 0,
+            answer: None,
+            leads_back: LeadsBack::No,
+            named_at: Instant::ZERO,
+            wanted: false,
+            unopened_at: None,
+            other_cluster: false,
+            member: None,
+        });
+        self.end = self.end.max(index + 1);
+    }
+
+    /// Adds a seed, or notes that it was named again. Returns whether the address is new, or `None` if there is no
+    /// room.
+    ///
+    /// Host names resolve to other addresses as time goes by. So if the list is full of seeds, the new seed replaces a
+    /// [silent](JoinTarget::is_silent) one. If several are silent, it replaces the one that was named the longest time
+    /// ago.
+    pub fn name_seed(&mut self, addr: SocketAddr, now: Instant, patience: Span) -> Option<bool> {
+        let known = self.index_of(addr).is_some();
+        let index = self.add(addr, TargetKind::Seed).or_else(|| {
+            let is_silent = |target: &&JoinTarget| target.is_silent(now, patience);
+            let targets = self.targets.iter().enumerate();
+            let silent = targets.filter_map(|(at, target)| Some((at, target.as_ref().filter(is_silent)?)));
+            let (index, _) = silent.min_by_key(|(_, target)| target.named_at)?;
+            self.put(index, addr, TargetKind::Seed);
+            Some(index)
+        })?;
+        if let Some(target) = &mut self.targets[index] {
+            (target.named_at, target.is_name_holder) = (now, false);
+        }
+        Some(!known)
+    }
+
+    /// Adds the address of a node that has kept this node's name as a seed, unless it is one already.
+    pub fn add_name_holder(&mut self, addr: SocketAddr) {
+        if self.is_seed(addr) {
+            return;
+        }
+        if let Some(target) = self.add(addr, TargetKind::Seed).and_then(|index| self.get_mut(index)) {
+            target.is_name_holder = true;
+        }
+    }
+
+    /// Returns the entry whose hellos have this nonce and wait for an answer.
+    pub fn by_nonce(&mut self, nonce: u64) -> Option<&mut JoinTarget> {
+        self.iter_mut().find(|target| target.nonce == nonce && nonce != 0)
+    }
+
+    /// Removes every entry for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&JoinTarget) -> bool) {
+        for target in &mut self.targets[..self.end] {
+            *target = target.filter(&keep);
+        }
+        self.end = self.targets[..self.end].iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+        debug_assert!(self.targets[self.end..].iter().all(Option::is_none), "searches stop at `end`");
+    }
+
+    /// Returns the seed that should get the next hello. All seeds take turns. Skips a seed if a hello to it has reached
+    /// this node itself within the last minute.
+    pub fn next_seed(&mut self, now: Instant) -> Option<&mut JoinTarget> {
+        let may_lead_elsewhere = |target: &JoinTarget| match target.leads_back {
+            LeadsBack::No => true,
+            LeadsBack::Directly(at) | LeadsBack::Translated(at) => now.since(at) >= LED_BACK_PAUSE,
+        };
+        let is_seed = |target: &Option<JoinTarget>| {
+            target.is_some_and(|target| target.kind == TargetKind::Seed && may_lead_elsewhere(&target))
+        };
+        let targets = &self.targets[..self.end];
+        let after = Some(self.last_seed + 1).filter(|index| *index < targets.len()).unwrap_or_default();
+        let (before, behind) = targets.split_at(after);
+        let next = behind.iter().position(is_seed).map(|at| before.len() + at);
+        self.last_seed = next.or_else(|| before.iter().position(is_seed))?;
+        self.targets[self.last_seed].as_mut()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn addr(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    #[test]
+    fn seeds_displace_other_targets() {
+        let mut targets = JoinTargets::new(2);
+        assert_eq!(targets.add(addr(1), TargetKind::Joiner), Some(0));
+        assert_eq!(targets.add(addr(2), TargetKind::Lost), Some(1));
+        assert_eq!(targets.add(addr(3), TargetKind::Namesake), Some(1), "in place of the lost member");
+        assert_eq!(targets.add(addr(4), TargetKind::Lost), None);
+        assert_eq!(targets.add(addr(5), TargetKind::Seed), Some(0));
+        assert_eq!(targets.add(addr(5), TargetKind::Joiner), Some(0), "a seed stays a seed");
+        assert_eq!(targets.iter().filter(|target| target.kind == TargetKind::Seed).count(), 1);
+        let mut next = || targets.next_seed(Instant::ZERO).map(|target| target.addr);
+        assert_eq!([next(), next()], [Some(addr(5)); 2]);
+    }
+
+    #[test]
+    fn seeds_are_tried_in_turn() {
+        let mut targets = JoinTargets::new(8);
+        let seeds = [1, 2, 3].map(addr);
+        for (seed, guest) in seeds.into_iter().zip([11, 12, 13]) {
+            targets.add(seed, TargetKind::Seed);
+            targets.add(addr(guest), TargetKind::Lost);
+        }
+        let turn =
+            |targets: &mut JoinTargets| [(); 3].map(|()| targets.next_seed(Instant::ZERO).map(|target| target.addr));
+        assert_eq!(turn(&mut targets), [addr(2), addr(3), addr(1)].map(Some), "after the first");
+        targets.retain(|target| target.kind == TargetKind::Seed && target.addr != addr(3));
+        assert_eq!((targets.len(), targets.index_of(addr(3)), targets.index_of(addr(13))), (2, None, None));
+        assert_eq!(turn(&mut targets), [addr(2), addr(1), addr(2)].map(Some));
+        assert_eq!(targets.add(addr(14), TargetKind::Joiner), Some(1), "at the first free index");
+        targets.retain(|_| false);
+        assert_eq!((targets.iter().count(), turn(&mut targets)), (0, [None; 3]));
+    }
+
+    #[test]
+    fn new_seeds_replace_silent_ones() {
+        let at = |s| Instant::ZERO + Span::secs(s);
+        let patience = Span::secs(2);
+        let mut targets = JoinTargets::new(2);
+        assert_eq!([addr(1), addr(2)].map(|seed| targets.name_seed(seed, at(0), patience)), [Some(true); 2]);
+        assert_eq!(targets.name_seed(addr(3), at(2), patience), None, "the others have had too little time to answer");
+        assert_eq!(targets.name_seed(addr(1), at(3), patience), Some(false), "named again");
+        assert_eq!(targets.name_seed(addr(3), at(4), patience), Some(true));
+        assert_eq!(
+            (targets.index_of(addr(2)), targets.index_of(addr(1))),
+            (None, Some(0)),
+            "the one that was named first"
+        );
+        let id = NodeId::from_u64(1);
+        targets.iter_mut().for_each(|target| target.answer = Some((id, at(9), SeedStatus::Joined)));
+        assert_eq!(targets.name_seed(addr(4), at(10), patience), None, "both have answered");
+    }
+
+    #[test]
+    fn own_addresses_pause_for_a_minute() {
+        let at = |s| Instant::ZERO + Span::secs(s);
+        let mut targets = JoinTargets::new(1);
+        targets.add(addr(1), TargetKind::Seed);
+        for (leads_back, after_59_s) in
+            [(LeadsBack::No, true), (LeadsBack::Translated(at(0)), false), (LeadsBack::Directly(at(0)), false)]
+        {
+            targets.iter_mut().for_each(|target| target.leads_back = leads_back);
+            assert_eq!([59, 60].map(|s| targets.next_seed(at(s)).is_some()), [after_59_s, true], "{leads_back:?}");
+        }
+    }
+}

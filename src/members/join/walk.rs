@@ -1,0 +1,127 @@
+//! Fetches the list of all members page by page, from one member after another (a walk).
+//!
+//! A joining node does this to learn all members of the cluster. A node that is a member already does it to find the
+//! other half of a partitioned cluster.
+
+use super::progress::JoinStep;
+use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, WalkProgress};
+use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::members::Members;
+use crate::members::updates::apply::UpdateSource;
+use crate::types::Phase;
+use crate::wire::{Cookie, RawPage, SeedStatus};
+
+/// The members that are down may be the other half of a partitioned cluster. This node considers that possible if the
+/// number of members that are down is at least the number of members that are up, divided by this number.
+const HALF_FROM_ONE_IN: u32 = 8;
+
+impl Members {
+    /// Whether so many members are down that they may be the other half of a partitioned cluster.
+    pub(crate) fn may_be_half_of_a_cluster(&self) -> bool {
+        self.roster.down_len() * HALF_FROM_ONE_IN >= self.up_count()
+    }
+
+    /// Requests the next pages of the member list, and waits for them.
+    pub(crate) fn request_pages(&mut self, cx: &mut Context, walk: MemberListWalk) {
+        let now = cx.now();
+        let message =
+            Message::PageRequest { nonce: walk.nonce, cookie: walk.cookie, cursor: walk.cursor(), pages: walk.pages };
+        let receiver = Receiver::Stranger(Some(walk.peer.1));
+        cx.push(Outgoing { to: walk.peer.2, receiver, message });
+        self.join.step = JoinStep::Walk(walk);
+        cx.arm(Timer::Join, now + cx.params.ack_prior);
+    }
+
+    /// Continues to fetch the member list after no page has arrived for a while: asks the same member again, or another
+    /// one.
+    pub(crate) fn retry_walk(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
+        let now = cx.now();
+        if !walk.note_request() {
+            // The member does not answer any more. So this node stops fetching the member list, and sends hellos to all
+            // join targets again. This node no longer assumes that other nodes are joining too, because these may be
+            // members by now.
+            self.join
+                .targets
+                .iter_mut()
+                .filter(|target| target.addr == walk.peer.2)
+                .for_each(|target| target.answer = None);
+            cx.arm(Timer::Join, now);
+        } else if walk.is_stuck() == walk.next_nonce.is_none() {
+            // Either the member that has sent pages so far has stopped, and it is time to try another one. Or another
+            // one was tried already and has not answered, so try a third one.
+            self.ask_other_member(cx, walk);
+        } else {
+            self.continue_walk_here(cx, walk);
+        }
+    }
+
+    /// Sends a hello to another member. If that member answers, this node fetches the remaining pages of the member
+    /// list from there.
+    ///
+    /// A node that is a member already continues at the same member instead. It fetches the list of the other half of a
+    /// partitioned cluster, and this member is the only one that it knows there.
+    fn ask_other_member(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
+        let now = cx.now();
+        let mut other = [0];
+        let table = &self.table;
+        let is_other = |slot| table.addr(slot) != walk.peer.2;
+        let found = cx.phase() == Phase::Joining && self.roster.sample(&mut cx.rng, &mut other, is_other) == 1;
+        if !found {
+            self.continue_walk_here(cx, walk);
+            return;
+        }
+        let nonce = cx.rng.next_u64().max(1);
+        walk.next_nonce = Some(nonce);
+        self.join.step = JoinStep::Walk(walk);
+        let to = self.table.addr(other[0]);
+        cx.push(Outgoing { to, receiver: Receiver::Stranger(None), message: Message::Hello { nonce } });
+        cx.arm(Timer::Join, now + cx.params.ack_prior);
+    }
+
+    /// Requests the next pages of the member list from the same member as before, because no other member can send them
+    /// now. When all nodes restart at once, for instance, most nodes on the list are still joining.
+    fn continue_walk_here(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
+        walk.next_nonce = None;
+        walk.pages = PAGES_AT_ONCE;
+        self.request_pages(cx, walk);
+    }
+
+    /// Handles the answer to the hello that `ask_other_member` has sent. If the sender is a member, this node fetches
+    /// the remaining pages of the member list from it. An instance that is not on the list so far may belong to another
+    /// cluster.
+    pub(super) fn continue_walk_at(&mut self, cx: &mut Context, sender: Sender, cookie: &Cookie) {
+        let Some(mut walk) = self.join.take_walk() else { return };
+        match cookie.status {
+            SeedStatus::Joined | SeedStatus::Full if sender.slot.is_some() => {
+                walk.continue_at((sender.id, sender.boot, sender.addr), cookie.nonce, cookie.cookie);
+                walk.note_request();
+                self.request_pages(cx, walk);
+            }
+            SeedStatus::Joined | SeedStatus::Full | SeedStatus::Joining | SeedStatus::Taken => {
+                self.continue_walk_here(cx, walk)
+            }
+        }
+    }
+
+    /// Handles the head of a page of the member list. The profiles on the page follow in the same datagram. Returns the
+    /// [`UpdateSource`] with which they must be applied. Returns `None` if this node has not requested the page.
+    pub(crate) fn on_page(&mut self, cx: &mut Context, sender: Sender, raw: &RawPage) -> Option<UpdateSource> {
+        let walk = match &mut self.join.step {
+            JoinStep::Walk(walk) if walk.nonce == raw.nonce.get() && walk.peer.1 == sender.boot => walk,
+            JoinStep::Hellos { .. } | JoinStep::Walk(_) | JoinStep::CheckNamesake { .. } => {
+                cx.counters.late_answers += 1;
+                return None;
+            }
+        };
+        cx.counters.pages_received += 1;
+        match walk.note_page(raw.cursor.get(), raw.next.get()) {
+            WalkProgress::Done | WalkProgress::Wait => {}
+            WalkProgress::RequestMore => {
+                let mut walk = *walk;
+                walk.note_request();
+                self.ask_other_member(cx, walk);
+            }
+        }
+        Some(UpdateSource::TableCopy { holder: sender.id, spread: cx.phase() == Phase::Joined })
+    }
+}

@@ -1,0 +1,164 @@
+//! Knows which processes are *absent*: they may still run, and hold writes that no other member has.
+//!
+//! A fold of shared keys waits for them, for up to `down_retention`. Most of them are dead members in the table. This file
+//! remembers the others: joiners that have not become members yet, dead members that were evicted, instances that were
+//! replaced at another address, members that have left with unconfirmed keys on their disks, and those of which the seed or the data folder knew.
+
+use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
+
+use crate::config::Limits;
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::table::MembershipChange;
+use crate::types::{BootId, Instant, NodeId};
+use crate::wire::State;
+
+/// The maximum number of absent processes outside the member table that are remembered one by one.
+const ABSENCES_MAX: usize = 1_024;
+
+/// An absent process.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::members) struct Absence {
+    id: NodeId,
+    since: Instant,
+    /// Its boot id and address. Another process of its name ends the absence only at that address, or if that is unknown.
+    process: Option<(BootId, SocketAddr)>,
+}
+
+/// The absent processes that the member table does not show.
+#[derive(Debug)]
+pub(crate) struct Absences {
+    list: Vec<Absence>,
+    /// The latest process for which the list had no room. It stands for all of them, and is waited for to the end.
+    unlisted: Option<(NodeId, Instant)>,
+    /// The latest members that an operator has removed, and when.
+    removed: ArrayVec<(NodeId, Instant), 8>,
+}
+
+impl Absences {
+    pub(in crate::members) fn new(limits: &Limits) -> Self {
+        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None, removed: ArrayVec::new() }
+    }
+
+    const fn capacity(limits: &Limits) -> usize {
+        if (limits.members as usize) < ABSENCES_MAX { limits.members as usize } else { ABSENCES_MAX }
+    }
+
+    pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
+        Self::capacity(limits) * size_of::<Absence>()
+    }
+}
+
+impl Members {
+    /// Remembers that a process has been absent since a time.
+    pub(crate) fn note_absence(
+        &mut self,
+        cx: &Context,
+        id: NodeId,
+        since: Instant,
+        process: Option<(BootId, SocketAddr)>,
+    ) {
+        let Absences { list, unlisted, .. } = &mut self.absences;
+        list.retain(|absence| cx.now() < absence.since + cx.params.down_retention);
+        let is_up = self.table.find(id).is_some_and(|slot| process.is_none() && self.table.get(slot).state.is_up());
+        if is_up || list.iter().any(|absence| absence.id == id && (process.is_none() || absence.process == process)) {
+            return;
+        }
+        if list.len() < list.capacity() {
+            list.push(Absence { id, since, process });
+        } else if unlisted.is_none_or(|(_, latest)| latest < since) {
+            *unlisted = Some((id, since));
+        }
+    }
+
+    /// Remembers the process in a slot as absent, because it is about to leave the table without having left the cluster.
+    pub(in crate::members) fn note_displaced(&mut self, cx: &Context, slot: u32) {
+        let member = *self.table.get(slot);
+        let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
+        if member.state != State::Left {
+            self.note_absence(cx, member.id, since, Some((member.boot, self.table.addr(slot))));
+        }
+    }
+
+    /// Ends the absences that the member in a slot ends by being up.
+    pub(in crate::members) fn end_absences(&mut self, slot: u32) {
+        let (member, mut earliest) = (self.table.get(slot), None::<Instant>);
+        self.absences.list.retain(|absence| {
+            let is_back = absence.id == member.id
+                && absence.process.is_none_or(|(boot, addr)| boot == member.boot || addr == self.table.addr(slot));
+            if is_back {
+                earliest = Some(earliest.map_or(absence.since, |earliest| earliest.min(absence.since)));
+            }
+            !is_back
+        });
+        if let Some(since) = earliest {
+            self.changes.note(MembershipChange::Returned(since));
+        }
+    }
+
+    /// Ends the absence of a name that has left or was removed, unless another process of it is known to be absent.
+    pub(in crate::members) fn end_absence_of_name(&mut self, id: NodeId, boot: Option<BootId>) {
+        let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|((absent, _), boot)| absent == boot);
+        self.absences.list.retain(|absence| absence.id != id || !has_left(absence));
+    }
+
+    /// Stops waiting for a member that an operator has removed, also if the table still holds it as dead.
+    pub(crate) fn give_up_absent(&mut self, cx: &Context, id: NodeId) {
+        self.end_absence_of_name(id, None);
+        self.absences.unlisted.take_if(|(unlisted, _)| *unlisted == id);
+        if self.absences.removed.is_full() {
+            self.absences.removed.remove(0);
+        }
+        self.absences.removed.push((id, cx.now()));
+    }
+
+    /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
+    pub(crate) fn absent<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
+        let down = self.roster.down().iter().map(|slot| self.table.get(*slot));
+        let dead =
+            down.filter(|member| member.state == State::Dead).map(|member| (member.id, member.settles_or_down_at));
+        let listed = self.absences.list.iter().map(|absence| (absence.id, absence.since));
+        let is_removed = |(id, since): &(NodeId, Instant)| {
+            self.absences.removed.iter().any(|(other, at)| other == id && since <= at)
+        };
+        dead.filter(move |dead| !is_removed(dead))
+            .chain(listed)
+            .chain(self.absences.unlisted)
+            .filter(|(_, since)| cx.now() < *since + cx.params.down_retention)
+    }
+
+    /// Returns a process that went at the time `cutoff` or before, and has been absent for less than `down_retention`.
+    pub(crate) fn absent_before(&self, cx: &Context, cutoff: Instant) -> Option<NodeId> {
+        // Some of the processes for which the latest unlisted one stands may have gone earlier.
+        let unlisted =
+            self.absences.unlisted.filter(|(_, since)| cx.now() < cutoff.min(*since) + cx.params.down_retention);
+        self.absent(cx).find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
+    }
+
+    /// Takes over a process that the seed of this node waits for. With `stands_for_more`, there are further ones.
+    pub(crate) fn inherit_absence(&mut self, cx: &Context, (id, since): (NodeId, Instant), stands_for_more: bool) {
+        if !stands_for_more {
+            self.note_absence(cx, id, since, None);
+        } else if self.absences.unlisted.is_none_or(|(_, latest)| latest < since) {
+            self.absences.unlisted = Some((id, since));
+        }
+    }
+
+    /// Whether any process is absent, apart from a joiner at this address.
+    pub(crate) fn has_absent_besides(&self, cx: &Context, joiner: SocketAddr) -> bool {
+        let is_joiner = |id| {
+            self.absences
+                .list
+                .iter()
+                .any(|absence| absence.id == id && absence.process.is_some_and(|(_, addr)| addr == joiner))
+        };
+        self.absent(cx).any(|(id, _)| !is_joiner(id))
+    }
+
+    /// Whether there are absent processes that are not remembered one by one.
+    pub(crate) fn has_unlisted_absences(&self, cx: &Context) -> bool {
+        self.absences.unlisted.is_some_and(|(_, since)| cx.now() < since + cx.params.down_retention)
+    }
+}

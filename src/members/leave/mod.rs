@@ -1,0 +1,5 @@
+//! Ends memberships: this node's farewell, removals by an operator, and the processes that may still run afterwards.
+
+pub(crate) mod absences;
+pub(crate) mod farewell;
+pub(crate) mod removal;

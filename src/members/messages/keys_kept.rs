@@ -1,0 +1,34 @@
+//! Section kind 77, keys-kept: the sender leaves with shared keys on its disk that no member has confirmed. It has no body.
+//!
+//! If the members folded meanwhile, its next process could not tell whether they had these keys, and would have to report
+//! them as dropped. So a fold waits for it, as for a member that has died.
+
+use crate::context::{Context, Sender};
+use crate::members::Members;
+use crate::wire::{Body, State};
+
+/// The code of the section on the wire.
+pub(crate) const CODE: u8 = 77;
+
+/// The empty body of the section.
+#[derive(Clone, Copy, Debug)]
+pub struct KeysKept;
+
+impl Body<'_> for KeysKept {
+    fn read(count: u8, body: &[u8]) -> Option<Self> {
+        (count == 1 && body.is_empty()).then_some(Self)
+    }
+
+    fn check(&self) -> bool {
+        true
+    }
+}
+
+impl Members {
+    /// Notes that a member that has left is absent, so that folds wait for it.
+    pub(crate) fn on_keys_kept(&mut self, cx: &Context, sender: Sender) {
+        if sender.slot.is_some_and(|slot| self.table.get(slot).state == State::Left) {
+            self.note_absence(cx, sender.id, cx.now(), None);
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Finds the receiver of a queued message.
+
+use crate::context::{Message, Outgoing, Receiver};
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{BootId, Instant};
+
+impl Members {
+    /// Whether it is possible that a member does not know this node yet, so that datagrams to it must contain this
+    /// node's whole boot id, and pings also its profile. This is so if the member has asked who this node is. It is
+    /// also so if this node has joined only recently, and the member has not acked a ping yet.
+    pub(crate) fn may_be_unknown_to(&self, now: Instant, slot: u32) -> bool {
+        let member = self.table.get(slot);
+        member.needs_introduction() || now < self.join.known_from && !member.has_acked
+    }
+
+    /// Returns the receiver's slot in the member table, and its boot id. The slot is `None` if the receiver is no
+    /// member, has restarted or is no longer in the table. The boot id is `None` if it is not known.
+    pub(crate) fn resolve(&self, receiver: Receiver) -> (Option<u32>, Option<BootId>) {
+        match receiver {
+            Receiver::Member(slot, boot) => {
+                (Some(slot).filter(|slot| self.table.at(*slot).is_some_and(|m| m.boot == boot)), Some(boot))
+            }
+            Receiver::Stranger(boot) => (None, boot),
+        }
+    }
+
+    /// Addresses a message to the member at a slot.
+    pub(crate) fn outgoing(&self, slot: u32, message: Message) -> Outgoing {
+        debug_assert_ne!(slot, LOCAL_SLOT, "no node sends to itself");
+        Outgoing { to: self.table.addr(slot), receiver: Receiver::Member(slot, self.table.get(slot).boot), message }
+    }
+}

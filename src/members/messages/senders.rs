@@ -1,0 +1,121 @@
+//! Identifies the sender of a datagram, and notes that it is alive.
+
+use core::net::SocketAddr;
+
+use crate::context::{Context, Message, Outgoing, Sender};
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{DropReason, Phase, Span};
+use crate::wire::{Datagram, Sections, State};
+
+impl Members {
+    /// Returns the slot of a sender, or `None` if the member table does not hold it any more. A section of a datagram
+    /// may remove the sender itself, to make room for another member.
+    pub(crate) fn present_slot(&self, sender: &Sender) -> Option<u32> {
+        let is_sender = |slot: &u32| {
+            self.table.at(*slot).is_some_and(|member| member.id == sender.id && member.boot == sender.boot)
+        };
+        sender.slot.filter(is_sender)
+    }
+
+    /// Whether the sender of a datagram is a member now. It may have introduced itself in the same datagram, and then
+    /// has no `slot` yet.
+    pub(crate) fn is_member(&self, sender: &Sender) -> bool {
+        let is_new = || self.table.find(sender.id).is_some_and(|slot| self.table.get(slot).boot == sender.boot);
+        sender.slot.is_some() || is_new()
+    }
+
+    /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
+    pub(crate) fn note_datagram(&mut self, cx: &mut Context, slot: u32, counter: u64) {
+        debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
+        let now = cx.now();
+        let silent_for = now.since(self.table.get(slot).heard_at);
+        let member = self.table.get_mut(slot);
+        member.heard_at = now;
+        self.heard_anybody_at = now;
+        member.counter = member.counter.max(counter);
+        if member.state == State::Dead && silent_for > cx.params.ack_prior {
+            // The member is alive although it was declared dead. The ping contains this claim, so that the member can
+            // refute it.
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Sends the sender the profile that the member table holds under the sender's name. This profile belongs to
+    /// another instance with the same name. If its generation is not lower than the sender's, the sender must begin a
+    /// higher one.
+    pub(crate) fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: u32) {
+        if cx.phase() == Phase::Joined && cx.admit_stranger(sender.addr) {
+            let message = Message::HeldProfile { slot };
+            cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
+        }
+    }
+
+    /// Returns the sender of a datagram and the sender's whole packet counter, of which the header may contain only a
+    /// part. If this node does not know the sender, asks it to introduce itself.
+    pub(crate) fn identify(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        datagram: &Datagram<'_>,
+    ) -> Result<(Sender, u64), DropReason> {
+        let header = &datagram.header;
+        let slot = self.table.find(header.sender).filter(|_| header.sender != cx.me.id);
+        if let (Some(boot), Some((_, high))) = (header.introduced_boot(), header.intro) {
+            let slot = slot.filter(|slot| self.table.get(*slot).boot == boot);
+            let counter = (u64::from(high) << 32) | u64::from(header.counter);
+            return Ok((Sender { addr: from, id: header.sender, boot, slot }, counter));
+        }
+        let Some(member) = slot.map(|slot| self.table.get(slot)) else {
+            if cx.phase() == Phase::Joining && self.sealer.is_some() && header.receiver.is_none() {
+                // A member asks who this node is, because it has no key for this node's hellos.
+                self.note_unopened(cx, from);
+            }
+            self.send_whois(cx, from, datagram);
+            return Err(DropReason::UnknownSender);
+        };
+        if member.boot.tag() != header.boot_tag {
+            // The member table holds another instance of the sender. The datagram is from an earlier instance, or from
+            // a new one that wrongly assumes that this node knows it.
+            self.send_whois(cx, from, datagram);
+            if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
+                // Another instance asks who this node is, so the member may have restarted and know nobody.
+                self.greet_successor(cx, slot);
+            }
+            return Err(DropReason::SenderOtherLife);
+        }
+        let counter = member.whole_counter(header.counter);
+        Ok((Sender { addr: from, id: header.sender, boot: member.boot, slot }, counter))
+    }
+
+    /// Decides whether the sections of an authentic datagram are processed, and notes the datagram if a member sent it.
+    pub(crate) fn admit_sender(
+        &mut self,
+        cx: &mut Context,
+        datagram: &Datagram<'_>,
+        (sender, counter): (&Sender, u64),
+        sections: Sections<'_>,
+    ) -> Result<(), DropReason> {
+        let (header, len) = (&datagram.header, datagram.len());
+        if header.receiver.is_none() && sections.into_iter().any(|section| !section.introduces(header.sender)) {
+            return Err(DropReason::Unbound);
+        }
+        if let Some(slot) = sender.slot {
+            self.note_datagram(cx, slot, counter);
+            if self.zones.is_any_known() {
+                self.note_received_from(cx, slot, len);
+            }
+            self.paths.note_received(slot, sender.boot.tag(), len);
+        } else if self.may_be_of_other_cluster(cx, sender, header.receiver.is_some(), sections) {
+            return Err(DropReason::UnknownSender);
+        }
+        self.join.cluster_has_state |= header.state != 0;
+        Ok(())
+    }
+
+    /// Estimates the time that a datagram of a member takes to this node, as half of the round-trip time. The ages of
+    /// the rumors in the datagram do not include this time. Returns `None` if the round-trip time is not known.
+    pub(crate) fn travel_time(&self, slot: u32) -> Option<Span> {
+        self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
+    }
+}

@@ -1,0 +1,191 @@
+//! Writes the content of pings, ping requests, cookies, listings and death notices, and of requests for profiles and the
+//! answers to them.
+
+use crate::context::{Context, Message, Outgoing};
+use crate::members::Members;
+use crate::members::join::walk_progress::MEMBER_LIST_END;
+use crate::members::repair::anti_entropy::listing_room;
+use crate::members::table::{Introduction, LOCAL_SLOT};
+use crate::members::updates::queue::UpdatePriority;
+use crate::types::{BootId, Incarnation, NodeId, Phase, Span};
+use crate::wire::{
+    Claim, Cookie, Held, Kind, RawClaim, RawCookie, RawListing, RawPing, RawPingRequest, RawWant, SeedStatus, State,
+    Writer,
+};
+
+/// Some members ask again and again who this node is, probably because their member tables are full. On average, one in
+/// this many pings to them contains this node's profile.
+const PROFILE_ONE_IN: u64 = 16;
+
+impl Members {
+    /// Writes a ping. `unknown` is set if the receiver may not know this node. Then the profile of this node follows.
+    pub(crate) fn write_ping(
+        &mut self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        nonce: u32,
+        unknown: bool,
+        writer: &mut Writer<'_>,
+    ) {
+        cx.put(writer, Kind::Ping, &RawPing { nonce: nonce.into() });
+        let (slot, _) = self.resolve(outgoing.receiver);
+        // If the member's table seems to be full, only one ping in `PROFILE_ONE_IN` contains this node's profile. This
+        // is enough to notice when the table has room again.
+        let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
+        if unknown && (!seems_full || cx.me.counter % PROFILE_ONE_IN == 0) {
+            self.write_own_profile(cx, writer);
+        }
+    }
+
+    pub(crate) fn write_ping_request(
+        &self,
+        cx: &mut Context,
+        (target, nonce, budget): (u32, u32, Span),
+        writer: &mut Writer<'_>,
+    ) {
+        let member = self.table.get(target);
+        let request = RawPingRequest::new(member.id, member.boot.tag(), nonce, budget);
+        cx.put(writer, Kind::PingRequest, &request);
+    }
+
+    /// Adds this node's own profile, for a receiver that may not know it yet. Does nothing while this node is joining
+    /// or leaving.
+    pub(crate) fn write_own_profile(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
+        if cx.phase() == Phase::Joined {
+            let claim = self.table.get(LOCAL_SLOT).claim();
+            if self.table.profile(LOCAL_SLOT, claim).write(writer) {
+                cx.counters.sent_one(Kind::Profiles);
+                // The same profile may wait in the update queue, where each update is sent a limited number of times.
+                // This transmission counts there too.
+                self.gossip.note_sent(LOCAL_SLOT, self.sends(cx), UpdatePriority::Refutation);
+            }
+        }
+    }
+
+    /// Writes the answer to a hello of the node `asker`. The answer shows whether that node can join through this one,
+    /// and in which state this node last knew a member with that name.
+    pub(crate) fn write_cookie(
+        &mut self,
+        cx: &mut Context,
+        last_logged_life: impl FnOnce() -> Option<u32>,
+        outgoing: &Outgoing,
+        (nonce, asker, status): (u64, NodeId, SeedStatus),
+        writer: &mut Writer<'_>,
+    ) {
+        let now = cx.now();
+        let (_, boot) = self.resolve(outgoing.receiver);
+        let Some(boot) = boot else { return };
+        // A log can outlast every record of its owner. If it is empty, the joiner does not receive it.
+        let of_log = || {
+            let incarnation = Incarnation::new(last_logged_life()?, 0);
+            Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
+        };
+        let cookie = Cookie {
+            nonce,
+            cookie: self.join.cookies.make(now, outgoing.to, boot),
+            uptime_ms: cx.uptime().as_millis(),
+            status,
+            held: self.last_known(asker).or_else(of_log),
+            members: self.up_count(),
+            end: MEMBER_LIST_END,
+            observed: outgoing.to,
+        };
+        cx.put(writer, Kind::Cookie, &RawCookie::new(&cookie));
+    }
+
+    /// Returns the last known state of the member with this id, even if the member was already forgotten. Returns
+    /// `None` for this node itself.
+    fn last_known(&self, id: NodeId) -> Option<Held> {
+        if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT) {
+            let member = self.table.get(slot);
+            let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);
+            return Some(Held { incarnation, boot, state, addr: Some(self.table.addr(slot)) });
+        }
+        if let Some(known) = self.recall.get(id) {
+            let (incarnation, boot) = (known.incarnation, known.boot);
+            return Some(Held { incarnation, boot, state: State::Dead, addr: Some(known.addr) });
+        }
+        let entry = self.forgotten.get(id)?;
+        Some(Held { incarnation: entry.floor, boot: entry.boot, state: State::Dead, addr: None })
+    }
+
+    /// Writes the claims about all members whose ids are in a range. If they do not fit into one datagram, another
+    /// message with the upper part of the range is queued, if the repair budget permits it.
+    pub(crate) fn write_listing(
+        &mut self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        (first, mut last): (NodeId, NodeId),
+        writer: &mut Writer<'_>,
+    ) {
+        let now = cx.now();
+        let requested_last = last;
+        let room = listing_room(writer.datagram_len() - self.seal_len());
+        while self.table.range(first, last).count() > room && first < last {
+            let (a, b) = (first.as_u64(), last.as_u64());
+            last = NodeId::from_u64(a + (b - a) / 2);
+        }
+        cx.put(writer, Kind::Listing, &RawListing::new(first, last));
+        for slot in self.table.range(first, last) {
+            let claim = self.claim_to_send(slot, 0);
+            let written = writer.extend(Kind::Listing, &RawClaim::new(&claim));
+            debug_assert!(written, "room was counted");
+        }
+        if last < requested_last && cx.budgets.repair.spend(now, 1) {
+            let first = NodeId::from_u64(last.as_u64() + 1);
+            let queued =
+                cx.push_answer(Outgoing { message: Message::Listing { first, last: requested_last }, ..*outgoing });
+            cx.counters.budget_held += u64::from(!queued);
+        }
+    }
+
+    /// Writes a claim that the receiver was declared dead at the incarnation `at`.
+    pub(crate) fn write_death_notice(
+        &mut self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        subject: NodeId,
+        at: Incarnation,
+        writer: &mut Writer<'_>,
+    ) {
+        let (_, boot) = self.resolve(outgoing.receiver);
+        let Some(boot) = boot.map(BootId::short) else { return };
+        let claim = Claim { subject, incarnation: at, state: State::Dead, accuser: cx.me.id.tag(), boot };
+        cx.put(writer, Kind::Claims, &RawClaim::new(&claim));
+    }
+
+    /// Writes the profile of the member in `slot`, unless the member was forgotten in the meantime.
+    pub(crate) fn write_held_profile(&mut self, cx: &mut Context, slot: u32, writer: &mut Writer<'_>) {
+        if self.table.at(slot).is_some() && self.table.profile(slot, self.claim_to_send(slot, 0)).write(writer) {
+            cx.counters.sent_one(Kind::Profiles);
+        }
+    }
+
+    /// Writes requests for the profiles that this node lacks.
+    pub(crate) fn write_wants(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
+        for i in 0..self.repair.wanted_len {
+            let want = RawWant::new(self.repair.profiles_wanted[i]);
+            cx.put(writer, Kind::Want, &want);
+        }
+        self.repair.wanted_len = 0;
+    }
+
+    /// Writes the profiles that the receiver has requested. If some do not fit, the message is queued again for them.
+    pub(crate) fn write_profile_reply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+        while self.repair.to_send_len > 0 {
+            let slot = self.repair.profiles_to_send[self.repair.to_send_len - 1];
+            if self.table.at(slot).is_some() {
+                let claim = self.claim_to_send(slot, 0);
+                if !self.table.profile(slot, claim).write(writer) {
+                    break;
+                }
+                cx.counters.sent_one(Kind::Profiles);
+            }
+            self.repair.to_send_len -= 1;
+        }
+        if self.repair.to_send_len > 0 {
+            let queued = cx.push_answer(*outgoing);
+            cx.counters.budget_held += u64::from(!queued);
+        }
+    }
+}

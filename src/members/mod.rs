@@ -1,0 +1,270 @@
+//! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002) with
+//! the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
+//!
+//! [`Members`] holds all data. Each folder has one mechanism, with its data and the methods of `Members` that run it.
+//! Other components can read the members, but not change them.
+
+pub(crate) mod join;
+pub(crate) mod leave;
+pub(crate) mod messages;
+mod paths;
+pub(crate) mod probes;
+mod repair;
+mod sealing;
+pub(crate) mod suspicion;
+pub(crate) mod table;
+pub(crate) mod updates;
+pub(crate) mod zones;
+
+pub(crate) use table::LOCAL_SLOT;
+pub use table::{MemberView, TagKey, Tags, TagsError};
+pub use zones::view::ZoneView;
+pub use zones::zone::ZoneTraffic;
+
+use crate::bounded::{SlotSet, TokenBucket};
+use crate::config::Params;
+#[cfg(feature = "sim")]
+use crate::context::Timer;
+use crate::context::{Context, PhaseAccess};
+use crate::types::{Instant, Phase, Span};
+#[cfg(feature = "sim")]
+use crate::wire::State;
+use join::admission::Admission;
+use join::progress::Joining;
+use join::recall::Recall;
+use join::targets::JoinTargets;
+use join::unopened::Unopened;
+use leave::absences::Absences;
+use leave::farewell::Farewell;
+use paths::length_search::Paths;
+use paths::reachability::ReachabilityChecks;
+use probes::in_flight::Probes;
+use probes::phase::ProbePhase;
+use probes::ping_margin::PingMargin;
+use probes::relays::Relays;
+use repair::anti_entropy::Repair;
+use repair::greetings::Greetings;
+use sealing::Sealer;
+use suspicion::health::Health;
+use suspicion::records::Suspicions;
+use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
+use updates::apply::ClusterTiming;
+use updates::eager_push::PushGraph;
+use updates::queue::UpdateQueue;
+use updates::spread::Spread;
+use zones::repair_lottery::RepairLottery;
+use zones::table::Zones;
+
+/// Each member forwards the profile of a new member in full at least this many times, or as often as the fanout says if
+/// that is more. Then nearly all members have the profile, and short claims are enough.
+const PROFILE_SENDS_MIN: u32 = 3;
+
+/// The membership as this node sees it.
+#[derive(Debug)]
+pub(crate) struct Members {
+    pub fingerprint: Fingerprint,
+    absences: Absences,
+    /// Probe rounds begin at multiples of this duration. With zero, they may begin at any time.
+    pub probe_grid: Span,
+    pub probe_phase: ProbePhase,
+    ping_margin: PingMargin,
+    pub health: Health,
+    /// Set if there are new updates that were not pushed to other members yet.
+    pub unpushed: Option<UnpushedUpdates>,
+    /// Whether any new update that was not pushed yet must also be forwarded to other zones.
+    pub has_updates_for_zones: bool,
+    /// The number of attempts so far to reach a dead member, a forgotten member or a seed again.
+    pub reconnect_attempts: u32,
+    /// The time until which this node declares no member dead, because its own timers fired late.
+    pub grace_until: Instant,
+    /// The time until which received datagrams may be old, because they have waited in the socket during a long pause
+    /// of this node.
+    pub reads_old_until: Instant,
+    /// The time at which the last authentic datagram from any member arrived.
+    pub heard_anybody_at: Instant,
+    /// Until this time, there is no rate limit for datagrams that are only sent to spread claims. The reason is that a
+    /// member has joined, has left or has refuted its death.
+    pub claims_unlimited_until: Instant,
+    pub admission: Admission,
+    pub probes: Probes,
+    /// The members that are up and those that are down, as lists of slots.
+    pub roster: Roster,
+    /// The slots of the members that have changed since the embedder last read them.
+    pub changed: SlotSet,
+    /// The parameters that decide how updates spread. `timing` is computed from them.
+    pub spread: Spread,
+    pub table: Table,
+    pub timing: ClusterTiming,
+    /// The updates about members that wait to be sent.
+    pub gossip: UpdateQueue,
+    /// The membership changes of which the other components of this node, such as `Rumors`, were not informed yet.
+    pub changes: Changes,
+    /// The length of the longest datagram that is known to reach each member.
+    pub paths: Paths,
+    pub repair: Repair,
+    pub join: Joining,
+    pub unopened: Unopened,
+    pub reachability: ReachabilityChecks,
+    pub farewell: Farewell,
+    /// The pings that this node sends for other members.
+    pub relays: Relays,
+    pub suspicions: Suspicions,
+    /// The former members that are no longer in the table.
+    pub forgotten: ForgottenMembers,
+    /// The members of a snapshot that this node has not met since its restart.
+    recall: Recall,
+    /// The addresses of members that have just gone.
+    pub greetings: Greetings,
+    pub past_instances: PastInstances,
+    pub zones: Zones,
+    /// Encrypts and decrypts datagrams; `None` if the parameters have no keys.
+    pub sealer: Option<Box<Sealer>>,
+    pub graph: PushGraph,
+    /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
+    claims_budget: TokenBucket,
+    lottery: RepairLottery,
+    phase_access: PhaseAccess,
+}
+
+/// New updates that this node has not pushed to other members yet. They wait in the queue of updates.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UnpushedUpdates {
+    /// The slot of the member that sent the updates, which does not need them. `None` if they are this node's own, or
+    /// came from several members.
+    pub from: Option<u32>,
+    /// Whether one of the updates says that a member is dead or has left.
+    pub has_down_member: bool,
+}
+
+impl Members {
+    pub(crate) fn new(cx: &Context, phase_access: PhaseAccess, first_sequence: u32, secret: (u64, u64)) -> Self {
+        let (params, limits, now) = (&cx.params, &cx.params.limits, cx.now());
+        let members = limits.members as usize;
+        Self {
+            spread: Spread {
+                fanout: params.fanout as u32,
+                loss_permille: params.expected_loss_permille,
+                one_miss_in: params.one_miss_in,
+                interval: params.gossip_interval,
+            },
+            timing: ClusterTiming::default(),
+            table: Table::new(limits),
+            suspicions: Suspicions::new(limits.suspects as usize, members),
+            relays: Relays::new(limits.relays as usize),
+            health: Health::new(params.health_max),
+            gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
+            fingerprint: Fingerprint::new(members),
+            forgotten: ForgottenMembers::new(limits.book as usize),
+            recall: Recall::default(),
+            absences: Absences::new(limits),
+            greetings: Greetings::default(),
+            past_instances: PastInstances::default(),
+            join: Joining::new(limits.seeds as usize, secret, now),
+            unopened: Unopened::default(),
+            reachability: ReachabilityChecks::new(now),
+            farewell: Farewell::default(),
+            paths: Paths::new(members, params.max_datagram),
+            repair: Repair::new(now),
+            changes: Changes::default(),
+            unpushed: None,
+            has_updates_for_zones: false,
+            zones: Zones::new(members),
+            claims_unlimited_until: now,
+            grace_until: now,
+            reads_old_until: now,
+            probe_grid: Span::ZERO,
+            probe_phase: ProbePhase::ALONE,
+            ping_margin: PingMargin::UNMEASURED,
+            heard_anybody_at: now,
+            reconnect_attempts: 0,
+            admission: Admission::default(),
+            changed: SlotSet::new(members),
+            roster: Roster::new(members),
+            probes: Probes::new(limits.probes as usize, first_sequence),
+            sealer: Sealer::new(params),
+            graph: PushGraph::new(),
+            claims_budget: TokenBucket::new(
+                params.claims_per_second,
+                CLAIMS_BURST.saturating_mul(params.fanout as u32),
+            ),
+            lottery: RepairLottery::new(),
+            phase_access,
+        }
+    }
+
+    /// Returns the number of members that are up, including this node.
+    pub(crate) fn up_count(&self) -> u32 {
+        self.roster.up_len() + 1
+    }
+
+    /// Checks that the roster, the suspicions, the probes and the fingerprint agree with the member table.
+    #[cfg(feature = "sim")]
+    pub(crate) fn check_invariants(&self) {
+        let members = || self.table.slots().map(|slot| (slot, self.table.get(slot)));
+        self.table.check_invariants();
+        self.roster.check_invariants(|slot| self.table.get(slot).settles_or_down_at);
+        self.suspicions.check_invariants();
+        self.gossip.check_invariants();
+        self.fingerprint.check_invariants(members().map(|(_, m)| (m.id, m.incarnation, m.inclusion)));
+        assert!(
+            (0..self.table.capacity()).all(|slot| self.gossip.get(slot).is_none() || self.table.at(slot).is_some())
+        );
+        for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
+            assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
+            assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot}");
+            assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot}");
+            let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
+            assert!(probed.is_none_or(|target| target == Some(slot)), "{slot} has the probe of {probed:?}");
+            let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());
+            assert!(suspected.is_none_or(|suspect| suspect == slot && member.state == State::Suspect), "{slot}");
+        }
+        assert_eq!(members().filter(|(_, member)| member.probe.is_some()).count(), self.probes.len() as usize);
+        assert_eq!(members().filter(|(_, member)| member.suspicion.is_some()).count(), self.suspicions.len() as usize);
+    }
+
+    /// Returns the number of bytes that [`Members::new`] allocates.
+    pub(crate) fn memory_bytes(params: &Params) -> usize {
+        let limits = &params.limits;
+        let members = limits.members as usize;
+        Table::memory_bytes(limits)
+            + Roster::memory_bytes(members)
+            + Zones::memory_bytes(members)
+            + Suspicions::memory_bytes(limits.suspects as usize, members)
+            + Probes::memory_bytes(limits.probes as usize)
+            + Relays::memory_bytes(limits.relays as usize)
+            + Paths::memory_bytes(members, params.max_datagram)
+            + UpdateQueue::memory_bytes(members)
+            + Fingerprint::memory_bytes(members)
+            + ForgottenMembers::memory_bytes(limits.book as usize)
+            + JoinTargets::memory_bytes(limits.seeds as usize)
+            + Absences::memory_bytes(limits)
+            + Repair::memory_bytes()
+            + PushGraph::memory_bytes()
+            + Sealer::memory_bytes(params)
+            + SlotSet::memory_bytes(members)
+    }
+
+    /// Moves this node to another phase.
+    pub(crate) const fn set_phase(&mut self, cx: &mut Context, phase: Phase) {
+        cx.set_phase(&mut self.phase_access, phase);
+    }
+
+    /// Checks that everything that waits has a timer.
+    #[cfg(feature = "sim")]
+    pub(crate) fn check_timers(&self, cx: &Context) {
+        for slot in self.table.slots() {
+            let member = self.table.get(slot);
+            let waits =
+                [member.probe.map(|index| Timer::ProbeInFlight(index.into())), member.suspicion.map(Timer::Suspicion)];
+            assert!(waits.into_iter().flatten().all(|timer| cx.is_armed(timer)), "{waits:?} would wait for ever");
+        }
+        let relays = (0..cx.params.limits.relays).filter(|index| self.relays.get(*index).is_some());
+        let timed = relays.filter(|index| cx.is_armed(Timer::Relay(*index))).count();
+        assert_eq!(timed, self.relays.len() as usize, "a relay would wait for ever");
+        assert_eq!(cx.is_armed(Timer::Forget), self.roster.down_len() > 0);
+    }
+}
+
+/// The number of updates about members that may be sent at once, before the limit `claims_per_second` delays further
+/// ones. Each of them is sent to `fanout` peers.
+pub(crate) const CLAIMS_BURST: u32 = 4;

@@ -1,0 +1,234 @@
+//! Checks whether other members can reach this node at the address that it advertises. Also lets the embedder change
+//! this address.
+//!
+//! Members answer a datagram at the address from which it came, but they send pings to the address in the profile. So a
+//! node that advertises a wrong address does not notice it: all of its own probes are answered, but the other members
+//! suspect it again and again.
+//!
+//! When this node is suspected, or was not pinged for long, it sends two requests to a few members. The first is a ping
+//! request whose target is this node itself: its answer shows whether their pings arrive. The second is a hello: its
+//! answer contains the address from which they receive this node's datagrams.
+
+use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
+
+use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::events::Notice;
+use crate::members::Members;
+use crate::members::probes::nonce;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{BootId, Instant, Phase, Span};
+use crate::wire::{Cookie, NackReason, State};
+
+/// The maximum number of members that this node asks in one check whether they can reach it.
+const ASKED_MAX: usize = 3;
+/// After this many probe intervals without a ping from any member, a node checks its address. On average, a reachable
+/// node is pinged once per interval. Even if all probes are random, only one node in 20,000 is not pinged for so long.
+const SILENT_INTERVALS: u32 = 10;
+/// The pause before the next check of this node's address doubles after each failed check, at most this many times.
+const DOUBLINGS_MAX: u32 = 8;
+
+/// The state of the checks whether other members reach this node.
+#[derive(Debug)]
+pub(crate) struct ReachabilityChecks {
+    /// The time at which a member last pinged this node. Members send pings to the advertised address, so a ping shows
+    /// that this address works.
+    pinged_at: Instant,
+    /// The time before which no check begins.
+    not_before: Instant,
+    /// Whether there is evidence that the advertised address is wrong. Either a node has reported another address while
+    /// this one was joining, or the last check has failed.
+    pub is_doubtful: bool,
+    /// The time at which the present check began.
+    began_at: Instant,
+    /// The members that the present check has asked. Empty if there is no check.
+    asked: ArrayVec<AskedMember, ASKED_MAX>,
+    /// The number of checks in a row in which no member reached this node.
+    failed_checks: u32,
+}
+
+/// A member that was asked whether it reaches this node.
+#[derive(Clone, Copy, Debug)]
+struct AskedMember {
+    boot: BootId,
+    /// The nonce of the hello that was sent to the member.
+    hello_nonce: u64,
+    /// The address from which the member receives this node's datagrams; `None` until it reports this.
+    observed: Option<SocketAddr>,
+    /// Whether the member's ping has reached this node; `None` until it reports this.
+    reaches: Option<bool>,
+}
+
+impl ReachabilityChecks {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self {
+            pinged_at: now,
+            not_before: now,
+            is_doubtful: false,
+            began_at: now,
+            asked: ArrayVec::new_const(),
+            failed_checks: 0,
+        }
+    }
+
+    /// Resets the checks of this node's own address when the node begins to advertise it. No check begins before
+    /// `known_at`, when all members should know the address.
+    pub(crate) fn begin(&mut self, now: Instant, known_at: Instant) {
+        self.pinged_at = now;
+        self.not_before = known_at;
+        self.asked.clear();
+    }
+
+    /// Notes that a member has pinged this node.
+    pub(crate) const fn note_ping(&mut self, now: Instant) {
+        self.pinged_at = now;
+    }
+
+    /// Notes from which address this node's datagrams come, according to a node that has answered a hello.
+    pub(crate) fn note_observed_addr(&mut self, advertised: SocketAddr, seen: SocketAddr) {
+        self.is_doubtful |= !is_same(advertised, seen);
+    }
+
+    /// Handles the answer to a hello. Returns `false` if the hello was not sent to check this node's address.
+    pub(crate) fn note_cookie(&mut self, sender: Sender, cookie: &Cookie) -> bool {
+        let asked = self.asked.iter_mut().find(|asked| asked.hello_nonce == cookie.nonce && asked.boot == sender.boot);
+        let Some(asked) = asked else { return false };
+        asked.observed = Some(cookie.observed);
+        true
+    }
+
+    /// Returns the address from which the asked members receive this node's datagrams, and how many members have
+    /// reported it. Returns `None` if no member has answered, or if the answers differ.
+    fn observed_addr(&self) -> Option<(SocketAddr, u32)> {
+        let mut seen = self.asked.iter().filter_map(|asked| asked.observed);
+        let first = seen.next()?;
+        let all = seen.clone().all(|other| is_same(first, other));
+        all.then(|| (first, 1 + seen.count() as u32))
+    }
+}
+
+/// Whether two addresses are the same, even if one is an IPv4-mapped IPv6 address, or has an IPv6 scope.
+fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
+    (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
+}
+
+impl Members {
+    /// Ends the running check of this node's address if its time is over. If none is running, begins one if no member
+    /// has pinged this node for long, or if there is evidence that the address is wrong. This is called once in each
+    /// probe interval.
+    pub(crate) fn review_reachability(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        let interval = cx.params.probe_interval;
+        if !self.reachability.asked.is_empty() {
+            self.conclude_reachability(cx, now.since(self.reachability.began_at) >= interval);
+        } else if self.reachability.is_doubtful || now.since(self.reachability.pinged_at) >= interval * SILENT_INTERVALS
+        {
+            self.check_reachability(cx);
+        }
+    }
+
+    /// Begins a check, because other members suspect this node, or have declared it dead. If a member has pinged it
+    /// lately, its address is right and no check is needed.
+    pub(in crate::members) fn check_after_suspicion(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if now.since(self.reachability.pinged_at) >= cx.params.probe_interval {
+            self.check_reachability(cx);
+        }
+    }
+
+    /// Asks a few members whether they reach this node, and at which address they see it.
+    fn check_reachability(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        let may_begin =
+            cx.phase() == Phase::Joined && now >= self.reachability.not_before && self.reachability.asked.is_empty();
+        if !may_begin {
+            return;
+        }
+        let mut members = [0; ASKED_MAX];
+        let table = &self.table;
+        let found = self.roster.sample(&mut cx.rng, &mut members, |slot| table.get(slot).state == State::Alive);
+        if found == 0 || !cx.budgets.repair.spend(now, found as u32) {
+            return;
+        }
+        self.reachability.is_doubtful = false;
+        self.reachability.began_at = now;
+        self.reachability.not_before = now + cx.params.probe_interval * SILENT_INTERVALS;
+        for (index, slot) in members[..found].iter().enumerate() {
+            let hello_nonce = cx.rng.next_u64().max(1);
+            let (to, boot) = (self.table.addr(*slot), self.table.get(*slot).boot);
+            self.reachability.asked.push(AskedMember { boot, hello_nonce, observed: None, reaches: None });
+            cx.push(Outgoing {
+                to,
+                receiver: Receiver::Stranger(None),
+                message: Message::Hello { nonce: hello_nonce },
+            });
+            let budget = cx.params.ack_ceiling;
+            cx.push(self.outgoing(
+                *slot,
+                Message::PingRequest { target: LOCAL_SLOT, nonce: nonce::self_ping(index as u32), budget },
+            ));
+        }
+    }
+
+    /// Handles the answer of a member that was asked to ping this node.
+    pub(in crate::members) fn on_reachability_answer(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        index: u32,
+        answer: Result<(), NackReason>,
+    ) {
+        let reaches = match answer {
+            Ok(()) => true,
+            Err(NackReason::Silent | NackReason::Refused) => false,
+            // The member does not know this instance of the node yet, so it has not sent a ping. Its answer shows
+            // nothing.
+            Err(NackReason::Unknown) => return,
+        };
+        match self.reachability.asked.get_mut(index as usize).filter(|asked| asked.boot == sender.boot) {
+            Some(asked) => asked.reaches = Some(reaches),
+            None => {
+                cx.counters.late_answers += 1;
+                return;
+            }
+        }
+        self.conclude_reachability(cx, false);
+    }
+
+    /// Ends the check of this node's address if a member has reached this node, if all asked members have answered, or
+    /// if the time for the check is over (`is_over`).
+    pub(in crate::members) fn conclude_reachability(&mut self, cx: &mut Context, is_over: bool) {
+        debug_assert!(!self.reachability.asked.is_empty(), "a check is running");
+        let now = cx.now();
+        let asked = &self.reachability.asked;
+        let is_reached = asked.iter().any(|asked| asked.reaches == Some(true));
+        let is_complete = asked.iter().all(|asked| asked.reaches.is_some() && asked.observed.is_some());
+        if !is_reached && !is_complete && !is_over {
+            return;
+        }
+        let is_unreached = asked.iter().any(|asked| asked.reaches == Some(false));
+        let seen = self.reachability.observed_addr();
+        self.reachability.asked.clear();
+        if is_reached || !is_unreached {
+            // Either a member has reached this node, or no member has reported a failure, perhaps because this node is
+            // cut off. Neither shows that the address is wrong.
+            self.reachability.failed_checks = 0;
+            return;
+        }
+        let failed = self.reachability.failed_checks.min(DOUBLINGS_MAX);
+        self.reachability.failed_checks += 1;
+        let addr = self.table.addr(LOCAL_SLOT);
+        let elsewhere = seen.is_some_and(|(seen, _)| !is_same(seen, addr));
+        let pause: Span = cx.params.probe_interval * (SILENT_INTERVALS << failed);
+        self.reachability.not_before = now + pause;
+        if failed == 0 && !elsewhere {
+            // The pings may have been lost. Check once more before anything is reported.
+            self.reachability.not_before = now + cx.params.probe_interval;
+            self.reachability.is_doubtful = true;
+            return;
+        }
+        let (seen, members) = seen.map_or((None, 0), |(seen, members)| (Some(seen), members));
+        cx.notify(Notice::Unreachable { addr, seen, members });
+    }
+}

@@ -1,0 +1,428 @@
+//! Probes members: sends a direct ping, then a second one together with requests to helpers, then a third one. If a
+//! helper was silent, the last two steps are repeated with other helpers. A target in this node's zone that answers
+//! none of the pings is accused.
+
+use super::in_flight::{Probe, ProbeStage};
+use super::nonce;
+use super::nonce::{Nonce, ProbeStep};
+use crate::config::HELPERS_MAX;
+use crate::context::{Context, Message, Sender, Timer};
+use crate::members::Members;
+use crate::members::table::Introduction;
+use crate::members::zones::contacts::Helpers;
+use crate::members::zones::reach::{Route, Silence};
+use crate::types::{DropReason, Phase, Span};
+use crate::wire::{NackReason, RawNack, RawPingRequest, State};
+
+impl Members {
+    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: u32) -> Span {
+        let p = &cx.params;
+        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.far_timeout(slot))
+    }
+
+    /// Begins a probe of a member, unless one is in flight already, or too many other probes are.
+    pub(crate) fn probe(&mut self, cx: &mut Context, slot: u32) {
+        debug_assert_ne!(slot, crate::members::table::LOCAL_SLOT, "a node probes others only");
+        let now = cx.now();
+        let member = self.table.get(slot);
+        if member.probe.is_some() || cx.division.only_rumors {
+            return;
+        }
+        let timeout = self.ack_timeout(cx, slot) * self.health.factor();
+        let Some(index) = self.probes.begin(slot, member.boot, now, timeout) else {
+            cx.counters.probes_skipped += 1;
+            return;
+        };
+        cx.counters.probes += 1;
+        self.table.get_mut(slot).probe = Some(index as u8);
+        cx.arm(Timer::ProbeInFlight(index), now + timeout);
+        self.send_ping(cx, index, ProbeStep::Direct(0));
+    }
+
+    /// Sends one of the pings of a probe to its target.
+    fn send_ping(&mut self, cx: &mut Context, index: u32, step: ProbeStep) {
+        let (Some(nonce), Some(probe)) = (self.probes.nonce(index, step), self.probes.get(index)) else {
+            return;
+        };
+        let target = probe.target;
+        cx.push(self.outgoing(target, Message::Ping { nonce }));
+    }
+
+    /// Takes the next step of a probe whose last ping was not answered in time.
+    pub(crate) fn on_flight_timer(&mut self, cx: &mut Context, index: u32) {
+        let now = cx.now();
+        if self.end_if_proven_alive(cx, index) {
+            return;
+        }
+        if now < self.grace_until {
+            // Answers may have been lost while this node was paused. So its earlier pings do not count.
+            self.restart_probe(cx, index);
+            return;
+        }
+        if self.probes.get(index).is_some_and(|probe| probe.asks_about_zone) {
+            return self.end_contact(cx, index, Silence::HeardByNone);
+        }
+        match self.probes.get(index).map(|p| p.stage) {
+            Some(ProbeStage::Direct) => self.send_indirect_probes(cx, index),
+            Some(ProbeStage::Indirect) => self.send_last_ping(cx, index),
+            Some(ProbeStage::Last) => self.fail_probe(cx, index),
+            None => {}
+        }
+    }
+
+    /// Sends the second ping and the requests to the helpers. If these would achieve nothing, ends the probe instead.
+    fn send_indirect_probes(&mut self, cx: &mut Context, index: u32) {
+        let now = cx.now();
+        let Some(probe) = self.probes.get(index) else { return };
+        let target = probe.target;
+        let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
+        let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
+        if self.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
+            // The target is in another zone, and the members of that zone accuse it if it is dead.
+            self.on_far_silence(cx, index);
+            return;
+        }
+        if !self.table.get(target).state.is_up() {
+            // A dead member is expected not to answer, so its probe ends after the first ping.
+            self.end_probe(cx, index);
+            return;
+        }
+        if self.has_enough_accusers(cx, target) && !probe.port_closed && !probe.accuses_far {
+            // Enough members have confirmed the suspicion already, and the ping contained the accusation, so that the
+            // suspect can refute it. Indirect probes would add nothing.
+            self.end_probe(cx, index);
+            return;
+        }
+        let mut helpers = Helpers::from([0; HELPERS_MAX]);
+        let found = self.choose_helpers(cx, probe, &mut helpers[..cx.params.helpers]);
+        helpers.truncate(found);
+        self.add_helpers_in_other_zones(cx, probe, &mut helpers);
+        cx.counters.second_pings += 1;
+        if cx.params.direct_pings > 1 {
+            self.send_ping(cx, index, ProbeStep::Direct(1));
+        }
+        // Send the third ping after the longest ack timeout of the helpers. By then, the helpers should have pinged the
+        // target. So the third ping and the pings of the helpers get the same time for an ack.
+        let wait = self.request_pings(cx, index, &helpers);
+        cx.arm(Timer::ProbeInFlight(index), now + wait);
+    }
+
+    /// Asks helpers to ping the target of a probe. Returns by how much their answers may take longer than a direct ack.
+    pub(in crate::members) fn request_pings(&mut self, cx: &mut Context, index: u32, helpers: &[u32]) -> Span {
+        let Some(probe) = self.probes.get_mut(index) else { return Span::ZERO };
+        probe.begin_indirect(helpers, cx.now());
+        let (target, timeout) = (probe.target, probe.timeout);
+        let Some(nonce) = self.probes.nonce(index, ProbeStep::Helpers) else { return timeout };
+        let mut longest = None;
+        for helper in helpers.iter().copied() {
+            let to_helper = self.ack_timeout(cx, helper);
+            let detour = self.detour(cx, helper, target);
+            longest = longest.max(Some(to_helper + detour));
+            cx.counters.ping_requests += 1;
+            cx.push(self.outgoing(helper, Message::PingRequest { target, nonce, budget: timeout + detour }));
+        }
+        longest.unwrap_or(timeout)
+    }
+
+    /// Chooses random members that ping the target of a probe for this node, and returns their number. If a second
+    /// group of helpers is needed, it has other members than the first. Only if there are not enough others, the
+    /// helpers that have sent no nack are asked again.
+    fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [u32]) -> usize {
+        let can_help = |slot: u32| self.can_help(slot, probe.target);
+        let is_new = |slot: u32| can_help(slot) && !probe.helpers().contains(&slot);
+        let mut found = self.roster.sample(&mut cx.rng, chosen, is_new);
+        let silent = probe.silent_helpers().filter(|slot| can_help(*slot));
+        for (free, helper) in chosen[found..].iter_mut().zip(silent) {
+            *free = helper;
+            found += 1;
+        }
+        found
+    }
+
+    /// Begins a probe again with its first ping, because this node's own timers have fired late.
+    fn restart_probe(&mut self, cx: &mut Context, index: u32) {
+        let now = cx.now();
+        let Some((target, needs_ack)) = self.probes.get(index).map(|p| (p.target, p.needs_ack)) else { return };
+        self.end_probe(cx, index);
+        self.probe(cx, target);
+        if let Some(index) = self.table.get(target).probe {
+            if let Some(probe) = self.probes.get_mut(index.into()) {
+                probe.needs_ack = needs_ack;
+            }
+            let due = self.grace_until.max(now + self.ack_timeout(cx, target));
+            cx.arm(Timer::ProbeInFlight(u32::from(index)), due);
+        }
+    }
+
+    /// Sends the third ping while the answers of the helpers are on their way. If many datagrams are lost, another ping
+    /// achieves more than further helpers. If the configuration permits no third ping, the helpers still get this time
+    /// to answer.
+    fn send_last_ping(&mut self, cx: &mut Context, index: u32) {
+        let now = cx.now();
+        let Some(probe) = self.probes.get_mut(index) else { return };
+        probe.begin_last(now);
+        let timeout = probe.timeout;
+        cx.arm(Timer::ProbeInFlight(index), now + timeout);
+        if cx.params.direct_pings > 2 {
+            self.send_ping(cx, index, ProbeStep::Direct(2));
+        }
+    }
+
+    /// Returns the number by which a failed probe raises this node's own health score. By default, this is the number
+    /// of missing nacks if no helper has responded, and zero otherwise.
+    ///
+    /// If any helper has responded, this node's network works, and the silent helpers are probably dead. If the probe
+    /// raised the score nevertheless, all live nodes would slow down their probes when many members die together. This
+    /// differs from Lifeguard §III.A, which counts each missing nack.
+    fn health_penalty(&self, cx: &Context, probe: &Probe) -> u32 {
+        match (cx.params.helper_nacks, cx.params.accusers) {
+            (false, _) => 1,
+            (true, 0) => probe.missing_nacks(),
+            (true, 1..) if probe.no_helper_nacked() => probe.missing_nacks(),
+            (true, 1..) => 0,
+        }
+    }
+
+    /// Handles a probe in which neither this node nor a helper got an answer.
+    ///
+    /// If all helpers have sent a nack, this node accuses the target. If some helpers were silent, the reason may be
+    /// the network between them and this node. So this node first asks other helpers, once.
+    fn fail_probe(&mut self, cx: &mut Context, index: u32) {
+        let Some(probe) = self.probes.get(index).copied() else { return };
+        if probe.asks_about_zone {
+            return self.end_contact(cx, index, Silence::HeardByNone);
+        }
+        if self.is_beyond_family(cx, probe.target) {
+            return self.end_probe(cx, index);
+        }
+        let repeats = cx.params.helper_rounds > 1 && !probe.asked_second_group;
+        if repeats && !probe.all_helpers_nacked() && !probe.port_closed {
+            if let Some(probe) = self.probes.get_mut(index) {
+                probe.asked_second_group = true;
+            }
+            cx.counters.probes_repeated += 1;
+            self.send_indirect_probes(cx, index);
+            return;
+        }
+        cx.counters.probes_failed += 1;
+        self.health.worsen(self.health_penalty(cx, &probe));
+        self.end_probe(cx, index);
+        if self.table.at(probe.target).is_none_or(|m| m.boot != probe.boot || !m.state.is_up()) {
+            return;
+        }
+        self.accuse(cx, &probe);
+    }
+
+    /// Answers a ping.
+    pub(crate) fn on_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> Result<(), DropReason> {
+        if cx.phase() == Phase::Joining && self.admission.gave_up() {
+            // This node has left because there was no slot for it, but the sender has not received its farewell. If
+            // this node sent an ack, the sender would keep it as a member, although all others have removed it.
+            return Err(DropReason::NotRunning);
+        }
+        if let Some(slot) = sender.slot {
+            // A node only pings members in its own table, so the sender knows this node.
+            self.table.get_mut(slot).introduction = Introduction::NotNeeded;
+            self.note_ping(cx, slot);
+        } else if !cx.admit_ping_of_stranger(sender.addr) {
+            return Err(DropReason::OverBudget);
+        }
+        cx.answer(sender, Message::Ack { nonce })
+    }
+
+    /// Handles an ack. Its nonce shows which ping, request or farewell of this node it answers.
+    pub(crate) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
+        let Some(slot) = sender.slot else { return };
+        self.note_answer_from(cx, slot);
+        if self.on_leave_ack(cx, slot, nonce) {
+            return;
+        }
+        if nonce == nonce::FOR_UPDATES {
+            // The ping with this nonce was sent only to fetch updates, which have arrived with this ack.
+            return;
+        }
+        match nonce::decode(nonce) {
+            Nonce::Probe(index, step) => self.on_probe_ack(cx, slot, index, step, nonce),
+            Nonce::Relay(index) => self.on_relay_ack(cx, slot, index, nonce),
+            Nonce::SelfPing(index) => self.on_reachability_answer(cx, sender, index, Ok(())),
+            Nonce::PaddedPing(number) => self.on_path_ack(cx, slot, number),
+        }
+    }
+
+    /// Ends a probe whose target has answered, directly or through a helper.
+    fn on_probe_ack(&mut self, cx: &mut Context, slot: u32, index: u32, step: ProbeStep, nonce: u32) {
+        let now = cx.now();
+        let Some(probe) = self.probes.get(index).filter(|_| self.probes.nonce(index, step) == Some(nonce)) else {
+            self.on_late_ack(cx, slot);
+            return;
+        };
+        // If a second group of helpers was asked, the second and the third ping were sent again with the same nonces.
+        // Then an ack does not show which ping it answers, and gives no round-trip time.
+        let (target, timeout, asks_about_zone) = (probe.target, probe.timeout, probe.asks_about_zone);
+        let sent_at = match step {
+            ProbeStep::Direct(0) => Some(probe.began_at),
+            ProbeStep::Direct(nth) if !probe.asked_second_group => Some(probe.later_pings_at[usize::from(nth > 1)]),
+            ProbeStep::Direct(_) | ProbeStep::Helpers => None,
+        };
+        // An ack from a helper of the first group counts even after the second group was asked.
+        let expected = match step {
+            ProbeStep::Direct(_) => slot == target,
+            ProbeStep::Helpers => probe.helpers().contains(&slot),
+        };
+        if !expected {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        if step == ProbeStep::Helpers {
+            // The target has answered the helper, so it is alive.
+            self.table.get_mut(target).heard_at = now;
+            self.note_answer_through(cx, target, slot);
+            if asks_about_zone {
+                return self.end_contact(cx, index, Silence::HeardByHelper);
+            }
+        } else {
+            let rtt = sent_at.map(|sent_at| now.since(sent_at));
+            if let Some(rtt) = rtt {
+                cx.histograms.probe_rtt.record(rtt);
+                // If the timeout has passed and the probe is still in flight, this node was paused.
+                if rtt <= timeout {
+                    self.note_far_round_trip(target, rtt);
+                }
+            }
+            self.note_ack(cx, target, rtt);
+        }
+        cx.counters.probes_answered += 1;
+        self.health.improve();
+        self.end_probe(cx, index);
+    }
+
+    /// Notes that a member has acked a ping of this node, and thus knows this node. `rtt` is `None` if the round-trip
+    /// time is not certain.
+    pub(in crate::members) fn note_ack(&mut self, cx: &mut Context, slot: u32, rtt: Option<Span>) {
+        let member = self.table.get_mut(slot);
+        member.note_ack();
+        // No node waits longer than `ack_ceiling` for the ack of a near member. If an ack takes longer, one of the two
+        // nodes was probably paused, so the measured time is not a round-trip time.
+        if let Some(rtt) = rtt.filter(|rtt| *rtt <= cx.params.ack_ceiling) {
+            self.table.contact_mut(slot).rtt.add_sample(rtt);
+        }
+        self.note_changed(slot);
+    }
+
+    /// Handles the nack of a helper, or of a member that was asked to ping this node itself.
+    pub(crate) fn on_nack(&mut self, cx: &mut Context, sender: Sender, raw: &RawNack) {
+        let nonce = raw.nonce.get();
+        let (Some(slot), Some(reason)) = (sender.slot, raw.reason()) else { return };
+        let index = match nonce::decode(nonce) {
+            Nonce::Probe(index, ProbeStep::Helpers) => index,
+            Nonce::SelfPing(index) => return self.on_reachability_answer(cx, sender, index, Err(reason)),
+            Nonce::Probe(_, ProbeStep::Direct(_)) | Nonce::Relay(_) | Nonce::PaddedPing(_) => return,
+        };
+        if self.probes.nonce(index, ProbeStep::Helpers) != Some(nonce) {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        let Some(probe) = self.probes.get_mut(index) else { return };
+        if probe.note_nack(slot, reason) {
+            self.end_early_if_port_closed(cx, index);
+        }
+    }
+
+    /// Ends a probe early if this node's host has received an ICMP message that the target's port is unreachable, and
+    /// every helper has sent a nack.
+    fn end_early_if_port_closed(&mut self, cx: &mut Context, index: u32) {
+        let is_over = self
+            .probes
+            .get(index)
+            .is_some_and(|p| p.port_closed && p.stage != ProbeStage::Direct && p.missing_nacks() == 0);
+        if is_over {
+            self.fail_probe(cx, index);
+        }
+    }
+
+    /// Handles a request to ping another member. Sends a nack at once if this node does not know that instance of the
+    /// member.
+    pub(crate) fn on_ping_request(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        raw: &RawPingRequest,
+    ) -> Result<(), DropReason> {
+        let Some(requester) = sender.slot else { return Err(DropReason::UnknownSender) };
+        let target = self.table.find(raw.target()).filter(|slot| {
+            let member = self.table.get(*slot);
+            member.boot.tag() == raw.target_boot.get() && *slot != crate::members::table::LOCAL_SLOT
+        });
+        match target {
+            // This node knows the result, and more pings would only load the link.
+            Some(target) if self.is_far(target) && self.zones.route(target) != Route::Direct => {
+                cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Silent })
+            }
+            Some(target) => self.begin_relay(cx, sender, requester, target, raw),
+            None => cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Unknown }),
+        }
+    }
+
+    /// Ends the probe in flight to a member, because an authentic datagram from the member has arrived. If the member
+    /// has never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
+    pub(crate) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
+        let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
+        let needs_ack = self.probes.get(index).is_some_and(|probe| probe.needs_ack);
+        if cx.params.any_proof && self.table.get(slot).has_acked && !needs_ack {
+            cx.counters.probes_proved += 1;
+            self.end_probe(cx, index);
+        }
+    }
+
+    /// Ends a probe if any datagram from its target has arrived since the probe began, even if it was not the awaited
+    /// ack. Returns whether the probe has ended.
+    fn end_if_proven_alive(&mut self, cx: &mut Context, index: u32) -> bool {
+        let proved = cx.params.any_proof
+            && self.probes.get(index).is_some_and(|p| !p.needs_ack && self.table.get(p.target).heard_at > p.began_at);
+        if proved {
+            cx.counters.probes_proved += 1;
+            self.end_probe(cx, index);
+        }
+        proved
+    }
+
+    /// Ends a probe, whatever its result.
+    fn end_probe(&mut self, cx: &mut Context, index: u32) {
+        let Some(probe) = self.probes.get(index) else { return };
+        let target = probe.target;
+        debug_assert_eq!(self.table.get(target).probe.map(u32::from), Some(index), "a member has one probe");
+        self.table.get_mut(target).probe = None;
+        self.probes.end(index);
+        cx.disarm(Timer::ProbeInFlight(index));
+    }
+
+    /// Ends any probe in flight to a member, because its result does not matter any more.
+    pub(in crate::members) fn end_probe_of(&mut self, cx: &mut Context, slot: u32) {
+        if let Some(index) = self.table.get(slot).probe {
+            self.end_probe(cx, u32::from(index));
+        }
+    }
+
+    /// Handles the report of the kernel that the port of a member is closed.
+    pub(crate) fn on_port_closed(&mut self, cx: &mut Context, slot: u32) {
+        if !cx.params.kernel_evidence || cx.phase() == Phase::Left || !self.table.get(slot).state.is_up() {
+            return;
+        }
+        cx.counters.kernel_evidence += 1;
+        self.nack_relays(cx, slot);
+        if self.table.get(slot).state == State::Suspect && self.suspicion(slot).closed_port_reports > 0 {
+            // This node has already counted a report of a closed port against the suspect.
+            return;
+        }
+        self.probe(cx, slot);
+        let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
+        let Some(probe) = self.probes.get_mut(index) else { return };
+        probe.port_closed = true;
+        if probe.stage == ProbeStage::Direct {
+            self.send_indirect_probes(cx, index);
+        } else {
+            self.end_early_if_port_closed(cx, index);
+        }
+    }
+}

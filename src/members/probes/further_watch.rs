@@ -1,0 +1,75 @@
+//! Finds the members that this node watches besides its two neighbours, so that every member has two watchers.
+//!
+//! If there are several large zones, each has a ring of its own. Members outside of them (*outsiders*) are watched by
+//! their neighbours in the ring of all members, whatever the zones of these are.
+//!
+//! Older members leave gaps. Those of protocol version 1 watch nobody. Those of version 3 have the outsiders in the
+//! ring of their zone, and so miss the member of their zone that follows an outsider. The nearest member of a later
+//! version fills the gap.
+
+use arrayvec::ArrayVec;
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::table::{Direction, neighbour};
+use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
+
+/// A node looks for gaps behind at most this many older members in each direction.
+pub(crate) const OLDER_PASSED_MAX: usize = 8;
+
+/// The slots of the further members that a node watches in one direction: those in two rings.
+pub(in crate::members) type Watched = ArrayVec<u32, { 2 * OLDER_PASSED_MAX + 1 }>;
+
+impl Members {
+    /// Whether the ring of this node's zone leaves out members that are near.
+    pub(super) fn has_own_ring(&self, cx: &Context) -> bool {
+        let near = self.roster.near().len();
+        let has_outsiders_and_far = near >= self.zones.own_len() as usize && near < self.roster.up().len();
+        has_outsiders_and_far && cx.params.newest_protocol >= ZONE_RINGS_VERSION
+    }
+
+    /// Returns the members that this node watches in one direction, besides `first`, its neighbour there.
+    pub(super) fn further_watched(&self, cx: &Context, first: Option<u32>, direction: Direction) -> Watched {
+        let mut watched = Watched::new();
+        if self.has_own_ring(cx) || first.is_some_and(|slot| self.is_older(slot)) {
+            self.find_further_watched(cx, first, direction, &mut watched);
+        }
+        watched
+    }
+
+    fn find_further_watched(&self, cx: &Context, first: Option<u32>, direction: Direction, watched: &mut Watched) {
+        if cx.params.newest_protocol < ZONE_RINGS_VERSION {
+            return;
+        }
+        let next_in = |ring: &dyn Fn(u32) -> bool, slot: u32| {
+            neighbour(&self.table, self.table.get(slot).id, direction, |slot| self.can_watch(slot) && ring(slot))
+        };
+        let watches_nobody = |slot: u32| self.table.get(slot).protocol.1 < RING_VERSION;
+        let is_near = |slot: u32| !self.is_far(slot);
+        if !self.has_own_ring(cx) {
+            let pairs = self.behind_older(first, |slot| next_in(&is_near, slot));
+            return watched.extend(pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next));
+        }
+        let pairs = self.behind_older(first, |slot| next_in(&|slot| self.zones.is_own(slot), slot));
+        watched.extend(pairs.filter(|(older, next)| next_in(&is_near, *older) != Some(*next)).map(|(_, next)| next));
+
+        let is_there = |slot: u32| is_near(slot) || !self.is_unreachable(slot);
+        let first = next_in(&is_there, crate::members::table::LOCAL_SLOT);
+        let pairs = self.behind_older(first, |slot| next_in(&is_there, slot));
+        let unwatched = pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next);
+        watched.extend(first.into_iter().chain(unwatched).filter(|slot| self.zones.is_near_outsider(*slot)));
+    }
+
+    /// Follows a ring from `first` on as long as the members are older ones. Returns each with the member after it.
+    fn behind_older(&self, first: Option<u32>, next: impl Fn(u32) -> Option<u32>) -> impl Iterator<Item = (u32, u32)> {
+        let step = move |slot: u32| {
+            let after = self.is_older(slot).then(|| next(slot)).flatten()?;
+            (Some(after) != first).then_some((slot, after))
+        };
+        core::iter::successors(first.and_then(&step), move |(_, slot)| step(*slot)).take(OLDER_PASSED_MAX)
+    }
+
+    fn is_older(&self, slot: u32) -> bool {
+        self.table.get(slot).protocol.1 < ZONE_RINGS_VERSION
+    }
+}

@@ -1,0 +1,139 @@
+//! Sends pings for other members: the indirect probes of SWIM.
+//!
+//! If the target acks the ping, this node sends an ack to the member that requested the ping. Otherwise it sends a
+//! nack, early enough to arrive while that member still waits (M1 in `docs/rules.md`).
+
+use super::relays::{RelayRequest, RelayStage};
+use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{DropReason, Instant};
+use crate::wire::{NackReason, RawPingRequest};
+
+/// The time at which a helper sends its nack, in thousandths of the time for which the requester waits. Lifeguard sends
+/// the nack at 80 %. This value is lower, because the nack also needs time for the way back. The nacks of memberlist
+/// leave at 100 %, and arrive too late to count.
+const NACK_AT_PERMILLE: u64 = 700;
+/// The time at which the target is pinged again, in thousandths of the time for which the requester waits.
+const SECOND_PING_AT_PERMILLE: u64 = 350;
+
+const _: () = assert!(SECOND_PING_AT_PERMILLE < NACK_AT_PERMILLE && NACK_AT_PERMILLE < 1_000);
+
+impl Members {
+    /// Begins a relay: pings the member at the slot `target` for the member at the slot `requester`.
+    pub(super) fn begin_relay(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        requester: u32,
+        target: u32,
+        raw: &RawPingRequest,
+    ) -> Result<(), DropReason> {
+        debug_assert_ne!(target, LOCAL_SLOT, "a node pings others only");
+        let now = cx.now();
+        let budget = raw.budget().min(cx.params.ack_ceiling * (cx.params.health_max + 1));
+        let request = RelayRequest {
+            requester: (requester, sender.boot),
+            reply_to: sender.addr,
+            request_nonce: raw.nonce.get(),
+            target: (target, self.table.get(target).boot),
+            began_at: now,
+            budget,
+        };
+        let Some((index, nonce)) = self.relays.begin(request) else {
+            cx.counters.relays_refused += 1;
+            return Err(DropReason::NoRoom);
+        };
+        cx.counters.relays += 1;
+        if cx.params.direct_pings > 1 {
+            cx.arm(Timer::Relay(index), now + budget.permille(SECOND_PING_AT_PERMILLE));
+        } else {
+            self.set_relay_stage(cx, index, RelayStage::LastPing, now + budget.permille(NACK_AT_PERMILLE));
+        }
+        cx.push(self.outgoing(target, Message::Ping { nonce }));
+        Ok(())
+    }
+
+    /// Sends an ack or a nack to the member that has requested a ping of another one (a relay). `message` creates the
+    /// answer from the nonce of the request.
+    fn answer_requester(&mut self, cx: &mut Context, index: u32, message: impl FnOnce(u32) -> Message) {
+        let Some(request) = self.relays.get(index).map(|relay| relay.request) else { return };
+        let receiver = Receiver::Member(request.requester.0, request.requester.1);
+        if !cx.push_answer(Outgoing { to: request.reply_to, receiver, message: message(request.request_nonce) }) {
+            cx.counters.count_drop(DropReason::NoRoom);
+        }
+    }
+
+    /// Handles an ack of a target that this node has pinged for another member: sends an ack to that member.
+    pub(super) fn on_relay_ack(&mut self, cx: &mut Context, slot: u32, index: u32, nonce: u32) {
+        let now = cx.now();
+        let Some(relay) =
+            self.relays.get(index).filter(|r| r.request.target.0 == slot && self.relays.has_nonce(index, nonce))
+        else {
+            cx.counters.late_answers += 1;
+            return;
+        };
+        let is_only_ping = relay.stage == RelayStage::FirstPing;
+        let rtt = now.since(relay.request.began_at);
+        self.note_ack(cx, slot, is_only_ping.then_some(rtt));
+        self.answer_requester(cx, index, |nonce| Message::Ack { nonce });
+        self.end_relay(cx, index);
+    }
+
+    /// Takes the next step of a relay, which is a ping on behalf of another member: pings the target a second time,
+    /// then sends the nack. Ends the relay when the requester has stopped waiting.
+    pub(crate) fn on_relay_timer(&mut self, cx: &mut Context, index: u32) {
+        let now = cx.now();
+        let Some(relay) = self.relays.get(index).copied() else { return };
+        let request = relay.request;
+        match relay.stage {
+            RelayStage::FirstPing => {
+                if let (Some(nonce), Some(_)) = (self.relays.nonce(index), self.table.at(request.target.0)) {
+                    cx.push(self.outgoing(request.target.0, Message::Ping { nonce }));
+                }
+                self.set_relay_stage(
+                    cx,
+                    index,
+                    RelayStage::LastPing,
+                    request.began_at + request.budget.permille(NACK_AT_PERMILLE),
+                );
+            }
+            RelayStage::LastPing => {
+                if cx.params.helper_nacks {
+                    self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Silent });
+                }
+                self.set_relay_stage(cx, index, RelayStage::Nacked, (request.began_at + request.budget).max(now));
+                self.check_zone_after_relay(cx, request.target.0);
+            }
+            RelayStage::Nacked => self.end_relay(cx, index),
+        }
+    }
+
+    /// Notes the progress of a relay, which is a ping on behalf of another member. Its next step follows at the time
+    /// `until`.
+    fn set_relay_stage(&mut self, cx: &mut Context, index: u32, stage: RelayStage, until: Instant) {
+        if let Some(relay) = self.relays.get_mut(index) {
+            relay.stage = stage;
+        }
+        cx.arm(Timer::Relay(index), until);
+    }
+
+    /// Sends a nack to each member for which this node has pinged the target at `slot`. This node's host has received
+    /// an ICMP message that the target's port is unreachable, so these members need not wait any longer.
+    pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: u32) {
+        for index in 0..cx.params.limits.relays {
+            if self.relays.get(index).is_none_or(|r| r.request.target.0 != slot) {
+                continue;
+            }
+            if self.relays.get(index).is_some_and(|r| r.stage != RelayStage::Nacked) {
+                self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Refused });
+            }
+            self.end_relay(cx, index);
+        }
+    }
+
+    fn end_relay(&mut self, cx: &mut Context, index: u32) {
+        self.relays.end(index);
+        cx.disarm(Timer::Relay(index));
+    }
+}

@@ -1,0 +1,12 @@
+//! Finds members that do not answer: chooses whom to probe, pings it, and asks helpers to ping it too.
+
+mod direct;
+pub(crate) mod further_watch;
+pub(crate) mod in_flight;
+mod indirect;
+pub(crate) mod nonce;
+pub(crate) mod phase;
+pub(crate) mod ping_margin;
+pub(crate) mod relays;
+pub(crate) mod ring_watch;
+mod zone_helpers;

@@ -1,0 +1,121 @@
+//! Encodes and decodes the nonces of pings. An ack repeats the nonce of its ping, and the nonce contains the index of
+//! the probe or relay to which the ping belongs (rule R5 in `docs/rules.md`).
+//!
+//! ```text
+//!  probe:  sequence (23 bits) | index (6 bits)  | phase (2 bits: 0, 1, 2 direct pings, 3 through helpers) | 0
+//!  relay:  sequence (19 bits) | index (12 bits) | 1
+//!  self:   0 (23 bits)        | 1 | index (7 bits) | 0      request to ping the sender itself, to check its address
+//!  padded: 0 (23 bits)        | 0 | number (7 bits, not 0) | 0      padded ping, which measures a path
+//!  0       a ping that is only sent to get updates with its ack
+//! ```
+//!
+//! A nonce has a meaning only for the node that made it.
+
+use crate::config::DIRECT_PINGS_MAX;
+
+const _: () = assert!(DIRECT_PINGS_MAX <= 3, "phase 3 stands for the helpers");
+
+/// The step of a probe to which a nonce belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeStep {
+    /// A direct ping of the probe: the first (0), the second (1) or the third (2).
+    Direct(u8),
+    /// The requests to helpers.
+    Helpers,
+}
+
+/// The nonce of a ping that is only sent to get updates with its ack. No probe has this nonce, because the sequence
+/// numbers of probes begin at 1.
+pub const FOR_UPDATES: u32 = 0;
+
+/// Returns the nonce of one step of a probe. `index` is the index of the probe.
+#[must_use]
+pub const fn probe(sequence: u32, index: u32, step: ProbeStep) -> u32 {
+    let phase = match step {
+        ProbeStep::Direct(nth) => nth as u32,
+        ProbeStep::Helpers => 3,
+    };
+    debug_assert!(0 < sequence && sequence < 1 << 23 && index < 1 << 6);
+    (sequence << 9) | (index << 3) | (phase << 1)
+}
+
+/// Returns the nonce of a ping that this node sends for another member. `index` is the index of the ping in this node's
+/// list of relays.
+#[must_use]
+pub const fn relay(sequence: u32, index: u32) -> u32 {
+    debug_assert!(sequence < 1 << 19 && index < 1 << 12);
+    (sequence << 13) | (index << 1) | 1
+}
+
+/// Returns the nonce of a request to ping this node itself. This node keeps a list of the members that it asks to check
+/// its address, and `index` is the position of the asked member in this list. No probe has this nonce, because the
+/// sequence numbers of probes begin at 1.
+#[must_use]
+pub const fn self_ping(index: u32) -> u32 {
+    debug_assert!(index < 1 << 7);
+    1 << 8 | index << 1
+}
+
+/// Returns the nonce of a padded ping, which tests whether datagrams of a certain length reach a member. No probe has
+/// this nonce, because the sequence numbers of probes begin at 1.
+#[must_use]
+pub const fn padded_ping(number: u8) -> u32 {
+    debug_assert!(0 < number && number < 1 << 7, "0 is the nonce of a ping that only asks for updates");
+    (number as u32) << 1
+}
+
+/// The decoded content of a nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Nonce {
+    /// The index of a probe, and the step of the probe to which the nonce belongs.
+    Probe(u32, ProbeStep),
+    /// The nonce belongs to a ping that this node sent for another member. The value is the index of that relay in this
+    /// node's list.
+    Relay(u32),
+    /// The nonce belongs to a request to ping this node itself. The value is the index of the asked member in this
+    /// node's list.
+    SelfPing(u32),
+    /// The nonce belongs to a padded ping, which tests whether datagrams of a certain length arrive. The value is the
+    /// number of that ping.
+    PaddedPing(u8),
+}
+
+/// Decodes any nonce except [`FOR_UPDATES`]. An ack may be late, and the probe or relay at the decoded index may be a
+/// newer one. So the caller must compare the nonce with that of the present probe or relay.
+#[must_use]
+pub const fn decode(nonce: u32) -> Nonce {
+    if nonce & 1 == 1 {
+        return Nonce::Relay((nonce >> 1) & 0xfff);
+    }
+    if nonce >> 8 == 1 {
+        return Nonce::SelfPing((nonce >> 1) & 0x7f);
+    }
+    if nonce >> 8 == 0 {
+        return Nonce::PaddedPing((nonce >> 1) as u8);
+    }
+    let index = (nonce >> 3) & 0x3f;
+    match (nonce >> 1) & 3 {
+        3 => Nonce::Probe(index, ProbeStep::Helpers),
+        nth => Nonce::Probe(index, ProbeStep::Direct(nth as u8)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nonces_identify_their_request() {
+        for index in [0, 1, 63] {
+            for step in [ProbeStep::Direct(0), ProbeStep::Direct(1), ProbeStep::Direct(2), ProbeStep::Helpers] {
+                assert_eq!(decode(probe((1 << 23) - 1, index, step)), Nonce::Probe(index, step));
+            }
+        }
+        assert_eq!(decode(relay((1 << 19) - 1, 4_095)), Nonce::Relay(4_095));
+        assert_eq!([0, 1, 127].map(|index| decode(self_ping(index))), [0, 1, 127].map(Nonce::SelfPing));
+        assert_eq!(decode(probe(1, 0, ProbeStep::Direct(0))), Nonce::Probe(0, ProbeStep::Direct(0)));
+        for number in [1, 2, 127] {
+            assert_eq!(decode(padded_ping(number)), Nonce::PaddedPing(number));
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Times the probes of a node half an interval after the pings of its predecessor in the [ring](crate::members::table::ring).
+//!
+//! Two neighbours watch each member. The predecessor notices a crash when it sends its next ping. The successor notices
+//! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher adds
+//! nothing. If they are half an interval apart, a crash is noticed twice as soon, with the same number of datagrams.
+//!
+//! The *phase* of a node's probes is the moment within the interval at which it sends them. Most nodes shorten one
+//! probe interval if the two pings are too close. They never lengthen one for this purpose, because their successor
+//! would then have to ping them.
+//!
+//! If the predecessor's probe interval is up to a fifth longer or shorter than this node's, the two drift apart again
+//! and again. This node then sends up to 50 % more probes, as long as the two settings differ.
+
+use crate::bounded::NONE;
+use crate::types::{Instant, NodeId, Span};
+
+/// One in this many nodes keeps its own phase. Otherwise each move would make the next node move, around the whole ring
+/// and without an end.
+pub(crate) const FIXED_PHASE_ONE_IN: u64 = 4;
+/// The tolerance is the probe interval divided by this number. It bounds both the distance of a probe from the midpoint
+/// between two pings of the predecessor, and the jitter of pings that count as regular.
+pub(crate) const TOLERANCE_PART: u32 = 5;
+
+/// The last pings that a node has received from its predecessor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProbePhase {
+    /// The slot of the predecessor, or [`NONE`].
+    predecessor: u32,
+    /// Whether this node moves its probes. If not, it keeps its phase.
+    adjusts: bool,
+    /// The arrival times of the last two pings, the later one last.
+    pings: [Option<Instant>; 2],
+}
+
+impl ProbePhase {
+    /// The state of a node that has no predecessor yet.
+    pub const ALONE: Self = Self { predecessor: NONE, adjusts: false, pings: [None; 2] };
+
+    /// Sets the slot and the id of the predecessor. `own` is the id of this node.
+    pub fn set_predecessor(&mut self, slot: u32, id: NodeId, own: NodeId) {
+        if self.predecessor != slot {
+            (self.predecessor, self.pings) = (slot, [None; 2]);
+        }
+        // Only the lowest id has a predecessor with a higher one. It keeps its phase, so every ring has a node that does.
+        self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
+    }
+
+    /// Forgets the pings, because the next one has not come in time.
+    pub const fn forget_pings(&mut self) {
+        self.pings = [None; 2];
+    }
+
+    /// Returns the time at which the last ping of the predecessor arrived.
+    pub const fn last_ping(&self) -> Option<Instant> {
+        self.pings[1]
+    }
+
+    /// Whether the member in this slot is the predecessor.
+    pub const fn is_predecessor(&self, slot: u32) -> bool {
+        self.predecessor == slot
+    }
+
+    /// Notes that a ping of the predecessor has arrived.
+    pub const fn note_ping(&mut self, now: Instant) {
+        self.pings = [self.pings[1], Some(now)];
+    }
+
+    /// Returns the time of the next probe, which is planned for `planned`. The result is never later, and less than one
+    /// interval earlier. Unless `grid` is zero, the probe moves by a multiple of it.
+    ///
+    /// The plan changes only if the last two pings were an interval apart. Pings for other reasons, such as indirect
+    /// probes, and pings that were delayed would otherwise move the probes again and again.
+    pub fn next_probe(&self, planned: Instant, interval: Span, grid: Span) -> Instant {
+        let [Some(earlier), Some(later)] = self.pings else { return planned };
+        let (length, tolerance) = (interval.as_nanos(), (interval / TOLERANCE_PART).as_nanos());
+        let is_regular = later.since(earlier).as_nanos().abs_diff(length) <= tolerance;
+        let since_midpoint = (planned.since(later).as_nanos() + length / 2) % length;
+        if !self.adjusts || !is_regular || since_midpoint.min(length - since_midpoint) <= tolerance {
+            return planned;
+        }
+        let step = grid.as_nanos().max(1);
+        let shift = (since_midpoint + step / 2) / step * step;
+        if shift < length { planned - Span::nanos(shift) } else { planned }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTERVAL: Span = Span::secs(1);
+
+    fn at(millis: u64) -> Instant {
+        Instant::from_nanos(0) + Span::millis(millis)
+    }
+
+    fn after_pings(times: &[u64]) -> ProbePhase {
+        let mut phase = ProbePhase::ALONE;
+        phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
+        for time in times {
+            phase.note_ping(at(*time));
+        }
+        phase
+    }
+
+    #[test]
+    fn probes_move_only_if_they_are_far_from_the_middle() {
+        let cases: [(&[u64], u64, u64, &str); 10] = [
+            (&[1_000, 2_000], 3_500, 3_500, "in the middle"),
+            (&[1_000, 2_000], 3_700, 3_700, "as late as is tolerated"),
+            (&[1_000, 2_000], 3_701, 3_500, "too late"),
+            (&[1_000, 2_000], 3_300, 3_300, "as early as is tolerated"),
+            (&[1_000, 2_000], 3_299, 2_500, "too early, and an interval is never made longer"),
+            (&[800, 2_000], 3_000, 2_500, "the second ping was a little late"),
+            (&[799, 2_000], 3_000, 3_000, "the second ping was too late"),
+            (&[1_000, 2_000, 2_100], 3_100, 3_100, "a ping for another reason"),
+            (&[2_000], 3_000, 3_000, "one ping shows no rhythm"),
+            (&[], 3_000, 3_000, "no ping"),
+        ];
+        for (pings, planned, expected, reason) in cases {
+            assert_eq!(after_pings(pings).next_probe(at(planned), INTERVAL, Span::ZERO), at(expected), "{reason}");
+        }
+    }
+
+    #[test]
+    fn probes_move_to_the_nearest_point_of_a_grid() {
+        // The pings leave at a point of the grid, and arrive a moment later.
+        let phase = after_pings(&[1_001, 2_001]);
+        for (grid, expected) in [(100, 2_500), (250, 2_500), (500, 2_500), (1_000, 3_000)] {
+            assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::millis(grid)), at(expected), "{grid} ms");
+        }
+    }
+
+    #[test]
+    fn only_pings_of_the_predecessor_count() {
+        let mut phase = after_pings(&[1_000, 2_000]);
+        assert!(phase.is_predecessor(7) && !phase.is_predecessor(8));
+        phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
+        assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::ZERO), at(2_500));
+        phase.set_predecessor(8, NodeId::from_u64(0), NodeId::from_u64(2));
+        assert_eq!(
+            phase.next_probe(at(3_000), INTERVAL, Span::ZERO),
+            at(3_000),
+            "the pings were those of another member"
+        );
+    }
+
+    #[test]
+    fn the_lowest_id_and_every_fourth_keep_their_phase() {
+        let adjusts = |own, predecessor| {
+            let mut phase = after_pings(&[1_000, 2_000]);
+            phase.set_predecessor(7, NodeId::from_u64(predecessor), NodeId::from_u64(own));
+            phase.next_probe(at(3_000), INTERVAL, Span::ZERO) != at(3_000)
+        };
+        assert_eq!([5, 6, 7, 8].map(|own| adjusts(own, 1)), [true, true, true, false]);
+        assert!(!adjusts(1, 7));
+    }
+}

@@ -1,0 +1,161 @@
+//! Keeps the relays: pings that this node sends at the request of other members (the indirect probes of SWIM).
+
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::nonce;
+use crate::bounded::boxed_slice;
+use crate::types::{BootId, Instant, Span};
+
+/// A ping that another member has requested.
+#[derive(Clone, Copy, Debug)]
+pub struct RelayRequest {
+    /// The slot and the boot id of the member that requested the ping.
+    pub requester: (u32, BootId),
+    /// The address from which the request came. The answer goes there.
+    pub reply_to: SocketAddr,
+    /// The nonce of the request.
+    pub request_nonce: u32,
+    /// The slot and the boot id of the target.
+    pub target: (u32, BootId),
+    /// The time at which the ping left.
+    pub began_at: Instant,
+    /// The time for which the requester waits for the result.
+    pub budget: Span,
+}
+
+/// The progress of a ping that another member has requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayStage {
+    /// The first ping was sent. A second one follows if no ack comes.
+    FirstPing,
+    /// The last ping was sent. If it was the second ping, an ack may belong to either ping, so the ack does not show
+    /// the round-trip time.
+    LastPing,
+    /// The target has not answered in time, so a nack was sent to the requester, unless `helper_nacks` is off. If an
+    /// ack arrives later, this node still passes it on.
+    Nacked,
+}
+
+/// A requested ping that waits for its ack.
+#[derive(Clone, Copy, Debug)]
+pub struct Relay {
+    /// The request that this node carries out.
+    pub request: RelayRequest,
+    /// The progress of the ping.
+    pub stage: RelayStage,
+    sequence: u32,
+    in_use: bool,
+}
+
+/// The pings that this node has sent for other members, and that are not acked yet.
+#[derive(Debug)]
+pub struct Relays {
+    relays: Box<[Relay]>,
+    used_count: u32,
+    sequence: u32,
+    /// The index at which the search for a free record begins.
+    search_from: u32,
+}
+
+const FREE: Relay = Relay {
+    request: RelayRequest {
+        requester: (0, BootId::from_u64(0)),
+        reply_to: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
+        request_nonce: 0,
+        target: (0, BootId::from_u64(0)),
+        began_at: Instant::ZERO,
+        budget: Span::ZERO,
+    },
+    stage: RelayStage::FirstPing,
+    sequence: 0,
+    in_use: false,
+};
+
+impl Relays {
+    /// Creates an empty list with room for `relays` pings for other members, at most 4,096.
+    #[must_use]
+    pub fn new(relays: usize) -> Self {
+        assert!(relays <= 4_096, "a nonce has 12 bits for the index");
+        Self { relays: boxed_slice(relays, FREE), used_count: 0, sequence: 0, search_from: 0 }
+    }
+
+    /// Returns the number of bytes that [`Relays::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(relays: usize) -> usize {
+        relays * size_of::<Relay>()
+    }
+
+    /// Returns the number of pings that this node has sent for other members, and that are not acked yet.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.used_count
+    }
+
+    /// Begins a relay: a ping that another member has requested. Returns its index and the nonce of the ping, or `None`
+    /// if the maximum number of relays is waiting already.
+    pub fn begin(&mut self, request: RelayRequest) -> Option<(u32, u32)> {
+        let n = self.relays.len() as u32;
+        if self.used_count == n {
+            return None;
+        }
+        while self.relays[self.search_from as usize].in_use {
+            self.search_from = (self.search_from + 1) % n;
+        }
+        let index = self.search_from;
+        self.sequence = self.sequence.wrapping_add(1) & 0x7_ffff;
+        self.relays[index as usize] =
+            Relay { request, sequence: self.sequence, in_use: true, stage: RelayStage::FirstPing };
+        self.used_count += 1;
+        self.search_from = (self.search_from + 1) % n;
+        Some((index, nonce::relay(self.sequence, index)))
+    }
+
+    /// Returns the relay (a ping for another member) at an index, if one waits there for an ack.
+    #[must_use]
+    pub fn get(&self, index: u32) -> Option<&Relay> {
+        self.relays.get(index as usize).filter(|r| r.in_use)
+    }
+
+    /// Returns a mutable reference to the relay (a ping for another member) at an index, if one waits there for an ack.
+    pub fn get_mut(&mut self, index: u32) -> Option<&mut Relay> {
+        self.relays.get_mut(index as usize).filter(|r| r.in_use)
+    }
+
+    /// Whether the relay (a ping for another member) at an index has this nonce.
+    #[must_use]
+    pub fn has_nonce(&self, index: u32, nonce: u32) -> bool {
+        self.nonce(index) == Some(nonce)
+    }
+
+    /// Returns the nonce of the relay (a ping for another member) at an index.
+    #[must_use]
+    pub fn nonce(&self, index: u32) -> Option<u32> {
+        self.get(index).map(|r| nonce::relay(r.sequence, index))
+    }
+
+    /// Ends the relay (a ping for another member) at an index.
+    pub fn end(&mut self, index: u32) {
+        if let Some(relay) = self.get_mut(index) {
+            relay.in_use = false;
+            self.used_count -= 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_table_refuses_relays() {
+        let mut relays = Relays::new(3);
+        let indices: Vec<_> = (0..4).map(|_| relays.begin(FREE.request).map(|(p, _)| p)).collect();
+        assert_eq!(indices, [Some(0), Some(1), Some(2), None]);
+        relays.end(1);
+        relays.end(1);
+        assert_eq!(relays.len(), 2);
+        let (index, nonce) = relays.begin(FREE.request).expect("the freed record");
+        assert_eq!(index, 1);
+        assert!(relays.has_nonce(1, nonce) && !relays.has_nonce(1, nonce ^ (1 << 20)) && !relays.has_nonce(2, nonce));
+    }
+}

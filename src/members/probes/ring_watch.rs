@@ -1,0 +1,209 @@
+//! Chooses the members to probe. The two neighbours of each member in the [ring](crate::members::table::ring) watch it, so
+//! that the first ping after a crash comes within one probe interval.
+//!
+//! SWIM probes members in random order. The first ping after a crash then comes one interval later on average, but
+//! without an upper bound: for one crash in a hundred it takes more than 4.6 intervals. Here each node pings its
+//! successor in every interval. So each node also expects a ping from its predecessor in every interval, and pings it
+//! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
+//! [move their probes](super::phase::ProbePhase), so that the two watchers of a member take turns.
+//!
+//! Zones and older members add a few [further members](super::further_watch) to watch.
+//!
+//! Besides, a node probes random members, for the following reasons. If several of them apply, their numbers are not
+//! added: the highest one counts.
+//! - One member in about every eighth interval. This measures round-trip times, tests other paths, and finds members
+//!   whose neighbours have died with them.
+//! - As many members in every interval as there are suspects, but at most two, or eight if very many are suspected.
+//!   Each suspicion needs members that confirm it, and more members may have died.
+//! - Four members as soon as it has accused one while others are suspected, in a large cluster. If many have died
+//!   together, each death that is found leads to others, so that all are found within seconds.
+//! - One member in every interval while its data differ from those of a peer, because both neighbours may lack the same
+//!   data.
+//!
+//! If a member has sent rumors, and the round-trip time to it is not known yet, the node probes that member too.
+//! Without the round-trip time, it would underestimate the ages of the rumors.
+//!
+//! With [`accusers`](crate::Config::accusers) at 0, all members are probed in random order, as in SWIM.
+
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::members::table::{Direction, Introduction, LOCAL_SLOT, neighbour};
+use crate::types::{Instant, Span};
+use crate::wire::{RING_VERSION, State};
+
+/// If there is no special reason, a node probes a random member in one of this many intervals.
+pub(crate) const RANDOM_ONE_IN: u32 = 8;
+/// In each probe interval, a node probes as many random members as there are suspects, but at most this many.
+const RANDOM_MAX: u32 = 2;
+/// The maximum number of random members that a node probes in each interval if very many members are suspected: more
+/// than this number, and more than a sixteenth of all ([`MANY_ONE_IN`]). Then many have probably died together, and
+/// some of them have no living neighbour.
+const RANDOM_MAX_IF_MANY: u32 = 8;
+/// The second condition of [`RANDOM_MAX_IF_MANY`]: the number of suspected members must exceed the number of members
+/// that are up, divided by this number. Members of other zones do not count, because random probes do not reach them.
+const MANY_ONE_IN: u32 = 16;
+/// When a node has accused a member of a large cluster, and others are suspected too, it probes this many random
+/// members at once.
+const RANDOM_AFTER_ACCUSATION: u32 = 4;
+/// The number of members from which on a cluster is large. In smaller ones, the neighbours of the dead find them soon
+/// enough.
+const LARGE: usize = 128;
+/// A node begins random probes only while fewer probes are in flight than the maximum divided by this number. The
+/// probes of dead members take long. If random probes filled the table of probes, this node could not probe its
+/// neighbours, nor a suspect a last time.
+const RANDOM_PROBES_PART: u32 = 2;
+
+/// Whether this node watches its neighbours. Otherwise it only probes random members.
+fn watches_ring(cx: &Context) -> bool {
+    cx.params.ring_watch && cx.params.newest_protocol >= RING_VERSION
+}
+
+impl Members {
+    /// Probes the members whose turn it is in this probe interval.
+    pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<u32>) {
+        let random = if watches_ring(cx) {
+            let successor = self.ring_neighbour(cx, Direction::Forward);
+            successor.into_iter().for_each(|slot| self.probe(cx, slot));
+            for slot in self.further_watched(cx, successor, Direction::Forward) {
+                self.probe(cx, slot);
+            }
+            let unmeasured = unmeasured
+                .take()
+                .filter(|slot| self.table.at(*slot).is_some() && self.can_watch(*slot) && !self.is_far(*slot));
+            unmeasured.into_iter().for_each(|slot| self.probe(cx, slot));
+            // If there is only one other member, it is the successor, which is probed in every interval anyway. So
+            // random probes need at least two other members.
+            let has_others = self.roster.near().len() > 1;
+            let regular = u32::from(has_others && cx.rng.below(RANDOM_ONE_IN) == 0);
+            let lacks_data = has_others && cx.differences.any_since(cx.now() - cx.params.probe_interval * 2);
+            let suspects = self.near_suspects();
+            let near = self.roster.near().len() as u32 + 1;
+            let has_many = suspects > near / MANY_ONE_IN && suspects > RANDOM_MAX_IF_MANY;
+            let most = if has_many { RANDOM_MAX_IF_MANY } else { RANDOM_MAX };
+            let room = self.room_for_random_probes(cx);
+            regular.max(u32::from(lacks_data)).max(suspects.min(most)).min(room)
+        } else {
+            1
+        };
+        self.probe_random(cx, random);
+    }
+
+    /// Probes random members, because this node has just accused another one, and more may have died with it.
+    pub(in crate::members) fn probe_after_accusation(&mut self, cx: &mut Context) {
+        let is_large = self.roster.near().len() >= LARGE;
+        if cx.params.ring_watch && is_large && self.near_suspects() > 1 {
+            self.probe_random(cx, RANDOM_AFTER_ACCUSATION.min(self.room_for_random_probes(cx)));
+        }
+    }
+
+    fn probe_random(&mut self, cx: &mut Context, count: u32) {
+        for _ in 0..count {
+            let next = self.roster.next_to_probe(&mut cx.rng);
+            next.into_iter().for_each(|slot| self.probe(cx, slot));
+        }
+    }
+
+    /// Returns how many random probes this node may begin now.
+    fn room_for_random_probes(&self, cx: &Context) -> u32 {
+        let in_flight_max = (cx.params.limits.probes / RANDOM_PROBES_PART).max(RANDOM_MAX);
+        in_flight_max.saturating_sub(self.probes.len())
+    }
+
+    /// Returns the number of suspects among the near members (those for which [`Members::is_far`] is false), including
+    /// those for which no record of a suspicion was free.
+    fn near_suspects(&self) -> u32 {
+        let recorded = self.suspicions.len();
+        if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
+            return recorded;
+        }
+        let is_suspect = |slot: &&u32| self.table.get(**slot).state == State::Suspect;
+        self.roster.near().iter().filter(is_suspect).count() as u32
+    }
+
+    /// Notes the time of a ping if the member in this slot is the predecessor.
+    pub(in crate::members) fn note_ping(&mut self, cx: &Context, slot: u32) {
+        if self.probe_phase.is_predecessor(slot) {
+            self.probe_phase.note_ping(cx.now());
+            self.ping_margin.note_ping(cx.now(), cx.params.probe_interval);
+        }
+    }
+
+    /// Probes the predecessor if no ping from it has arrived for a probe interval and a
+    /// [margin](super::ping_margin::PingMargin).
+    pub(crate) fn on_predecessor_timer(&mut self, cx: &mut Context) {
+        let (now, interval) = (cx.now(), cx.params.probe_interval);
+        let mut next = now + interval;
+        let predecessor = self.ring_neighbour(cx, Direction::Backward).filter(|_| watches_ring(cx));
+        for slot in self.further_watched(cx, predecessor, Direction::Backward) {
+            if self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now {
+                self.probe(cx, slot);
+            }
+        }
+        if let Some(slot) = predecessor {
+            let member = self.table.get(slot);
+            self.probe_phase.set_predecessor(slot, member.id, cx.me.id);
+            // Count from the last ping, not from the last datagram: in a busy cluster, other datagrams arrive until the
+            // crash, and would postpone the deadline. Without a recent ping, use any datagram.
+            let last = self.probe_phase.last_ping().unwrap_or(member.heard_at);
+            let expected = last + interval + self.ping_margin.get(interval);
+            if expected > now {
+                next = expected;
+            } else {
+                self.probe_phase.forget_pings();
+                self.probe(cx, slot);
+            }
+        }
+        cx.arm(Timer::Predecessor, self.next_on_grid(next));
+    }
+
+    /// Returns when the next probe interval begins: at `planned`, or earlier, midway between two pings of the
+    /// predecessor. An overloaded node keeps `planned`, to avoid extra probes.
+    fn next_probe_time(&self, cx: &Context, planned: Instant) -> Instant {
+        let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval, self.probe_grid);
+        let is_slow = self.health.factor() > 1 || cx.now() < self.grace_until;
+        if is_slow || moved <= cx.now() { planned } else { moved }
+    }
+
+    /// Returns the earliest time, not before `at`, at which this node may begin probes.
+    pub(crate) fn next_on_grid(&self, at: Instant) -> Instant {
+        let grid = self.probe_grid.as_nanos();
+        let beyond = at.as_nanos() % grid.max(1);
+        if beyond == 0 { at } else { at + Span::nanos(grid - beyond) }
+    }
+
+    /// Returns this node's neighbour in its ring: that of its zone, or that of all near members.
+    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<u32> {
+        let has_own_ring = self.has_own_ring(cx);
+        let is_in_ring = |slot: u32| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
+        neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && self.can_watch(slot))
+    }
+
+    /// Whether this node and a member can be neighbours in a ring, which probe each other. They cannot if the member
+    /// is not alive, or has no room for this node in its table.
+    pub(super) fn can_watch(&self, slot: u32) -> bool {
+        let member = self.table.get(slot);
+        slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain
+    }
+
+    /// Plans the next probe interval. The present one was due at the time `due`.
+    pub(crate) fn schedule_probes(&mut self, cx: &mut Context, due: Instant) {
+        let now = cx.now();
+        let interval = cx.params.probe_interval * self.health.factor();
+        // Count from the time at which the timer was due, so that the interval is kept on average. If the timer fired a
+        // whole interval late, count from now.
+        let next = if now.since(due) < interval { due + interval } else { self.next_on_grid(now + interval) };
+        let next = self.next_probe_time(cx, next);
+        cx.arm(Timer::Probe, next);
+    }
+
+    /// Returns the members that this node watches.
+    #[cfg(feature = "sim")]
+    pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
+        let directions = [Direction::Forward, Direction::Backward].into_iter().filter(|_| watches_ring(cx));
+        let slots = directions.flat_map(move |direction| {
+            let first = self.ring_neighbour(cx, direction);
+            first.into_iter().chain(self.further_watched(cx, first, direction))
+        });
+        slots.map(|slot| self.table.get(slot).id)
+    }
+}

@@ -1,0 +1,109 @@
+//! Chooses helpers in other zones for indirect probes.
+//!
+//! If two sites have no link, all helpers in the prober's zone share its fault, and would confirm the death of a live
+//! member. A helper in a third zone may reach both sites. If only the prober or the target has lost its route, another
+//! member at its site still has one. The members without a zone count as one site.
+
+use arrayvec::ArrayVec;
+
+use super::in_flight::Probe;
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::table::{LOCAL_SLOT, first_from};
+use crate::members::zones::contacts::Helpers;
+use crate::members::zones::reach::Route;
+use crate::members::zones::table::ZONES_MAX;
+use crate::types::{NodeId, Span};
+use crate::wire::State;
+
+impl Members {
+    /// Whether the member at `slot` can be asked to ping `target`.
+    pub(in crate::members) fn can_help(&self, slot: u32, target: u32) -> bool {
+        slot != target && self.table.get(slot).state == State::Alive
+    }
+
+    /// Returns the helper that has last reached the zone of `target`, if it can be asked again.
+    pub(in crate::members) fn proven_helper(&self, target: u32) -> Option<u32> {
+        let helper = self.zones.get(target)?.helper?;
+        let is_reached = !self.is_far(helper) || self.zones.route(helper) == Route::Direct;
+        (self.table.at(helper).is_some() && self.can_help(helper, target) && is_reached).then_some(helper)
+    }
+
+    /// Returns how much longer than this node a helper may have to wait for an ack of `target`.
+    pub(super) fn detour(&self, cx: &Context, helper: u32, target: u32) -> Span {
+        let site = self.zones.position(helper);
+        if self.is_far(helper) {
+            // Its way to the target is hardly longer than the way through this node.
+            self.ack_timeout(cx, helper)
+        } else if site != self.zones.position(LOCAL_SLOT) && site != self.zones.position(target) {
+            // This node may be close to two sites that are far from each other.
+            self.ack_timeout(cx, helper).max(cx.params.ack_prior)
+        } else {
+            Span::ZERO
+        }
+    }
+
+    /// Adds helpers in other zones to the near ones that were chosen for a probe which may end in an accusation.
+    pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
+        let target = probe.target;
+        if !self.zones.is_any_known() || cx.params.helpers == 0 {
+            return;
+        }
+        // The near helpers may have died together with the target, if its zone is little.
+        let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
+        let is_elsewhere = self.zones.position(target) != self.zones.position(LOCAL_SLOT);
+        if is_elsewhere {
+            push_new(helpers, self.proven_helper(target));
+        }
+        // The earlier probes have found a helper that reaches the target, if there is one. The last probe would only
+        // be slower with another far helper, unless a near zone is silent.
+        let is_last = self.suspicion(target).is_in_last_probe();
+        let is_near_and_silent = !self.is_far(target) && self.silent_zone_of(target).is_some();
+        if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
+            self.add_helper_in_third_zone(cx, target, helpers);
+        }
+        if is_elsewhere && !self.is_far(target) {
+            // The near members are at several sites, and the random ones may all share one bad route.
+            for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
+                self.add_helper_at(cx, site, target, helpers);
+            }
+        } else if is_elsewhere && self.zones.route(target) == Route::Direct {
+            // The target may have lost its route to all of this node's zone.
+            self.add_helper_at(cx, self.zones.position(target), target, helpers);
+        }
+    }
+
+    /// Adds a random helper in the zone with the index `site`, or without a zone, unless there is one.
+    fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: u32, helpers: &mut Helpers) {
+        let is_there =
+            |slot: u32| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
+        if !helpers.iter().copied().any(is_there) {
+            push_new(helpers, first_from(&self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
+        }
+    }
+
+    /// Adds a helper from a random zone that answers, other than that of this node and that of `target`.
+    pub(in crate::members) fn add_helper_in_third_zone(&self, cx: &mut Context, target: u32, helpers: &mut Helpers) {
+        let excluded = [self.zones.position(LOCAL_SLOT), self.zones.position(target)];
+        let mut thirds = ArrayVec::<usize, ZONES_MAX>::new();
+        for (at, zone) in self.zones.all().iter().enumerate() {
+            let answers = zone.reach.answers() || !self.zones.is_far_zone(at);
+            if zone.up_count() > 0 && answers && !excluded.contains(&Some(at)) {
+                thirds.push(at);
+            }
+        }
+        if !thirds.is_empty() {
+            let at = thirds[cx.rng.below(thirds.len() as u32) as usize];
+            push_new(helpers, self.random_in(&mut cx.rng, at, |slot| self.can_help(slot, target)));
+        }
+    }
+}
+
+/// Adds a helper if it is not listed yet. If the list is full, it replaces the first one.
+fn push_new(helpers: &mut Helpers, helper: Option<u32>) {
+    let Some(helper) = helper.filter(|helper| !helpers.contains(helper)) else { return };
+    if helpers.is_full() {
+        helpers.remove(0);
+    }
+    helpers.push(helper);
+}

@@ -1,0 +1,399 @@
+//! Compares the member table of this node with those of others, and repairs the differences.
+//!
+//! The header of every datagram contains a fingerprint of the sender's table. The ids of members are divided into
+//! ranges, called buckets, and each bucket has a sum over its members. If two fingerprints differ for long, one node
+//! sends the sums of all buckets. The other node answers with listings of the buckets whose sums differ. A listing
+//! contains a claim about each member in a range of ids. Then each node sends the profiles that the other one lacks.
+
+use zerocopy::little_endian::U64;
+
+use crate::bounded::boxed_slice;
+use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
+use crate::members::Members;
+use crate::members::updates::apply::UpdateSource;
+use crate::members::zones::repair_lottery::RepairKind;
+use crate::types::{BootId, Instant, NodeId, Phase};
+use crate::wire::{BUCKETS, Claim, Listing, RawSums, RawWant, SECTION_HEADER, bucket_range};
+
+/// If a peer's table differs from this node's, this node answers with at most this many listings, each for a range of
+/// member ids.
+const LISTINGS_MAX: usize = 32;
+/// The maximum number of profiles to request at once, and to send at once.
+const PROFILES_MAX: usize = 128;
+
+/// Each start of a member begins a new generation of it. If many members do so in a short time (a surge), for instance
+/// because a cluster starts, this node regularly compares its table with those of other members. These comparisons
+/// begin only after more than this number of members have begun a new generation.
+const SURGE_MIN: u32 = 4;
+/// The comparisons during a surge (see [`SURGE_MIN`]) have a second condition: the number of members that have begun a
+/// new generation must exceed the number of members that are up, divided by this number.
+const SURGE_SHARE: u32 = 8;
+/// The comparisons during a surge (see [`SURGE_MIN`]) end when few members have begun a new generation since the last
+/// one: at most the number of members that are up, divided by this number. This rate is normal in a large cluster, and
+/// gossip alone is enough for it.
+const CALM_SHARE: u32 = 64;
+/// When many members have restarted in a short time (a surge), this node compares its member table with those of
+/// others. After the surge, it does so this many more times, each time with a random peer. One comparison is not
+/// enough, because a single peer may lack the same updates as this node.
+const CALM_COMPARISONS: u32 = 2;
+
+const _: () = assert!(SURGE_SHARE < CALM_SHARE, "the comparisons end at a lower rate than they begin");
+
+/// The progress of comparing this node's member table with those of others, and of repairing the differences.
+#[derive(Debug)]
+pub(crate) struct Repair {
+    /// The time since which the fingerprints of peers have differed from this node's. `None` if the last peer agreed,
+    /// or if this node's fingerprint is not stable.
+    differs_since: Option<Instant>,
+    /// The last pair of fingerprints that differed, and the time at which this node first saw this pair.
+    last_difference: Option<(FingerprintPair, Instant)>,
+    /// The last time at which a peer had the same fingerprint as this node.
+    agreed_at: Instant,
+    /// The times since which the fingerprints of the predecessor in the ring, and those of all far members, have
+    /// differed from this node's without a comparison.
+    witness_differs_since: [Option<Instant>; 2],
+    /// Whether the datagram that is being processed has claims about members whose profiles this node lacks. Their ids
+    /// are in `profiles_wanted`.
+    lacks_subject: bool,
+    /// The time before which this node does not begin another repair of its member table.
+    not_before: Instant,
+    /// The number of members that have begun a new generation since the last comparison by
+    /// [`Members::on_catch_up_timer`].
+    new_generations: u32,
+    /// The number of comparisons that this node still makes after a surge, in which many members have restarted.
+    calm_comparisons: u32,
+    /// The ids of members whose profiles this node lacks. It requests these profiles from the member that has just sent
+    /// claims about these members.
+    pub profiles_wanted: Box<[NodeId]>,
+    /// The number of entries of `profiles_wanted` that are in use.
+    pub wanted_len: usize,
+    /// The slots of members whose profiles are to be sent to the peer that lacks them.
+    pub profiles_to_send: Box<[u32]>,
+    /// The number of entries of `profiles_to_send` that are in use.
+    pub to_send_len: usize,
+}
+
+impl Repair {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            differs_since: None,
+            last_difference: None,
+            agreed_at: now,
+            witness_differs_since: [None; 2],
+            not_before: now,
+            new_generations: 0,
+            calm_comparisons: 0,
+            profiles_wanted: boxed_slice(PROFILES_MAX, NodeId::from_u64(0)),
+            wanted_len: 0,
+            lacks_subject: false,
+            profiles_to_send: boxed_slice(PROFILES_MAX, 0),
+            to_send_len: 0,
+        }
+    }
+
+    pub(crate) const fn memory_bytes() -> usize {
+        PROFILES_MAX * (size_of::<NodeId>() + size_of::<u32>())
+    }
+
+    /// Notes that a peer's fingerprint differs from this node's, and returns since when the difference has lasted.
+    ///
+    /// It lasts while all peers differ, or while each peer that differs shows the same fingerprint, even if other peers
+    /// agree in between. The second rule is needed because a quiet node hears little else than its two neighbours in
+    /// the ring, and one of them may lack the same update as this node.
+    fn note_difference(&mut self, now: Instant, fingerprints: FingerprintPair) -> Instant {
+        let same = self.last_difference.filter(|(last, _)| *last == fingerprints);
+        let (_, first_seen) = *self.last_difference.insert(same.unwrap_or((fingerprints, now)));
+        first_seen.min(*self.differs_since.get_or_insert(now))
+    }
+
+    /// Notes that the profile of a member is to be requested.
+    fn add_wanted(&mut self, id: NodeId) {
+        if self.wanted_len < PROFILES_MAX {
+            self.profiles_wanted[self.wanted_len] = id;
+            self.wanted_len += 1;
+        }
+    }
+
+    /// Notes that a claim about the member `id` has arrived, and that this node lacks the profile of this member.
+    pub(in crate::members) fn want_unknown(&mut self, id: NodeId) {
+        self.lacks_subject = true;
+        self.add_wanted(id);
+    }
+
+    /// Notes that the profile of the member at a slot is to be sent.
+    fn add_to_send(&mut self, slot: u32) {
+        if self.to_send_len < PROFILES_MAX {
+            self.profiles_to_send[self.to_send_len] = slot;
+            self.to_send_len += 1;
+        }
+    }
+}
+
+/// Returns the number of claims that fit into a listing, if it is sent in an unencrypted datagram of `datagram` bytes.
+pub(in crate::members) fn listing_room(datagram: usize) -> usize {
+    let fixed = crate::wire::OVERHEAD_INTRO + SECTION_HEADER + size_of::<crate::wire::RawListing>();
+    ((datagram - fixed) / size_of::<crate::wire::RawClaim>()).min(usize::from(u8::MAX) - 1)
+}
+
+impl Members {
+    /// Returns the slot of a member and its boot id, which shows later whether the slot still holds the same instance.
+    pub(crate) fn peer_at(&self, slot: u32) -> (u32, BootId) {
+        (slot, self.table.get(slot).boot)
+    }
+
+    /// Compares a peer's fingerprint with this node's. If a repair is needed, sends the peer the fingerprint of each
+    /// range of ids (bucket), so that the peer can find the differences.
+    ///
+    /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
+    /// fingerprint has been stable for the settle time, in which an update reaches all members, and has differed from
+    /// those of peers for as long.
+    pub(crate) fn compare_members(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
+        let now = cx.now();
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        if self.fingerprint.root() as u32 == theirs {
+            self.repair.agreed_at = now;
+            self.repair.differs_since = None;
+            if self.repair.witness_differs_since != [None; 2] {
+                self.forget_difference_of_witness(slot);
+            }
+            cx.differences.forget(FingerprintKind::Members, || self.peer_at(slot));
+        } else {
+            self.on_other_fingerprint(cx, slot, theirs);
+        }
+    }
+
+    /// Returns since when the member at `slot` has differed, if it is a witness: the predecessor in the ring, or a far
+    /// member. Members that lack the same updates agree with each other, but the witness of one of them differs.
+    fn witness_differs_since(&mut self, slot: u32) -> Option<&mut Option<Instant>> {
+        let is_far = self.is_far(slot);
+        let is_witness = is_far || self.probe_phase.is_predecessor(slot);
+        is_witness.then(|| &mut self.repair.witness_differs_since[usize::from(is_far)])
+    }
+
+    fn forget_difference_of_witness(&mut self, slot: u32) {
+        if let Some(since) = self.witness_differs_since(slot) {
+            *since = None;
+        }
+    }
+
+    /// Does the work of [`Self::compare_members`] if the fingerprints differ.
+    fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
+        let (now, peer, settle) = (cx.now(), self.peer_at(slot), self.settle_time());
+        // If members change all the time, the fingerprint is never stable. So compare anyway if the last peer with the
+        // same fingerprint was heard long ago, or if a witness has differed for as long.
+        let witness_since = self.witness_differs_since(slot).map_or(now, |since| *since.get_or_insert(now));
+        let is_overdue = now.since(witness_since) > settle * 10;
+        let has_not_agreed_for_long = is_overdue || now.since(self.repair.agreed_at) > settle * 10;
+        let is_stable = self.fingerprint.stable_since().is_some_and(|since| now.since(since) >= settle);
+        if !is_stable {
+            self.repair.last_difference = None;
+        }
+        if !is_stable && !has_not_agreed_for_long {
+            self.repair.differs_since = None;
+            return;
+        }
+        // A difference usually has to last before it is repaired. But datagrams from another zone are rare, so a
+        // difference to it counts at once.
+        let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
+        let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
+        if now.since(since) < settle && !is_overdue
+            || now < self.repair.not_before
+            || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)
+            || !self.lottery.draw(now, &mut cx.rng, &self.zones, slot, RepairKind::Members)
+            || !cx.budgets.repair.spend(now, 1)
+        {
+            return;
+        }
+        self.repair.not_before = now + settle;
+        self.forget_difference_of_witness(slot);
+        cx.differences.note_comparison(now, FingerprintKind::Members, peer, fingerprints, settle);
+        cx.counters.repairs_begun += 1;
+        cx.push(self.outgoing(slot, Message::Sums));
+    }
+
+    /// Notes that a member has begun a new generation. If many do so at once, schedules comparisons with other members.
+    ///
+    /// This happens when a cluster starts or a partition heals. Some updates may then be sent for the last time before
+    /// all members can receive them. The comparisons find those that this node lacks.
+    pub(in crate::members) fn note_new_generation(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        self.repair.new_generations += 1;
+        if self.repair.new_generations > SURGE_MIN.max(self.up_count() / SURGE_SHARE) && cx.phase() == Phase::Joined {
+            self.repair.calm_comparisons = CALM_COMPARISONS;
+            let soon = now + self.settle_time() / 2;
+            cx.arm_earlier(Timer::CatchUp, soon);
+        }
+    }
+
+    /// Compares the member table with that of a random peer. This is repeated while many members restart in a short
+    /// time, and a few times after that.
+    pub(crate) fn on_catch_up_timer(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        if self.repair.new_generations <= self.up_count() / CALM_SHARE {
+            let Some(left) = self.repair.calm_comparisons.checked_sub(1) else { return };
+            self.repair.calm_comparisons = left;
+        }
+        self.repair.new_generations = 0;
+        let again = now + self.settle_time() / 2;
+        cx.arm(Timer::CatchUp, again);
+        let mut peer = [0];
+        if self.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 && cx.budgets.repair.spend(now, 1) {
+            cx.counters.repairs_begun += 1;
+            cx.push(self.outgoing(peer[0], Message::Sums));
+        }
+    }
+
+    /// Returns the fingerprint of each range of ids (bucket) in this node's member table.
+    pub(crate) fn sums(&self) -> RawSums {
+        let mut sums = [U64::ZERO; BUCKETS];
+        for (bucket, sum) in sums.iter_mut().enumerate() {
+            *sum = self.fingerprint.bucket(bucket).into();
+        }
+        RawSums { sums }
+    }
+
+    /// Handles the fingerprints of all ranges of ids (buckets) in a peer's member table. Answers with listings of the
+    /// buckets whose fingerprints differ from this node's.
+    pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
+        let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
+        let room = listing_room(self.datagram_max(cx, slot) - self.seal_len());
+        let differs = |bucket: &usize| raw.sums[*bucket].get() != self.fingerprint.bucket(*bucket);
+        let mut ranges = arrayvec::ArrayVec::<(usize, usize), LISTINGS_MAX>::new();
+        for bucket in (0..BUCKETS).filter(differs) {
+            // One listing covers several buckets that differ, and the equal ones between them, if it fits into a
+            // datagram. This saves datagrams, because usually many buckets differ, but only in a few members.
+            let extended = ranges.last().map(|(first, _)| *first);
+            let extended = extended.filter(|first| self.count_in_buckets(*first, bucket) <= room);
+            if extended.is_some() {
+                ranges.pop();
+            }
+            if ranges.try_push((extended.unwrap_or(bucket), bucket)).is_err() {
+                break;
+            }
+        }
+        for (first, last) in ranges {
+            self.queue_listing(cx, sender, (bucket_range(first).0, bucket_range(last).1));
+        }
+    }
+
+    /// Returns the number of members in this node's table whose ids are in the buckets `first..=last`.
+    fn count_in_buckets(&self, first: usize, last: usize) -> usize {
+        self.table.range(bucket_range(first).0, bucket_range(last).1).count()
+    }
+
+    /// Queues a listing of the members in a range of ids. If the listing does not fit into a datagram, its range is
+    /// split when the datagram is written.
+    fn queue_listing(&mut self, cx: &mut Context, to: Sender, (first, last): (NodeId, NodeId)) {
+        let now = cx.now();
+        if cx.budgets.repair.spend(now, 1) {
+            let queued = cx.answer(to, Message::Listing { first, last });
+            cx.counters.budget_held += u64::from(queued.is_err());
+        } else {
+            cx.counters.budget_held += 1;
+        }
+    }
+
+    /// If the present datagram contains claims about members whose profiles this node lacks, requests these profiles
+    /// from the sender.
+    ///
+    /// Most members receive a profile by gossip. Only those that the first few transmissions have missed need to ask
+    /// for it.
+    pub(crate) fn ask_for_unknown(&mut self, cx: &mut Context, sender: Sender) {
+        if core::mem::take(&mut self.repair.lacks_subject) {
+            self.request_profiles(cx, sender);
+        }
+    }
+
+    fn request_profiles(&mut self, cx: &mut Context, sender: Sender) {
+        let now = cx.now();
+        match sender.slot.filter(|_| cx.budgets.eager.spend(now, 1)) {
+            Some(slot) => {
+                cx.counters.profiles_wanted += self.repair.wanted_len as u64;
+                cx.push(self.outgoing(slot, Message::Want));
+            }
+            None => self.repair.wanted_len = 0,
+        }
+    }
+
+    /// Selects the profiles that the sender of a listing lacks. They belong to members in the range of the listing that
+    /// are up in this node's table, and that the listing omits or contains with an older incarnation.
+    ///
+    /// Returns a member of another zone whose death this node may have missed, if there is one: the listing omits it,
+    /// or has a later generation of it that has gone.
+    fn find_profiles_to_send(&mut self, listing: &Listing<'_>) -> Option<u32> {
+        let mut unknown_far = None;
+        for slot in self.table.range(listing.first(), listing.last()) {
+            let member = self.table.get(slot);
+            let listed = listing.claims.iter().filter_map(crate::wire::RawClaim::get).find(|c| c.subject == member.id);
+            if !member.state.is_up() {
+                continue;
+            }
+            if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.life() > member.incarnation.life()) {
+                unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| self.is_far(*slot)));
+            }
+            if listed.is_none_or(|c| c.incarnation < member.incarnation) {
+                self.repair.add_to_send(slot);
+            }
+        }
+        unknown_far
+    }
+
+    /// Sends the profiles that a peer has asked for.
+    pub(crate) fn on_want(&mut self, cx: &mut Context, sender: Sender, wants: &[RawWant]) {
+        let Some(_) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
+        self.repair.to_send_len = 0;
+        for want in wants.iter().take(PROFILES_MAX) {
+            if let Some(slot) = self.table.find(want.get()) {
+                self.repair.add_to_send(slot);
+            }
+        }
+        if self.repair.to_send_len > 0 {
+            let to = Outgoing { to: sender.addr, receiver: sender.receiver(), message: Message::ProfileReply };
+            let queued = cx.push_answer(to);
+            cx.counters.budget_held += u64::from(!queued);
+        }
+    }
+
+    /// Requests the profiles that a listing has shown to be missing here, and sends those that its sender lacks.
+    pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: u32, listing: &Listing<'_>) {
+        if let Some(slot) = self.find_profiles_to_send(listing) {
+            self.probe_to_accuse(cx, slot);
+        }
+        // The rate of listings is limited, and each listing causes a bounded number of datagrams. So the datagrams
+        // below need no rate limit of their own.
+        if self.repair.wanted_len > 0 {
+            cx.push(self.outgoing(slot, Message::Want));
+        }
+        if self.repair.to_send_len > 0 {
+            cx.push(self.outgoing(slot, Message::ProfileReply));
+        }
+    }
+
+    /// Counts a listing, and forgets the differences that the last one has shown.
+    pub(crate) fn begin_listing(&mut self, cx: &mut Context) {
+        cx.counters.listings_received += 1;
+        self.repair.wanted_len = 0;
+        self.repair.to_send_len = 0;
+    }
+
+    /// Applies a claim of a listing, or notes that the profile of its subject is needed.
+    pub(crate) fn apply_listed_claim(&mut self, cx: &mut Context, claim: Claim, source: UpdateSource) {
+        let table = &self.table;
+        let held = table.find(claim.subject);
+        let is_newer_generation = held.is_none_or(|held| claim.incarnation.life() > table.get(held).incarnation.life());
+        let lacks_profile =
+            is_newer_generation || held.is_some_and(|held| self.is_namesake_in_generation(held, &claim));
+        if lacks_profile && claim.state.is_up() && claim.subject != cx.me.id {
+            self.repair.add_wanted(claim.subject);
+        } else if !is_newer_generation || claim.subject == cx.me.id {
+            let before = cx.counters.claims_news;
+            self.apply_claim(cx, &claim, source);
+            cx.counters.repaired += cx.counters.claims_news - before;
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Schedules hellos to the addresses of members that have just gone: often at first, and rarely later.
+//!
+//! Such a member may restart without a seed other than itself. It then founds an empty cluster, and only its former
+//! members can tell it otherwise.
+
+use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
+
+use crate::types::{Instant, NodeId, Span};
+
+/// The maximum number of addresses that are greeted. The others take turns with all lost members and seeds.
+const GREETINGS_MAX: usize = 4;
+/// The interval between two greetings is the time since the member has gone, divided by this number.
+const AGE_PART: u32 = 16;
+
+/// The address of a member that has gone, and the times of the hellos to it.
+#[derive(Clone, Copy, Debug)]
+pub struct Greeting {
+    /// The id of the member.
+    pub id: NodeId,
+    /// The last address of the member.
+    pub addr: SocketAddr,
+    /// The time at which the member has gone. `None` once a node of another cluster has answered at the address.
+    pub since: Option<Instant>,
+    /// The time of the next hello.
+    pub due: Instant,
+    /// The time of the last hello, if there was one.
+    pub sent_at: Option<Instant>,
+    /// Whether other members greet the address too, because all know that the member has gone.
+    pub is_shared: bool,
+}
+
+impl Greeting {
+    /// Returns the time until the next hello, which is between `shortest` and `longest`.
+    #[must_use]
+    pub fn interval(&self, now: Instant, (shortest, longest): (Span, Span)) -> Span {
+        self.since.map_or(longest, |since| (now.since(since) / AGE_PART).max(shortest).min(longest))
+    }
+}
+
+/// The addresses that are greeted, the oldest first.
+#[derive(Debug, Default)]
+pub struct Greetings(ArrayVec<Greeting, GREETINGS_MAX>);
+
+impl Greetings {
+    /// Adds a greeting, in place of any other for its member or its address. If the list is full, the oldest one that
+    /// is not for a seed makes room, or else the oldest of all.
+    pub fn begin(&mut self, new: Greeting, is_seed: impl Fn(SocketAddr) -> bool) {
+        self.end(new.id, new.addr);
+        if self.0.is_full() {
+            self.0.remove(self.0.iter().position(|old| !is_seed(old.addr)).unwrap_or(0));
+        }
+        self.0.push(new);
+    }
+
+    /// Ends the greetings for a member and for an address.
+    pub fn end(&mut self, id: NodeId, addr: SocketAddr) {
+        self.0.retain(|old| old.id != id && old.addr != addr);
+    }
+
+    /// Returns the greeting for an address.
+    pub fn at(&mut self, addr: SocketAddr) -> Option<&mut Greeting> {
+        self.0.iter_mut().find(|greeting| greeting.addr == addr)
+    }
+
+    /// Returns a copy of all greetings, the oldest first.
+    #[must_use]
+    pub fn all(&self) -> ArrayVec<Greeting, GREETINGS_MAX> {
+        self.0.clone()
+    }
+}

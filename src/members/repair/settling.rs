@@ -1,0 +1,51 @@
+//! Keeps the fingerprint of the membership up to date, by which two nodes notice that their member tables differ. A
+//! change becomes part of it only when it is old enough to have reached all members.
+
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::types::Instant;
+
+impl Members {
+    /// Updates the fingerprint after a change of the member at a slot. The caller must have called
+    /// `remove_from_fingerprint` before the change.
+    pub(in crate::members) fn update_fingerprint(&mut self, cx: &mut Context, slot: u32) {
+        let now = cx.now();
+        let settles_at = now + self.settle_time();
+        let member = self.table.get_mut(slot);
+        if member.state.is_up() {
+            member.settles_or_down_at = settles_at;
+            self.fingerprint.add(slot, member.id, member.incarnation, &mut member.inclusion);
+        } else {
+            self.fingerprint.queue_removal(slot);
+        }
+        cx.arm_earlier(Timer::Settle, settles_at);
+    }
+
+    /// Removes the member at a slot from the fingerprint, before the member changes.
+    pub(in crate::members) fn remove_from_fingerprint(&mut self, now: Instant, slot: u32) {
+        let member = self.table.get_mut(slot);
+        self.fingerprint.remove(member.id, member.incarnation, &mut member.inclusion, now);
+    }
+
+    /// Adds those changes to the fingerprint of the membership that are old enough to have reached all members.
+    pub(crate) fn on_settle_timer(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        while let Some(slot) = self.fingerprint.settling_slot(0) {
+            let member = self.table.get_mut(slot);
+            let due = member.settles_at();
+            if due <= now {
+                self.fingerprint.settle(member.id, member.incarnation, &mut member.inclusion, now);
+                continue;
+            }
+            // The queue holds the members whose latest change is not in the fingerprint yet. If the first of them has
+            // changed again, it may be due later than the next one. Then it moves to the end, so that it does not delay
+            // the others.
+            let next = self.fingerprint.settling_slot(1).map(|next| self.table.get(next).settles_at());
+            if next.is_none_or(|next| next >= due) {
+                cx.arm(Timer::Settle, due);
+                return;
+            }
+            self.fingerprint.settle_later();
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Keeps a node from accusing members to whose address family it cannot send.
+//!
+//! A node with only IPv4 hears members that advertise IPv6 addresses, if they have IPv4 too. But its pings to them
+//! never leave its host, and neither do its requests to helpers of that family. So a failed probe of such a member is
+//! no evidence. The members of that family watch each other. Only when all of them are silent does this node accuse
+//! them, since nobody else may be left to do it.
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::wire::State;
+
+/// The members of an address family count as silent after so many probe intervals without a datagram from any of them.
+const SILENT_INTERVALS: u32 = 30;
+
+impl Members {
+    /// Whether a failed probe of a member shows nothing: the member advertises an address of the other family, it has
+    /// never acked a ping of this node, and members of its family are heard.
+    pub(in crate::members) fn is_beyond_family(&self, cx: &Context, target: u32) -> bool {
+        let is_v4 = |slot: u32| self.table.addr(slot).ip().to_canonical().is_ipv4();
+        let member = self.table.get(target);
+        if member.has_acked || member.state != State::Alive || is_v4(target) == is_v4(LOCAL_SLOT) {
+            return false;
+        }
+        let patience = cx.params.probe_interval * SILENT_INTERVALS;
+        let is_heard = |slot: u32| cx.now().since(self.table.get(slot).heard_at) < patience;
+        self.table.slots().any(|slot| is_heard(slot) && is_v4(slot) == is_v4(target))
+    }
+}

@@ -1,0 +1,77 @@
+//! Copies the members from the first event loop of a node to a rumor loop, which handles only rumors.
+
+use super::LOCAL_SLOT;
+use super::member::Rtt;
+use super::view::MemberView;
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::NodeId;
+use crate::wire::{Claim, Profile, State, protocols};
+
+impl Members {
+    /// Copies the member in one slot of the first event loop. `before` is the member that the slot held at the last
+    /// call.
+    pub(crate) fn copy_member(
+        &mut self,
+        cx: &mut Context,
+        before: Option<NodeId>,
+        member: Option<(&MemberView<'_>, u32)>,
+    ) {
+        let gone = before.filter(|id| member.is_none_or(|(member, _)| member.id != *id));
+        if let Some(slot) = gone.and_then(|id| self.table.find(id)).filter(|slot| *slot != LOCAL_SLOT) {
+            self.free_slot(cx, slot);
+        }
+        let Some((member, counter_high)) = member.filter(|(member, _)| !member.is_self) else { return };
+        let Some(slot) = self.slot_for_copy(cx, member) else { return };
+        // Suspects count as alive here: they get rumors, and the first event loop finds out whether they have died.
+        let state = if member.state.is_up() { State::Alive } else { member.state };
+        let was_up = self.roster.is_up(slot);
+        let copy = self.table.get_mut(slot);
+        (copy.state, copy.incarnation, copy.has_acked) = (state, member.incarnation, member.verified);
+        if copy.counter == 0 || copy.counter >> 32 < u64::from(counter_high) {
+            // Headers have only the low half of a packet counter. The middle of the range is near enough to each value.
+            copy.counter = u64::from(counter_high) << 32 | 1 << 31;
+        }
+        match (was_up, state.is_up()) {
+            (false, true) => self.list_up(cx, slot),
+            (true, false) => self.list_down(cx, slot),
+            (true, true) | (false, false) => {}
+        }
+        let contact = self.table.contact_mut(slot);
+        if contact.rtt.smoothed() != member.rtt {
+            contact.rtt = Rtt::UNKNOWN;
+            member.rtt.into_iter().for_each(|rtt| contact.rtt.add_sample(rtt));
+        }
+    }
+
+    /// Returns the slot of a member here. Adds this instance of the member if it is new. Returns `None` if there is no
+    /// room, which the first event loop has reported then.
+    fn slot_for_copy(&mut self, cx: &mut Context, member: &MemberView<'_>) -> Option<u32> {
+        if let Some(slot) = self.table.find(member.id) {
+            let held = self.table.get(slot);
+            let is_same = held.boot == member.boot && held.incarnation.life() == member.incarnation.life();
+            if is_same {
+                return Some(slot);
+            }
+            self.free_slot(cx, slot);
+        }
+        let profile = Profile {
+            claim: Claim {
+                subject: member.id,
+                incarnation: member.incarnation,
+                state: State::Alive,
+                accuser: 0,
+                boot: member.boot.short(),
+            },
+            boot: member.boot,
+            addr: member.addr,
+            protocol: protocols(cx.params.newest_protocol, member.zone),
+            name: member.name,
+            zone: member.zone,
+            tags: member.raw_tags,
+        };
+        let slot = self.table.insert(&profile).ok()?;
+        self.list_up(cx, slot);
+        Some(slot)
+    }
+}

@@ -1,0 +1,246 @@
+//! The record of one member in the table.
+
+use core::num::NonZeroU16;
+
+use super::address::Address;
+use super::fingerprint::Inclusion;
+use crate::types::{BootId, Incarnation, Instant, NodeId, Span};
+use crate::wire::{Claim, LONG_DATAGRAMS_VERSION, State, ZONES_VERSION};
+
+/// The fields of a member that this node reads for each datagram and each claim, in one cache line.
+#[derive(Clone, Copy, Debug)]
+#[repr(align(64))]
+pub struct Member {
+    /// The id of the member.
+    pub id: NodeId,
+    /// The last known incarnation. It must not change while a sum in the fingerprint of the member table includes the
+    /// member.
+    pub incarnation: Incarnation,
+    /// The boot id of the instance to which the incarnation belongs.
+    pub boot: BootId,
+    /// The highest packet counter in an authentic datagram of this instance; 0 before the first datagram.
+    pub counter: u64,
+    /// The last time at which the member was known to be alive: an authentic datagram from it arrived, or a helper
+    /// reported that it had answered.
+    pub heard_at: Instant,
+    /// If the member is up, the time from which on all members should know of its last change. If it is down, the time
+    /// at which it went down.
+    pub settles_or_down_at: Instant,
+    /// The offset of the member's name, zone and tags in the memory for texts. In a free slot, this is the index of the
+    /// next free slot.
+    pub(in crate::members) texts_or_next_free: u32,
+    /// The record of the suspicion against the member. `None` if the member is not suspected, or if its suspicion still
+    /// waits for a free record.
+    pub suspicion: Option<NonZeroU16>,
+    /// The lowest and the highest protocol version that the member speaks.
+    pub protocol: (u8, u8),
+    /// Whether this slot is taken.
+    pub(in crate::members) taken: bool,
+    /// Which sums in the fingerprint of the member table include the member.
+    pub inclusion: Inclusion,
+    /// The state of the member.
+    pub state: State,
+    /// Whether the member has acked a ping of this node since both were started.
+    pub has_acked: bool,
+    /// Whether the member is new to the cluster: this node has learned of it by gossip after joining, and had no entry
+    /// for an earlier instance of it.
+    pub newcomer: bool,
+    /// Whether the member knows this node's profile (name, zone and tags), as far as its datagrams have shown.
+    pub introduction: Introduction,
+    /// The index of this node's probe of the member, if one is in flight.
+    pub probe: Option<u8>,
+}
+
+const _: () = assert!(size_of::<Member>() == 64);
+
+/// The data that are only needed to send to a member. Most claims do not need them, so they are not in [`Member`].
+#[derive(Clone, Copy, Debug)]
+pub struct Contact {
+    /// The address at which the member listens.
+    pub(in crate::members) addr: Address,
+    /// The round-trip time to the member.
+    pub rtt: Rtt,
+}
+
+const _: () = assert!(size_of::<Contact>() == 24);
+
+/// Whether a member knows this node, as far as its datagrams have shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Introduction {
+    /// The member seems to know this node.
+    NotNeeded,
+    /// The member has asked who this node is, and has not acked a ping since.
+    Requested,
+    /// The member has asked who this node is, and has acked a ping since.
+    Acked,
+    /// The member has asked who this node is, has acked a ping since, and has then asked again. So it seems to have no
+    /// room for this node in its member table.
+    InVain,
+}
+
+impl Member {
+    /// Notes that the member does not know this node, usually because it has asked who this node is.
+    pub const fn note_whois(&mut self) {
+        self.introduction = match self.introduction {
+            Introduction::NotNeeded | Introduction::Requested => Introduction::Requested,
+            Introduction::Acked | Introduction::InVain => Introduction::InVain,
+        };
+    }
+
+    /// Whether datagrams to the member must introduce this node, because the member cannot decode datagrams without an
+    /// introduction.
+    #[must_use]
+    pub const fn needs_introduction(&self) -> bool {
+        matches!(self.introduction, Introduction::Requested | Introduction::InVain)
+    }
+
+    /// Notes that the member has acked a ping. So it has understood who sent the ping.
+    pub fn note_ack(&mut self) {
+        self.has_acked = true;
+        if self.introduction == Introduction::Requested {
+            self.introduction = Introduction::Acked;
+        }
+    }
+
+    /// Returns the time at which the fingerprint's root (the sum over all members) will include the member, or zero if
+    /// the root already does or if the member is down.
+    #[must_use]
+    pub fn settles_at(&self) -> Instant {
+        match self.inclusion {
+            Inclusion::Settling => self.settles_or_down_at,
+            Inclusion::No | Inclusion::Settled => Instant::ZERO,
+        }
+    }
+
+    /// Whether the member accepts datagrams of every permitted length, whatever its own `max_datagram`. Otherwise it
+    /// drops datagrams that are longer than its `max_datagram`, which is at least
+    /// [`MIN_MAX_DATAGRAM`](crate::wire::MIN_MAX_DATAGRAM).
+    #[must_use]
+    pub const fn accepts_long_datagrams(&self) -> bool {
+        self.protocol.0 <= LONG_DATAGRAMS_VERSION && LONG_DATAGRAMS_VERSION <= self.protocol.1
+    }
+
+    /// Whether the member supports zones, according to the protocol version in its profile.
+    #[must_use]
+    pub const fn supports_zones(&self) -> bool {
+        self.protocol.1 >= ZONES_VERSION
+    }
+
+    /// Whether the member is new to the cluster, and joined so recently that some members may not know it yet.
+    #[must_use]
+    pub fn is_newcomer(&self) -> bool {
+        self.newcomer && self.inclusion == Inclusion::Settling
+    }
+
+    /// Returns the member's state and incarnation as a claim, without an accuser.
+    #[must_use]
+    pub fn claim(&self) -> Claim {
+        Claim {
+            subject: self.id,
+            incarnation: self.incarnation,
+            state: self.state,
+            accuser: 0,
+            boot: self.boot.short(),
+        }
+    }
+
+    /// Returns the whole packet counter of a datagram from the member. The datagram contains only `low`, the lower half
+    /// of the counter. The result is the value nearest to the highest counter seen (RFC 4303, appendix A).
+    #[must_use]
+    pub const fn whole_counter(&self, low: u32) -> u64 {
+        // The distance from the highest counter seen, between -2^31 and 2^31.
+        let ahead = low.wrapping_sub(self.counter as u32) as i32;
+        // The addition wraps around if a peer claims that its counter is near the end of the range. No counter is below 0.
+        let near = self.counter.wrapping_add_signed(ahead as i64);
+        if ahead < 0 && near > self.counter { low as u64 } else { near }
+    }
+}
+
+/// The smoothed round-trip time and its mean deviation. They are computed as in RFC 6298 (Jacobson/Karels), with gains
+/// of 1/8 and 1/4.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rtt {
+    smoothed: Micros,
+    deviation: Micros,
+}
+
+/// A duration in microseconds, stored in three bytes. The maximum is 16.7 s; longer durations are cut to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Micros([u8; 3]);
+
+impl Micros {
+    const MAX: u32 = (1 << 24) - 1;
+
+    const fn get(self) -> u32 {
+        let [a, b, c] = self.0;
+        u32::from_le_bytes([a, b, c, 0])
+    }
+}
+
+impl From<u32> for Micros {
+    fn from(micros: u32) -> Self {
+        let [a, b, c, _] = micros.min(Self::MAX).to_le_bytes();
+        Self([a, b, c])
+    }
+}
+
+impl Rtt {
+    /// The estimate before the first round trip was measured.
+    pub const UNKNOWN: Self = Self { smoothed: Micros([0; 3]), deviation: Micros([0; 3]) };
+
+    /// Updates the estimate with one round trip. The caller must know which ping was acked (Karn's rule). If an ack may
+    /// belong to either of two pings, the caller must leave it out.
+    pub fn add_sample(&mut self, sample: Span) {
+        let sample = sample.as_micros().clamp(1, u64::from(Micros::MAX)) as u32;
+        let (smoothed, deviation) = (self.smoothed.get(), self.deviation.get());
+        if smoothed == 0 {
+            *self = Self { smoothed: sample.into(), deviation: (sample / 2).into() };
+            return;
+        }
+        let off = smoothed.abs_diff(sample);
+        self.deviation = (deviation - deviation / 4 + off / 4).into();
+        self.smoothed = (smoothed - smoothed / 8 + sample / 8).max(1).into();
+    }
+
+    /// Returns the smoothed round-trip time, or `None` before the first sample.
+    #[must_use]
+    pub fn smoothed(&self) -> Option<Span> {
+        Some(self.smoothed.get()).filter(|us| *us > 0).map(|us| Span::micros(u64::from(us)))
+    }
+
+    /// Returns the time to wait for an ack: the smoothed round-trip time plus four deviations, but at least `floor` and
+    /// at most `ceiling`. Before the first sample, this is `prior`.
+    #[must_use]
+    pub fn timeout(&self, floor: Span, prior: Span, ceiling: Span) -> Span {
+        let with_deviation = |smoothed| smoothed + Span::micros(4 * u64::from(self.deviation.get()));
+        self.smoothed().map_or(prior, |smoothed| with_deviation(smoothed).clamp(floor, ceiling))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_follow_the_rtt_within_bounds() {
+        let (floor, prior, ceiling) = (Span::millis(10), Span::millis(200), Span::millis(500));
+        let mut rtt = Rtt::UNKNOWN;
+        assert_eq!(rtt.timeout(floor, prior, ceiling), prior);
+        (0..50).for_each(|_| rtt.add_sample(Span::micros(300)));
+        assert_eq!(rtt.timeout(floor, prior, ceiling), floor);
+        (0..50).for_each(|_| rtt.add_sample(Span::millis(80)));
+        let learned = rtt.timeout(floor, prior, ceiling);
+        assert!(learned >= Span::millis(79) && learned < Span::millis(120), "{learned:?}");
+        (0..50).for_each(|_| rtt.add_sample(Span::secs(9)));
+        assert_eq!(rtt.timeout(floor, prior, ceiling), ceiling);
+    }
+
+    #[test]
+    fn counters_are_restored_across_wraps() {
+        let at = |counter| Member { counter, ..super::super::BLANK };
+        assert_eq!(at(5).whole_counter(6), 6);
+        assert_eq!(at(0xffff_fff0).whole_counter(3), 0x1_0000_0003);
+        assert_eq!(at(0x1_0000_0003).whole_counter(0xffff_fff0), 0xffff_fff0);
+        assert_eq!(at(0x7_0000_0001).whole_counter(2), 0x7_0000_0002);
+    }
+}

@@ -1,0 +1,412 @@
+//! The table of members. It is allocated once. Members are addressed by slot and found by id.
+
+mod address;
+mod changes;
+mod copies;
+mod fingerprint;
+mod forgotten;
+mod member;
+mod own_entry;
+mod past_instances;
+mod ring;
+mod room;
+mod roster;
+mod tags;
+mod view;
+
+pub(crate) use changes::{Changes, MembershipChange};
+pub(crate) use fingerprint::Fingerprint;
+pub(crate) use forgotten::{ForgottenMember, ForgottenMembers};
+pub(crate) use member::{Introduction, Member, Rtt};
+pub(crate) use past_instances::PastInstances;
+pub(crate) use ring::{Direction, first_from, neighbour};
+pub(crate) use roster::Roster;
+pub(crate) use tags::encode_tags;
+pub use tags::{TagKey, Tags, TagsError};
+pub(crate) use view::MemberEntry;
+pub use view::MemberView;
+
+use core::net::SocketAddr;
+
+use crate::bounded::{Arena, Index, NONE, boxed_slice};
+use crate::config::Limits;
+use crate::events::Capacity;
+use crate::types::{BootId, Incarnation, Instant, NodeId};
+use crate::wire::{Claim, Profile, State};
+use address::Address;
+use fingerprint::Inclusion;
+use member::Contact;
+
+/// The slot of this node itself in the member table.
+pub const LOCAL_SLOT: u32 = 0;
+
+/// One in this many bytes for texts (names, zones and tags) is reserved for members that are in the table already,
+/// since they may restart with longer texts. While only the reserved bytes are free, this node lets no new node join
+/// through it. Members that have joined through other nodes may use the reserved bytes.
+const RESERVED_ONE_IN: usize = 8;
+/// The maximum length in bytes of a member's name, zone and tags together. [`Limits::profile_bytes`] limits only those
+/// of this node itself.
+const TEXT_MAX: usize = crate::config::PROFILE_BYTES_MAX as usize;
+/// The size of the header before the texts of a member: the lengths of its name and its zone.
+const TEXT_HEADER: usize = 2;
+/// The texts are stored in an [`Arena`], a ring buffer that moves old texts so that its free bytes stay together. For
+/// each byte that is written, the arena moves at most this many bytes. A higher value saves memory and makes writes
+/// slower. With 64, the arena takes about 3 % more memory than the texts. Texts are only written when a member starts
+/// or changes its tags.
+const TEXT_PACE: usize = 64;
+
+/// The table of members. Slot 0 is this node. When a member is removed, another one can get its slot. The id and the
+/// boot id show which member is in a slot now.
+#[derive(Debug)]
+pub struct Table {
+    members: Box<[Member]>,
+    contacts: Box<[Contact]>,
+    index: Index,
+    /// The address of this node itself. It includes the IPv6 scope, which other hosts cannot use.
+    own_addr: Option<SocketAddr>,
+    /// The first free slot. Each free slot holds the index of the next free one.
+    free: u32,
+    len: u32,
+    /// Slots at and above this one have never been used.
+    end: u32,
+    /// The maximum number of bytes for the texts of all members together.
+    text_capacity: usize,
+    /// [`Limits::profile_bytes`]: the maximum number of bytes for the texts of this node itself.
+    own_text_max: usize,
+    texts: Arena<TEXT_PACE>,
+}
+
+const BLANK: Member = Member {
+    id: NodeId::from_u64(0),
+    incarnation: Incarnation::from_u64(0),
+    boot: BootId::from_u64(0),
+    counter: 0,
+    heard_at: Instant::ZERO,
+    settles_or_down_at: Instant::ZERO,
+    texts_or_next_free: NONE,
+    suspicion: None,
+    protocol: (0, 0),
+    taken: false,
+    inclusion: Inclusion::No,
+    state: State::Left,
+    has_acked: false,
+    introduction: Introduction::NotNeeded,
+    newcomer: false,
+    probe: None,
+};
+
+const NO_CONTACT: Contact = Contact { addr: Address::NONE, rtt: Rtt::UNKNOWN };
+
+/// Converts a text of the table. The table only stores valid UTF-8, so the default (an empty text) is never returned.
+fn text(bytes: &[u8]) -> &str {
+    core::str::from_utf8(bytes).unwrap_or_default()
+}
+
+/// Returns the maximum number of bytes for the names, zones and tags of all members together. This is enough for at
+/// least one profile of the permitted length.
+const fn text_capacity(limits: &Limits) -> usize {
+    let (all, one) = (limits.members as usize * limits.text_bytes as usize, limits.profile_bytes as usize);
+    if all > one { all } else { one }
+}
+
+impl Table {
+    /// Creates a table with room for [`Limits::members`].
+    #[must_use]
+    pub fn new(limits: &Limits) -> Self {
+        let slots = limits.members as usize;
+        let mut members = boxed_slice(slots, BLANK);
+        // The lowest slots are given out first, so that iterations over the table stay short.
+        for (next, member) in (1..limits.members).zip(&mut members) {
+            member.texts_or_next_free = next;
+        }
+        let (text_capacity, own_text_max) = (text_capacity(limits), limits.profile_bytes as usize);
+        Self {
+            members,
+            contacts: boxed_slice(slots, NO_CONTACT),
+            texts: Arena::new(slots, text_capacity + slots * TEXT_HEADER, TEXT_MAX + TEXT_HEADER),
+            text_capacity,
+            own_text_max,
+            free: 0,
+            len: 0,
+            index: Index::new(slots),
+            end: 0,
+            own_addr: None,
+        }
+    }
+
+    /// Returns the number of bytes that [`Table::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(limits: &Limits) -> usize {
+        let members = limits.members as usize;
+        members * (size_of::<Member>() + size_of::<Contact>())
+            + Arena::<TEXT_PACE>::memory_bytes(
+                members,
+                text_capacity(limits) + members * TEXT_HEADER,
+                TEXT_MAX + TEXT_HEADER,
+            )
+            + Index::memory_bytes(members)
+    }
+
+    /// Returns the number of bytes that the names, zones and tags of all members take, and the maximum.
+    #[must_use]
+    pub const fn text_bytes(&self) -> (u32, u32) {
+        (self.text_used() as u32, self.text_capacity as u32)
+    }
+
+    const fn text_used(&self) -> usize {
+        self.texts.used() - self.len as usize * TEXT_HEADER
+    }
+
+    /// Returns the number of slots taken.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Returns the number of slots.
+    #[must_use]
+    pub fn capacity(&self) -> u32 {
+        self.members.len() as u32
+    }
+
+    /// Returns the lowest slot that has never been used.
+    #[must_use]
+    pub const fn end(&self) -> u32 {
+        self.end
+    }
+
+    /// Returns the slot of the member with this id.
+    #[must_use]
+    pub fn find(&self, id: NodeId) -> Option<u32> {
+        self.index.find(id, |slot| self.members[slot as usize].id == id)
+    }
+
+    /// Returns the member at a slot that is taken.
+    #[must_use]
+    pub fn get(&self, slot: u32) -> &Member {
+        &self.members[slot as usize]
+    }
+
+    /// Returns a mutable reference to the member at a slot. The caller must not change the id of the member.
+    pub fn get_mut(&mut self, slot: u32) -> &mut Member {
+        &mut self.members[slot as usize]
+    }
+
+    /// Returns the address at which the member at a taken slot listens.
+    #[must_use]
+    pub fn addr(&self, slot: u32) -> SocketAddr {
+        if slot == LOCAL_SLOT {
+            if let Some(addr) = self.own_addr {
+                return addr;
+            }
+        }
+        self.contacts[slot as usize].addr.into()
+    }
+
+    /// Returns the address and the round-trip time of the member at a taken slot.
+    #[must_use]
+    pub fn contact(&self, slot: u32) -> &Contact {
+        &self.contacts[slot as usize]
+    }
+
+    /// Returns a mutable reference to the address and the round-trip time of the member at a taken slot.
+    pub fn contact_mut(&mut self, slot: u32) -> &mut Contact {
+        &mut self.contacts[slot as usize]
+    }
+
+    /// Returns the member at a slot, if the slot is taken.
+    #[must_use]
+    pub fn at(&self, slot: u32) -> Option<&Member> {
+        self.members.get(slot as usize).filter(|member| member.taken)
+    }
+
+    /// Returns the slots that are taken.
+    pub fn slots(&self) -> impl Iterator<Item = u32> + '_ {
+        (0..self.end).filter(|slot| self.members[*slot as usize].taken)
+    }
+
+    /// Returns the slots of the members with ids in `first..=last`, in no particular order.
+    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
+        self.index.near(first, last).filter(move |slot| (first..=last).contains(&self.members[*slot as usize].id))
+    }
+
+    /// Returns the slot of a member whose id has the upper half `tag`. Claims name an accuser by this half of its id.
+    #[must_use]
+    pub fn by_tag(&self, tag: u32) -> Option<u32> {
+        let first = NodeId::from_u64(u64::from(tag) << 32);
+        let last = NodeId::from_u64(u64::from(tag) << 32 | u64::from(u32::MAX));
+        self.range(first, last).next()
+    }
+
+    /// Whether a profile is short enough for the table. Its name, zone and tags may have up to `TEXT_MAX` bytes
+    /// together.
+    #[must_use]
+    pub const fn fits(profile: &Profile<'_>) -> bool {
+        profile.text_len() <= TEXT_MAX
+    }
+
+    /// Returns the resource that would run out if another node joined whose name, zone and tags take `text_len` bytes.
+    /// Returns `None` if there is room. The bytes that the present members may need for longer texts count as taken, up
+    /// to an eighth of all bytes for texts.
+    #[must_use]
+    pub fn missing_capacity(&self, text_len: usize) -> Option<Capacity> {
+        let may_grow = (self.len as usize * self.own_text_max).saturating_sub(self.text_used());
+        self.missing_capacity_with(may_grow.min(self.text_capacity / RESERVED_ONE_IN), text_len)
+    }
+
+    /// Returns the resource that is missing for a new member, if `reserved` of the bytes for texts must stay free.
+    fn missing_capacity_with(&self, reserved: usize, text_len: usize) -> Option<Capacity> {
+        if self.free == NONE {
+            return Some(Capacity::Members);
+        }
+        let left = self.text_capacity - self.text_used();
+        (text_len + reserved > left).then_some(Capacity::TextBytes)
+    }
+
+    /// Returns how many bytes the name, zone and tags of a member may take if it restarts with other ones.
+    #[must_use]
+    pub fn room_for_next_profile(&self, slot: u32) -> usize {
+        let mine = self.texts.get(self.members[slot as usize].texts_or_next_free).len() - TEXT_HEADER;
+        self.text_capacity - self.text_used() + mine
+    }
+
+    /// Adds a member that is not in the table. The caller must have checked [`Table::fits`].
+    ///
+    /// # Errors
+    /// When there is no room for the member. The error names the resource that is missing.
+    pub fn insert(&mut self, profile: &Profile<'_>) -> Result<u32, Capacity> {
+        if let Some(capacity) = self.missing_capacity_with(0, profile.text_len()) {
+            return Err(capacity);
+        }
+        debug_assert_eq!(self.find(profile.claim.subject), None, "a member has one slot");
+        let slot = self.free;
+        debug_assert!(!self.members[slot as usize].taken, "a free slot holds no member");
+        self.free = self.members[slot as usize].texts_or_next_free;
+        self.len += 1;
+        self.end = self.end.max(slot + 1);
+        self.members[slot as usize] = BLANK;
+        self.index.insert(profile.claim.subject, slot);
+        self.write(slot, profile);
+        debug_assert_eq!(self.find(profile.claim.subject), Some(slot));
+        debug_assert_eq!(self.free == NONE, self.len == self.capacity(), "a slot is free or holds a member");
+        Ok(slot)
+    }
+
+    /// Replaces the profile of a member by that of a later generation, for example after a restart. Everything else
+    /// that was known about the member is reset. The caller must have checked [`Table::room_for_next_profile`].
+    pub fn set_profile(&mut self, slot: u32, profile: &Profile<'_>) {
+        let before = &self.members[slot as usize];
+        debug_assert!(before.taken && before.id == profile.claim.subject, "a slot changes its member only when free");
+        debug_assert!(before.incarnation.life() < profile.claim.incarnation.life(), "generations never decrease");
+        self.texts.remove(before.texts_or_next_free);
+        self.write(slot, profile);
+    }
+
+    fn write(&mut self, slot: u32, profile: &Profile<'_>) {
+        debug_assert!(Self::fits(profile), "the caller has checked the length");
+        let member = &mut self.members[slot as usize];
+        debug_assert_eq!(
+            member.inclusion,
+            Inclusion::No,
+            "the caller has removed the former incarnation from the fingerprint"
+        );
+        *member = Member {
+            id: profile.claim.subject,
+            incarnation: profile.claim.incarnation,
+            boot: profile.boot,
+            state: profile.claim.state,
+            protocol: profile.protocol,
+            taken: true,
+            probe: member.probe,
+            ..BLANK
+        };
+        self.contacts[slot as usize] = Contact { addr: profile.addr.into(), ..NO_CONTACT };
+        debug_assert!(profile.name.len().max(profile.zone.len()) <= usize::from(u8::MAX), "a length has one byte");
+        let lengths = [profile.name.len() as u8, profile.zone.len() as u8];
+        self.write_texts(slot, &[&lengths, profile.name.as_bytes(), profile.zone.as_bytes(), profile.tags]);
+    }
+
+    /// Replaces the tags of this node. `tags` contains the new tags in the wire format. The caller must have checked
+    /// [`Table::room_for_next_profile`].
+    pub fn set_own_tags(&mut self, tags: &[u8]) {
+        let before = self.members[LOCAL_SLOT as usize].texts_or_next_free;
+        let (name, zone, _) = self.text_parts(LOCAL_SLOT);
+        // Copy the name and the zone, since the arena reuses the memory of a removed value.
+        let kept = TEXT_HEADER + name.len() + zone.len();
+        let mut buf = [0; TEXT_HEADER + TEXT_MAX];
+        buf[..kept].copy_from_slice(&self.texts.get(before)[..kept]);
+        self.texts.remove(before);
+        self.write_texts(LOCAL_SLOT, &[&buf[..kept], tags]);
+    }
+
+    /// Stores the texts of a member: the lengths of its name and its zone, and then the name, the zone and the tags.
+    fn write_texts(&mut self, slot: u32, texts: &[&[u8]]) {
+        let members = &mut self.members;
+        let offset = self.texts.insert(slot, texts, |moved, to| members[moved as usize].texts_or_next_free = to);
+        self.members[slot as usize].texts_or_next_free = offset.expect("the caller has asked whether there is room");
+    }
+
+    /// Sets the address at which this node itself listens. Unlike the address in a profile, it includes the IPv6 scope.
+    pub fn set_own_addr(&mut self, addr: SocketAddr) {
+        self.own_addr = Some(addr);
+    }
+
+    /// Removes the member at a slot.
+    pub fn remove(&mut self, slot: u32) {
+        let Member { id, texts_or_next_free, taken, .. } = self.members[slot as usize];
+        debug_assert!(taken && slot != LOCAL_SLOT, "only other members are removed, and each once");
+        self.index.remove(id, |s| self.members[s as usize].id);
+        self.texts.remove(texts_or_next_free);
+        let member = &mut self.members[slot as usize];
+        member.taken = false;
+        member.texts_or_next_free = self.free;
+        self.free = slot;
+        self.len -= 1;
+        debug_assert_eq!(self.find(id), None, "a member has one slot");
+    }
+
+    /// Returns the profile of a member in the form in which it is sent to others, with the given claim.
+    #[must_use]
+    pub fn profile(&self, slot: u32, claim: Claim) -> Profile<'_> {
+        let member = self.get(slot);
+        let (name, zone, tags) = self.texts(slot);
+        Profile { claim, boot: member.boot, addr: self.addr(slot), protocol: member.protocol, name, zone, tags }
+    }
+
+    /// Returns the name of a member.
+    #[must_use]
+    pub fn name(&self, slot: u32) -> &str {
+        text(self.text_parts(slot).0)
+    }
+
+    /// Returns the name, zone and tags of a member.
+    #[must_use]
+    pub fn texts(&self, slot: u32) -> (&str, &str, &[u8]) {
+        let (name, zone, tags) = self.text_parts(slot);
+        (text(name), text(zone), tags)
+    }
+
+    fn text_parts(&self, slot: u32) -> (&[u8], &[u8], &[u8]) {
+        debug_assert!(self.at(slot).is_some(), "a free slot has no texts");
+        let bytes = self.texts.get(self.get(slot).texts_or_next_free);
+        let ([name_len, zone_len], rest) = bytes.split_first_chunk().expect("lengths stand before the texts");
+        let (name, rest) = rest.split_at(usize::from(*name_len));
+        let (zone, tags) = rest.split_at(usize::from(*zone_len));
+        (name, zone, tags)
+    }
+
+    /// Checks that each slot is either free or holds a member that can be found, and that the texts of all members are
+    /// counted.
+    #[cfg(feature = "sim")]
+    pub fn check_invariants(&self) {
+        let next = |slot: &u32| Some(self.members[*slot as usize].texts_or_next_free).filter(|next| *next != NONE);
+        let free = core::iter::successors(Some(self.free).filter(|first| *first != NONE), next);
+        assert_eq!(free.take(self.members.len() + 1).count(), self.members.len() - self.slots().count());
+        assert_eq!(self.slots().count(), self.len as usize);
+        for slot in self.slots() {
+            assert_eq!(self.find(self.get(slot).id), Some(slot));
+        }
+        let texts = self.slots().map(|slot| self.texts(slot)).map(|(a, b, c)| a.len() + b.len() + c.len());
+        assert_eq!(texts.sum::<usize>(), self.text_used());
+    }
+}

@@ -1,0 +1,47 @@
+//! Finds neighbours in the ring of members. The ring is the order of the ids, and after the highest id follows the
+//! lowest. Nodes that know the same members find the same ring, without exchanging messages about it.
+
+use super::Table;
+use crate::types::NodeId;
+
+/// A search reads one range of ids after another. On average, a range contains the ids of this many members.
+const MEMBERS_IN_STEP: u64 = 4;
+
+/// Returns the first member for which `wanted` holds, in ascending order of the ids, beginning with the id `from`.
+pub fn first_from(table: &Table, from: NodeId, wanted: impl Fn(u32) -> bool) -> Option<u32> {
+    search(table, from, wanted, true)
+}
+
+/// A direction in the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// Towards higher ids.
+    Forward,
+    /// Towards lower ids.
+    Backward,
+}
+
+/// Returns the nearest member in a direction from the id `of` for which `wanted` holds.
+pub fn neighbour(table: &Table, of: NodeId, direction: Direction, wanted: impl Fn(u32) -> bool) -> Option<u32> {
+    let ascending = direction == Direction::Forward;
+    let begin = if ascending { of.as_u64().wrapping_add(1) } else { of.as_u64().wrapping_sub(1) };
+    search(table, NodeId::from_u64(begin), wanted, ascending)
+}
+
+/// Searches the whole ring from the id `begin` on, in ascending or descending order.
+fn search(table: &Table, begin: NodeId, wanted: impl Fn(u32) -> bool, ascending: bool) -> Option<u32> {
+    let step = (u64::MAX / u64::from(table.len().max(1))).saturating_mul(MEMBERS_IN_STEP);
+    let mut begin = begin.as_u64();
+    for _ in 0..u64::MAX / step + 2 {
+        let end = if ascending { begin.saturating_add(step) } else { begin.saturating_sub(step) };
+        let (first, last) = (NodeId::from_u64(begin.min(end)), NodeId::from_u64(begin.max(end)));
+        let candidates = table.range(first, last).filter(|slot| wanted(*slot));
+        let id = |slot: &u32| table.get(*slot).id;
+        let found = if ascending { candidates.min_by_key(id) } else { candidates.max_by_key(id) };
+        if found.is_some() {
+            return found;
+        }
+        begin = if ascending { end.wrapping_add(1) } else { end.wrapping_sub(1) };
+    }
+    None
+}

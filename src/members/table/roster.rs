@@ -1,0 +1,425 @@
+//! Keeps two lists of slots: the members that are up, which are probed in a shuffled round robin, and the members that
+//! are down, which this node tries to reach now and then, because they may be back.
+//!
+//! One array holds both lists. The list of members that are up grows from its front, the list of members that are down
+//! from its end. The latter is a binary heap, ordered by the time at which the members went down. Each member is
+//! removed from the table after it has been down for a fixed time, so only the first member of the heap needs a timer.
+//! A member that goes down has the latest time of all, so it usually stays at the end of the heap, where it is
+//! inserted.
+//!
+//! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near ones come first
+//! in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
+
+use crate::bounded::{NONE, boxed_slice};
+use crate::types::{Instant, Rng};
+
+/// The slots of members that are up and of those that are down.
+#[derive(Debug)]
+pub struct Roster {
+    listed: Box<[u32]>,
+    up_len: u32,
+    /// The members at `up()[..near_len]` are near: this node exchanges most data with them. The others are far, in
+    /// other zones.
+    near_len: u32,
+    /// The members at `up()[..probed_len]` have been probed in this round, the others have not.
+    probed_len: u32,
+    down_len: u32,
+    /// The index of the member that `next_down` has returned last, in the heap of members that are down.
+    down_cursor: u32,
+    /// The index in `listed` of each slot, or `NONE` if the slot is not listed.
+    index_of: Box<[u32]>,
+}
+
+impl Roster {
+    /// Creates an empty roster for a member table with `members` slots.
+    #[must_use]
+    pub fn new(members: usize) -> Self {
+        Self {
+            listed: boxed_slice(members, NONE),
+            up_len: 0,
+            near_len: 0,
+            probed_len: 0,
+            down_len: 0,
+            down_cursor: 0,
+            index_of: boxed_slice(members, NONE),
+        }
+    }
+
+    /// Returns the number of bytes that [`Roster::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(members: usize) -> usize {
+        2 * members * size_of::<u32>()
+    }
+
+    /// Returns the number of members that are up.
+    #[must_use]
+    pub const fn up_len(&self) -> u32 {
+        self.up_len
+    }
+
+    /// Returns the number of members that are down.
+    #[must_use]
+    pub const fn down_len(&self) -> u32 {
+        self.down_len
+    }
+
+    /// Whether the member at a slot is listed as up.
+    #[must_use]
+    pub fn is_up(&self, slot: u32) -> bool {
+        self.index_of[slot as usize] < self.up_len
+    }
+
+    /// Returns the slots of the near members, with which this node exchanges most data. Their order has no meaning.
+    #[must_use]
+    pub fn near(&self) -> &[u32] {
+        &self.listed[..self.near_len as usize]
+    }
+
+    /// Returns the slots of all members that are up. Their order has no meaning.
+    #[must_use]
+    pub fn up(&self) -> &[u32] {
+        &self.listed[..self.up_len as usize]
+    }
+
+    /// Returns the slots of all members that are down. Their order has no meaning.
+    #[must_use]
+    pub fn down(&self) -> &[u32] {
+        &self.listed[self.listed.len() - self.down_len as usize..]
+    }
+
+    /// Returns the slot of the member that went down first. If several went down at the same time, returns the lowest
+    /// slot.
+    #[must_use]
+    pub fn first_down(&self) -> Option<u32> {
+        (self.down_len > 0).then(|| self.heap_slot(0))
+    }
+
+    /// Lists the member at a slot as up and near, and removes it from the members that are down. The present round of
+    /// probes will include the member. `down_since` returns the time at which the member at a slot went down.
+    pub fn set_up(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
+        self.remove(slot, down_since);
+        self.put(self.up_len, slot);
+        self.up_len += 1;
+        self.set_near(slot, true);
+        debug_assert!(self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
+    }
+
+    /// Sets whether a member that is up counts as near or as far. This node exchanges most data with near members.
+    pub fn set_near(&mut self, slot: u32, near: bool) {
+        let index = self.index_of[slot as usize];
+        debug_assert!(index < self.up_len, "only members that are up are near or far");
+        match (index < self.near_len, near) {
+            (true, false) => {
+                self.make_far(index);
+            }
+            (false, true) => {
+                self.swap_up(index, self.near_len);
+                self.near_len += 1;
+            }
+            (true, true) | (false, false) => {}
+        }
+    }
+
+    /// Lists the member at a slot as down, and removes it from the members that are up. `down_since` returns the time
+    /// at which the member at a slot went down.
+    pub fn set_down(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
+        self.remove(slot, &down_since);
+        self.down_len += 1;
+        self.put_down(self.down_len - 1, slot);
+        self.sift_up(self.down_len - 1, &down_since);
+        let first = self.heap_slot(0);
+        debug_assert!((down_since(first), first) <= (down_since(slot), slot), "the first to go down is at the front");
+        debug_assert!(!self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
+    }
+
+    /// Removes a slot from the list of members that are up or from that of members that are down.
+    pub fn remove(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
+        let index = self.index_of[slot as usize];
+        if index == NONE {
+            return;
+        }
+        if index < self.up_len {
+            self.remove_up(index);
+        } else {
+            let node = self.listed.len() as u32 - 1 - index;
+            debug_assert!(node < self.down_len, "each listed slot is up or down");
+            self.remove_down(node, down_since);
+        }
+        self.index_of[slot as usize] = NONE;
+        debug_assert!(
+            self.probed_len <= self.near_len && self.near_len <= self.up_len,
+            "each round probes the near members"
+        );
+    }
+
+    fn put(&mut self, index: u32, slot: u32) {
+        self.listed[index as usize] = slot;
+        self.index_of[slot as usize] = index;
+    }
+
+    fn remove_up(&mut self, mut index: u32) {
+        if index < self.near_len {
+            index = self.make_far(index);
+        }
+        self.up_len -= 1;
+        self.swap_up(index, self.up_len);
+    }
+
+    /// Marks the near member at an index of `up()` as far, which means that this node exchanges little data with it.
+    /// Returns the new index of the member.
+    fn make_far(&mut self, mut index: u32) -> u32 {
+        if index < self.probed_len {
+            self.probed_len -= 1;
+            self.swap_up(index, self.probed_len);
+            index = self.probed_len;
+        }
+        self.near_len -= 1;
+        self.swap_up(index, self.near_len);
+        self.near_len
+    }
+
+    fn swap_up(&mut self, a: u32, b: u32) {
+        let (x, y) = (self.listed[a as usize], self.listed[b as usize]);
+        self.put(a, y);
+        self.put(b, x);
+    }
+
+    /// Returns the slot at an index of the heap of members that are down. The first of them to go down has the index 0.
+    fn heap_slot(&self, node: u32) -> u32 {
+        self.listed[self.listed.len() - 1 - node as usize]
+    }
+
+    fn put_down(&mut self, node: u32, slot: u32) {
+        self.put(self.listed.len() as u32 - 1 - node, slot);
+    }
+
+    fn remove_down(&mut self, node: u32, down_since: impl Fn(u32) -> Instant) {
+        self.down_len -= 1;
+        if node < self.down_len {
+            self.put_down(node, self.heap_slot(self.down_len));
+            self.sift_up(node, &down_since);
+            self.sift_down(node, &down_since);
+        }
+    }
+
+    fn sift_up(&mut self, mut node: u32, down_since: impl Fn(u32) -> Instant) {
+        while node > 0 {
+            let parent = (node - 1) / 2;
+            let (above, here) = (self.heap_slot(parent), self.heap_slot(node));
+            if (down_since(above), above) <= (down_since(here), here) {
+                return;
+            }
+            self.put_down(parent, here);
+            self.put_down(node, above);
+            node = parent;
+        }
+    }
+
+    fn sift_down(&mut self, mut node: u32, down_since: impl Fn(u32) -> Instant) {
+        loop {
+            let below = (2 * node + 1..2 * node + 3).filter(|child| *child < self.down_len);
+            let Some(child) = below.min_by_key(|child| {
+                let slot = self.heap_slot(*child);
+                (down_since(slot), slot)
+            }) else {
+                return;
+            };
+            let (here, first) = (self.heap_slot(node), self.heap_slot(child));
+            if (down_since(here), here) <= (down_since(first), first) {
+                return;
+            }
+            self.put_down(node, first);
+            self.put_down(child, here);
+            node = child;
+        }
+    }
+
+    /// Returns the next slot to probe. Each round contains every near member (one with which this node exchanges most
+    /// data) once, in a new random order (SWIM §4.3). Each call makes one step of the shuffle, so that all calls cost
+    /// the same.
+    pub fn next_to_probe(&mut self, rng: &mut Rng) -> Option<u32> {
+        if self.near_len == 0 {
+            return None;
+        }
+        let (next, drawn) = self.draw_next(rng);
+        self.swap_up(next, drawn);
+        self.probed_len = next + 1;
+        Some(self.listed[next as usize])
+    }
+
+    /// Draws the next slot to probe from those that have not been probed in this round. Returns the index in `up()` to
+    /// which the drawn slot moves, and its present index.
+    fn draw_next(&self, rng: &mut Rng) -> (u32, u32) {
+        let next = if self.probed_len >= self.near_len { 0 } else { self.probed_len };
+        (next, next + rng.below(self.near_len - next))
+    }
+
+    /// Returns the slot of the next member that is down. As long as no member comes up or goes down, successive calls
+    /// return all of them in turn.
+    pub fn next_down(&mut self) -> Option<u32> {
+        if self.down_len == 0 {
+            return None;
+        }
+        self.down_cursor = (self.down_cursor + 1) % self.down_len;
+        Some(self.heap_slot(self.down_cursor))
+    }
+
+    /// Fills `chosen` with distinct slots of near members (those with which this node exchanges most data) for which
+    /// `wanted` returns true, drawn at random. Returns the number of slots found. If more than 32 near members are up,
+    /// this method makes a bounded number of draws, so it may miss some slots that would fit.
+    pub fn sample(&self, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+        self.sample_from(self.near_len, rng, chosen, wanted)
+    }
+
+    /// Does the same as [`Roster::sample`] with all members that are up, near or far.
+    pub fn sample_all(&self, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+        self.sample_from(self.up_len, rng, chosen, wanted)
+    }
+
+    /// Does the same as [`Roster::sample`] with the members at `up()[..len]`.
+    fn sample_from(&self, len: u32, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+        const FEW: usize = 32;
+        let mut found = 0;
+        let candidates = &self.listed[..len as usize];
+        if candidates.len() <= FEW {
+            // With so few members, most draws with replacement would repeat earlier ones. So draw from a copy without
+            // replacement.
+            let mut rest = [NONE; FEW];
+            rest[..candidates.len()].copy_from_slice(candidates);
+            let mut left = len;
+            while left > 0 && found < chosen.len() {
+                let drawn = rng.below(left) as usize;
+                left -= 1;
+                let slot = rest[drawn];
+                rest[drawn] = rest[left as usize];
+                if wanted(slot) {
+                    chosen[found] = slot;
+                    found += 1;
+                }
+            }
+            return found;
+        }
+        for _ in 0..4 * chosen.len() + 8 {
+            if found == chosen.len() {
+                break;
+            }
+            let slot = candidates[rng.below(len) as usize];
+            if wanted(slot) && !chosen[..found].contains(&slot) {
+                chosen[found] = slot;
+                found += 1;
+            }
+        }
+        found
+    }
+
+    /// Checks that `index_of` agrees with `listed`, and that no member went down before its parent in the heap.
+    #[cfg(feature = "sim")]
+    pub fn check_invariants(&self, down_since: impl Fn(u32) -> Instant) {
+        for slot in self.up().iter().chain(self.down()) {
+            assert_eq!(self.listed[self.index_of[*slot as usize] as usize], *slot);
+        }
+        let listed = self.index_of.iter().filter(|index| **index != NONE).count();
+        assert_eq!(listed, self.up().len() + self.down().len());
+        for node in 1..self.down_len {
+            let (above, here) = (self.heap_slot((node - 1) / 2), self.heap_slot(node));
+            assert!((down_since(above), above) < (down_since(here), here), "the heap is not in order at {node}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn same_time(_: u32) -> Instant {
+        Instant::ZERO
+    }
+
+    #[test]
+    fn each_round_probes_every_member_once() {
+        let mut rng = Rng::from_seed(1);
+        let mut roster = Roster::new(50);
+        (0..50).for_each(|slot| roster.set_up(slot, same_time));
+        let mut orders = Vec::new();
+        for _ in 0..3 {
+            let order: Vec<u32> = (0..50).filter_map(|_| roster.next_to_probe(&mut rng)).collect();
+            let mut sorted = order.clone();
+            sorted.sort_unstable();
+            assert_eq!(sorted, (0..50).collect::<Vec<_>>());
+            orders.push(order);
+        }
+        assert!(orders[0] != orders[1] && orders[1] != orders[2]);
+    }
+
+    #[test]
+    fn membership_changes_skip_no_probe() {
+        let mut rng = Rng::from_seed(2);
+        let mut roster = Roster::new(100);
+        (0..40).for_each(|slot| roster.set_up(slot, same_time));
+        let mut seen = Vec::new();
+        for _ in 0..20 {
+            seen.extend(roster.next_to_probe(&mut rng));
+        }
+        let (gone, stays) = (seen[3], seen[4]);
+        roster.set_down(gone, same_time);
+        roster.set_up(77, same_time);
+        for _ in 0..20 {
+            seen.extend(roster.next_to_probe(&mut rng));
+        }
+        assert!(!seen[20..].contains(&stays), "probed in this round already");
+        assert!(seen[20..].contains(&77), "a newcomer is probed in this round");
+        assert_eq!((roster.up_len(), roster.next_down()), (40, Some(gone)));
+    }
+
+    #[test]
+    fn samples_are_distinct_and_filtered() {
+        let mut rng = Rng::from_seed(3);
+        for n in [0, 1, 3, 10, 17, 80] {
+            let mut roster = Roster::new(100);
+            (0..n).for_each(|slot| roster.set_up(slot, same_time));
+            let mut chosen = [0; 4];
+            let found = roster.sample(&mut rng, &mut chosen, |slot| slot != 2);
+            let expected = (n.saturating_sub(u32::from(n > 2)) as usize).min(4);
+            assert_eq!(found, expected, "of {n}");
+            assert!(!chosen[..found].contains(&2));
+            let mut sorted = chosen[..found].to_vec();
+            sorted.sort_unstable();
+            sorted.dedup();
+            assert_eq!(sorted.len(), found);
+        }
+    }
+
+    #[test]
+    fn the_longest_down_member_is_first() {
+        let mut rng = Rng::from_seed(4);
+        let mut roster = Roster::new(60);
+        let mut went = [None; 60];
+        for time in 0..20_000_u64 {
+            let (slot, at) =
+                (rng.below(60), |times: &[Option<Instant>; 60], s: u32| times[s as usize].unwrap_or_default());
+            match rng.below(4) {
+                0 => {
+                    went[slot as usize] = None;
+                    roster.set_up(slot, |s| at(&went, s));
+                }
+                1 => {
+                    went[slot as usize] = None;
+                    roster.remove(slot, |s| at(&went, s));
+                }
+                2.. => {
+                    // Several members go down at the same time, and some are down already.
+                    went[slot as usize] = Some(Instant::from_nanos(1 + time / 3));
+                    roster.set_down(slot, |s| at(&went, s));
+                }
+            }
+            let mut down: Vec<u32> = (0..60).filter(|s| went[*s as usize].is_some()).collect();
+            assert_eq!(roster.first_down(), down.iter().copied().min_by_key(|s| (went[*s as usize], *s)));
+            let mut listed = roster.down().to_vec();
+            listed.sort_unstable();
+            assert_eq!(listed, down);
+            down.extend(roster.up());
+            let distinct: std::collections::BTreeSet<u32> = down.iter().copied().collect();
+            assert_eq!(distinct.len(), down.len(), "up or down, and never both");
+        }
+    }
+}

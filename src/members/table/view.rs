@@ -1,0 +1,106 @@
+//! Shows a member to the program that embeds the node.
+
+use core::net::SocketAddr;
+
+use super::LOCAL_SLOT;
+use super::tags::Tags;
+use crate::context::{Context, Named};
+use crate::events::MemberRef;
+use crate::members::Members;
+use crate::types::{BootId, Incarnation, Name, NodeId, Span};
+use crate::wire::State;
+
+impl Members {
+    /// Returns a member with its name, for a notice.
+    pub(crate) fn named(&self, member: NodeId) -> Named {
+        (member, self.table.find(member).and_then(|slot| Name::new(self.table.texts(slot).0)))
+    }
+
+    /// Returns the member at a slot, in the form for the embedder.
+    pub(crate) fn view(&self, slot: u32) -> MemberView<'_> {
+        MemberView { state: self.shown_state(slot), ..self.entry(slot) }
+    }
+
+    /// Does the same as [`Self::view`], with the state that the member has in the protocol.
+    pub(crate) fn entry(&self, slot: u32) -> MemberView<'_> {
+        let m = self.table.get(slot);
+        let (name, zone, raw_tags) = self.table.texts(slot);
+        MemberView {
+            id: m.id,
+            boot: m.boot,
+            incarnation: m.incarnation,
+            state: m.state,
+            addr: self.table.addr(slot),
+            name,
+            zone,
+            raw_tags,
+            rtt: self.table.contact(slot).rtt.smoothed(),
+            verified: m.has_acked,
+            is_self: slot == LOCAL_SLOT,
+        }
+    }
+
+    /// Returns the member at a slot, in the form that events contain.
+    pub(crate) fn member_ref(&self, cx: &Context, slot: u32) -> MemberRef {
+        let m = self.table.get(slot);
+        let name = Name::accepted(self.table.name(slot));
+        MemberRef {
+            id: m.id,
+            name: name.unwrap_or(cx.me.name),
+            addr: self.table.addr(slot),
+            boot: m.boot,
+            incarnation: m.incarnation,
+        }
+    }
+}
+
+/// A member as this node sees it now.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberView<'a> {
+    /// The id of the member: the hash of its name.
+    pub id: NodeId,
+    /// The boot id of the member, drawn at random each time its process starts.
+    pub boot: BootId,
+    /// The last known incarnation of the member.
+    pub incarnation: Incarnation,
+    /// The state of the member, as far as this node knows. Members of an unreachable zone are [`State::Dead`] until the
+    /// zone answers again. [`Node::is_unreachable`](crate::Node::is_unreachable) tells them from other dead members.
+    pub state: State,
+    /// The address at which the member listens.
+    pub addr: SocketAddr,
+    /// The name of the member.
+    pub name: &'a str,
+    /// The zone of the member; may be empty.
+    pub zone: &'a str,
+    /// The tags in their encoded form; [`MemberView::tags`] decodes them.
+    pub raw_tags: &'a [u8],
+    /// The smoothed round-trip time to the member; `None` until it has answered a ping of this node.
+    pub rtt: Option<Span>,
+    /// Whether this instance of the member has acked a ping of this node.
+    pub verified: bool,
+    /// Whether this is the node itself.
+    pub is_self: bool,
+}
+
+impl<'a> MemberView<'a> {
+    /// Returns the tags as pairs of key and value.
+    pub fn tags(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        Tags::new(self.raw_tags)
+    }
+}
+
+/// An entry of the member table, for the copies that the event loop and the simulator keep.
+#[cfg(any(feature = "net", feature = "sim"))]
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberEntry<'a> {
+    /// The member, with the state that it has in the protocol even if it is unreachable.
+    pub member: MemberView<'a>,
+    /// The highest packet counter of the member.
+    pub counter: u64,
+    /// Whether the member is in a zone that cannot be reached.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
+    pub is_unreachable: bool,
+    /// The newest version of the protocol that the member speaks.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
+    pub protocol: u8,
+}

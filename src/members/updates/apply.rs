@@ -1,0 +1,501 @@
+//! Applies claims and profiles to the member table, and queues the new ones for gossip.
+//!
+//! Only this file changes the state or the incarnation of other members.
+
+use super::precedence::supersedes;
+use super::queue::{Form, UpdatePriority};
+use super::spread::Spread;
+use crate::context::{Context, Timer};
+use crate::events::{Capacity, Event, MemberRef};
+use crate::members::Members;
+use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
+use crate::members::zones::reach::Route;
+use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
+use crate::wire::{Claim, Profile, RawClaim, State, VERSION, ZONE_RINGS_VERSION};
+
+/// The way in which a claim or a profile has reached this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UpdateSource {
+    /// The claim or the profile has arrived as an update, which members forward to each other.
+    Gossip {
+        /// The slot of the sender, if the sender is a member.
+        from: Option<u32>,
+    },
+    /// The claim is in a copy of a part of another member's table, and may be old. If it says that its subject is dead,
+    /// it counts only as a suspicion, so that the subject can refute it.
+    TableCopy {
+        /// The member from whose table the claim comes. If the claim counts as a suspicion, this member is the accuser.
+        holder: NodeId,
+        /// Whether to forward the claim by gossip, because other members may lack it too.
+        spread: bool,
+    },
+}
+
+/// The time and the number of transmissions that an update needs to reach all members. Both depend on the size of the
+/// cluster.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ClusterTiming {
+    /// The number of members that were up when the other values were computed.
+    members: u32,
+    /// The settle time: the time after which an update should have reached all members.
+    pub(crate) settle: Span,
+    /// The number of times that each member sends an update.
+    pub(crate) sends: u32,
+}
+
+/// Returns the incarnation after which that of an unknown member must be plausible. A node that joins knows nothing yet,
+/// and accepts nearly everything that the members hold: a member that has refuted many lies has a high generation.
+fn known_before(cx: &Context) -> Incarnation {
+    if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
+}
+
+impl Members {
+    /// Returns the settle time: the time after which an update should have reached all members. Until then, the
+    /// fingerprint in the headers does not include the update.
+    pub(crate) fn settle_time(&self) -> Span {
+        debug_assert_eq!(self.timing.members, self.up_count(), "the timing follows the size of the cluster");
+        self.timing.settle
+    }
+
+    /// Updates all values that depend on the number of members that are up.
+    pub(in crate::members) fn update_cluster_timing(&mut self, cx: &mut Context) {
+        let members = self.up_count();
+        if self.timing.members != members {
+            let (settle, sends) = (self.spread.time_to_all(members), self.spread.sends(members));
+            self.timing = ClusterTiming { members, settle, sends };
+            let stale_among = |n| Spread::stale_after(n, cx.params.quiet_after);
+            self.gossip.set_quiet_after(stale_among(members), stale_among(0));
+        }
+    }
+
+    /// Applies a member's profile. `sender` is the node that has sent it.
+    pub(crate) fn apply_profile(
+        &mut self,
+        cx: &mut Context,
+        profile: &Profile<'_>,
+        source: UpdateSource,
+        sender: NodeId,
+    ) {
+        let claim = profile.claim;
+        if claim.subject == cx.me.id {
+            self.on_claim_about_self(cx, &claim, Some((profile.boot, profile.addr)));
+            return;
+        }
+        let Some(slot) = self.table.find(claim.subject) else {
+            self.add_member(cx, profile, source, sender == claim.subject);
+            return;
+        };
+        let member = self.table.get(slot);
+        if claim.incarnation.life() > member.incarnation.life() {
+            self.begin_generation(cx, slot, profile, source);
+        } else if profile.boot == member.boot {
+            self.apply_known(cx, slot, &claim, source);
+        } else {
+            cx.counters.claims_known += 1;
+            // If the other instance is the sender, `after_sections` replies with the profile that is held here.
+            let is_from_third_member = sender != claim.subject && source != UpdateSource::Gossip { from: None };
+            if is_from_third_member && self.is_namesake_in_generation(slot, &claim) {
+                self.send_held_profile_to_namesake(cx, slot, profile);
+            }
+        }
+    }
+
+    /// Handles received claims that this node knew already. Such a claim shows that other members spread it too. So if
+    /// the same update waits in this node's own queue, it may be sent less often. Urgent claims do not count, since
+    /// they have to reach all members soon. `new_claims` has one bit for each claim, which is set if the claim may be
+    /// new.
+    pub(crate) fn note_redundant_claims(&mut self, cx: &mut Context, claims: &[RawClaim], new_claims: u64) {
+        let limits = self.sends(cx);
+        for (_, raw) in claims.iter().enumerate().filter(|(at, _)| new_claims & (1 << at) == 0) {
+            let Some(claim) = raw.get() else { continue };
+            let priority = UpdatePriority::of(claim.state, claim.incarnation);
+            if let Some(slot) = self.table.find(claim.subject).filter(|_| priority != UpdatePriority::Urgent) {
+                self.gossip.note_received(slot, limits, priority);
+            }
+        }
+    }
+
+    /// Whether the member table already holds what a claim about another member says. Returns `false` for every
+    /// suspicion, because its accuser may be new.
+    pub(crate) fn equals_entry(&self, raw: &RawClaim) -> bool {
+        let Some(slot) = self.table.find(raw.subject()) else { return false };
+        let member = self.table.get(slot);
+        raw.says(member.incarnation, member.state) && member.state != State::Suspect && slot != LOCAL_SLOT
+    }
+
+    /// Applies a claim about a member whose profile should be known.
+    pub(crate) fn apply_claim(&mut self, cx: &mut Context, claim: &Claim, source: UpdateSource) {
+        match self.table.find(claim.subject) {
+            Some(LOCAL_SLOT) => self.on_claim_about_self(cx, claim, None),
+            Some(slot) => self.apply_known(cx, slot, claim, source),
+            None => {
+                cx.counters.claims_unknown_subject += 1;
+                if claim.state == State::Left {
+                    self.end_absence_of_name(claim.subject, None);
+                }
+                self.want_profile(cx, claim, source);
+            }
+        }
+    }
+
+    /// Notes that this node lacks the profile for a claim, so that the profile is requested from the sender of the
+    /// claim. Does nothing if the sender is not a member, or if the claim is outdated.
+    fn want_profile(&mut self, cx: &mut Context, claim: &Claim, source: UpdateSource) {
+        let sender = match source {
+            UpdateSource::Gossip { from } => from,
+            // The claim comes from a copy of a part of the sender's table. This node asks the sender for all missing
+            // profiles of that part anyway.
+            UpdateSource::TableCopy { .. } => None,
+        };
+        let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
+        let is_new = floor.is_none_or(|floor| claim.incarnation > floor);
+        if sender.is_some() && claim.state.is_up() && is_new && cx.phase() == Phase::Joined {
+            self.repair.want_unknown(claim.subject);
+        }
+    }
+
+    /// Applies a claim about a member in the table.
+    fn apply_known(&mut self, cx: &mut Context, slot: u32, claim: &Claim, source: UpdateSource) {
+        let now = cx.now();
+        let member = self.table.get(slot);
+        let (held, boot) = ((member.state, member.incarnation), member.boot);
+        if claim.incarnation == held.1 && claim.state == held.0 && claim.state != State::Suspect {
+            cx.counters.claims_known += 1;
+            return;
+        }
+        if claim.incarnation.life() > held.1.life() {
+            cx.counters.claims_need_profile += 1;
+            if claim.incarnation.plausible_after(held.1) {
+                self.want_profile(cx, claim, source);
+            } else {
+                cx.note_implausible_claim();
+            }
+            return;
+        }
+        let suspicion;
+        let is_death = claim.state == State::Dead && held.0.is_up();
+        let is_copy = matches!(source, UpdateSource::TableCopy { .. });
+        let is_new = claim.boot == boot.short() && supersedes((claim.state, claim.incarnation), held);
+        if is_death && is_copy && is_new && self.is_unreachable(slot) {
+            // The other member has given up the zone, which this node cannot reach either.
+            return self.give_up(cx, slot, claim);
+        }
+        let is_doubtful = is_death && self.may_rest_on_one_route(slot, source);
+        let is_left_to_zone = self.is_far(slot) && self.zones.route(slot) != Route::Detour;
+        if is_death && is_copy && !is_left_to_zone {
+            // The claim is from a copy of another member's table, so the others have declared this member dead long
+            // ago, and will not accuse it again. With this claim alone, the suspicion would last for the longest
+            // timeout. A failed probe of this node shortens it.
+            self.probe(cx, slot);
+        }
+        if is_doubtful && is_new && !self.accuses(cx, slot) {
+            // If the claim is true, its zone has finished with the member, so only a probe of this node is evidence.
+            self.probe_to_accuse(cx, slot);
+        }
+        let claim = match is_death.then(|| self.hearsay_accuser(cx, source, is_doubtful)).flatten() {
+            Some(accuser) => {
+                suspicion = Claim { state: State::Suspect, accuser, ..*claim };
+                &suspicion
+            }
+            None => claim,
+        };
+        let same_suspicion = held == (State::Suspect, claim.incarnation) && claim.state == State::Suspect;
+        if claim.boot != boot.short() || !supersedes((claim.state, claim.incarnation), held) {
+            cx.counters.claims_known += 1;
+            if same_suspicion {
+                let limits = self.sends(cx);
+                self.gossip.note_received(slot, limits, UpdatePriority::Urgent);
+                self.add_accuser(cx, slot, claim.accuser);
+            }
+            return;
+        }
+        cx.counters.claims_news += 1;
+        if claim.state == State::Dead {
+            cx.counters.deaths_heard += 1;
+        }
+        self.apply_member_state(cx, slot, claim, now);
+        let (form, priority) = match (held.0, claim.state) {
+            (_, State::Suspect) => (self.suspicion_form(cx), UpdatePriority::Urgent),
+            (_, State::Dead | State::Left) => (Form::Claim, UpdatePriority::Urgent),
+            (State::Alive, State::Alive) => (Form::Claim, UpdatePriority::SuspicionRefutation),
+            (State::Suspect, State::Alive) => (Form::Claim, UpdatePriority::SuspicionRefutation),
+            (State::Dead | State::Left, State::Alive) => (Form::Claim, UpdatePriority::Refutation),
+        };
+        self.announce_received(cx, slot, form, priority, source);
+    }
+
+    /// Whether a claim that the member at `slot` is dead comes from an older member in another zone. Such a member
+    /// declares a whole zone dead if it cannot reach the zone itself.
+    fn may_rest_on_one_route(&self, slot: u32, source: UpdateSource) -> bool {
+        let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
+        let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
+        let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
+        is_older && is_elsewhere && !self.is_unreachable(slot)
+    }
+
+    /// Decides whether a claim that a member is dead counts only as a suspicion. If so, returns the tag of the accuser,
+    /// which is 0 if there is none.
+    ///
+    /// There are four cases:
+    /// - The claim comes from a copy of a part of another member's table, which may be old.
+    /// - The sender is not known to be alive, and may have been cut off from all other members.
+    /// - The sender may just have lost its route to the zone of the member (`is_doubtful`).
+    /// - This node was paused. Then every datagram may be old, and the member may have refuted its death long ago.
+    ///
+    /// If the parameters require no accusers, only the first case exists.
+    fn hearsay_accuser(&self, cx: &Context, source: UpdateSource, is_doubtful: bool) -> Option<u32> {
+        match source {
+            UpdateSource::TableCopy { holder, .. } => Some(holder.tag()),
+            UpdateSource::Gossip { .. } if cx.params.accusers == 0 => None,
+            UpdateSource::Gossip { from: None } => Some(0),
+            UpdateSource::Gossip { from: Some(sender) } => {
+                let sender = self.table.get(sender);
+                (sender.state != State::Alive || is_doubtful || self.reads_old_datagrams(cx)).then_some(sender.id.tag())
+            }
+        }
+    }
+
+    /// Whether a member may have begun this generation, as far as this node knows. Anything else is a lie, or comes from
+    /// defective memory.
+    pub(crate) fn is_plausible_life(&self, cx: &Context, id: NodeId, life: u32) -> bool {
+        let known = match self.table.find(id) {
+            Some(slot) => self.table.get(slot).incarnation,
+            None => self.forgotten.get(id).map_or(known_before(cx), |entry| entry.floor.max(known_before(cx))),
+        };
+        Incarnation::new(life, 0).plausible_after(known)
+    }
+
+    /// Applies the profile of a new generation of a member in the table.
+    fn begin_generation(&mut self, cx: &mut Context, slot: u32, profile: &Profile<'_>, source: UpdateSource) {
+        let now = cx.now();
+        let before = *self.table.get(slot);
+        let rtt = self.table.contact(slot).rtt;
+        if !profile.claim.incarnation.plausible_after(before.incarnation) {
+            cx.note_implausible_claim();
+            return;
+        }
+        if !self.accept_profile(cx, profile) {
+            return;
+        }
+        if !self.make_room_for_next_profile(cx, slot, profile.text_len()) {
+            // There is no room for the new profile, so the entry of the old generation stays. Probes of that generation
+            // will fail.
+            self.refuse_member(cx, profile.claim.subject, Capacity::TextBytes);
+            return;
+        }
+        cx.counters.claims_news += 1;
+        self.end_probe_of(cx, slot);
+        self.end_suspicion(cx, slot);
+        self.remove_from_fingerprint(now, slot);
+        let texts_before = self.table.text_bytes().0;
+        if profile.boot != before.boot && profile.addr != self.table.addr(slot) {
+            self.note_displaced(cx, slot);
+        }
+        if before.state == State::Dead && profile.claim.state.is_up() {
+            self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
+        }
+        self.table.set_profile(slot, profile);
+        self.warn_when_texts_fill(cx, texts_before);
+        if profile.boot == before.boot {
+            // The same instance has begun its next generation, so its packet counter and round-trip time are still
+            // valid.
+            let member = self.table.get_mut(slot);
+            member.counter = before.counter;
+            member.has_acked = before.has_acked;
+            member.heard_at = before.heard_at;
+            self.table.contact_mut(slot).rtt = rtt;
+        } else {
+            self.past_instances.remember(before.boot);
+            self.note_departure(slot, before.boot);
+        }
+        self.note_changed(slot);
+        self.complete_entry(cx, slot, profile);
+        self.announce_received(
+            cx,
+            slot,
+            Form::Profile,
+            UpdatePriority::of(profile.claim.state, profile.claim.incarnation),
+            source,
+        );
+    }
+
+    /// Adds a member that the table does not hold. `direct` says whether the profile comes from the member itself.
+    fn add_member(&mut self, cx: &mut Context, profile: &Profile<'_>, source: UpdateSource, direct: bool) {
+        let claim = profile.claim;
+        if !claim.state.is_up() {
+            cx.counters.claims_unknown_subject += 1;
+            return;
+        }
+        if !claim.incarnation.plausible_after(known_before(cx)) {
+            cx.note_implausible_claim();
+            return;
+        }
+        let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
+        if let Some(floor) = floor.filter(|floor| claim.incarnation <= *floor && !direct) {
+            cx.counters.claims_below_floor += 1;
+            self.send_death_notice(cx, profile, floor);
+            return;
+        }
+        if !self.accept_profile(cx, profile) {
+            return;
+        }
+        let texts_before = self.table.text_bytes().0;
+        let is_newcomer = cx.phase() == Phase::Joined && matches!(source, UpdateSource::Gossip { .. });
+        let inserted = match self.insert(cx, profile) {
+            Err(capacity) if is_newcomer && self.replace_newcomer(cx, claim.subject, capacity) => {
+                self.insert(cx, profile)
+            }
+            inserted => inserted,
+        };
+        let slot = match inserted {
+            Ok(slot) => slot,
+            Err(capacity) => {
+                self.refuse_member(cx, claim.subject, capacity);
+                return;
+            }
+        };
+        self.table.get_mut(slot).newcomer = is_newcomer;
+        cx.counters.claims_news += 1;
+        self.forgotten.forget(claim.subject);
+        self.note_changed(slot);
+        self.complete_entry(cx, slot, profile);
+        self.announce_received(
+            cx,
+            slot,
+            Form::Profile,
+            UpdatePriority::of(profile.claim.state, profile.claim.incarnation),
+            source,
+        );
+        self.warn_when_filling(cx);
+        self.warn_when_texts_fill(cx, texts_before);
+    }
+
+    /// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
+    /// protocol version. Counts the profiles that it cannot accept.
+    fn accept_profile(&mut self, cx: &mut Context, profile: &Profile<'_>) -> bool {
+        if !Table::fits(profile) {
+            cx.counters.profiles_too_long += 1;
+            return false;
+        }
+        let is_compatible = (profile.protocol.0..=profile.protocol.1).contains(&VERSION);
+        if !is_compatible {
+            cx.counters.members_refused += 1;
+        }
+        is_compatible
+    }
+
+    /// Completes the entry of a member whose profile was just written to the table: lists the member as up or down, and
+    /// emits its events.
+    fn complete_entry(&mut self, cx: &mut Context, slot: u32, profile: &Profile<'_>) {
+        let now = cx.now();
+        let state = profile.claim.state;
+        if state.is_up() {
+            self.table.get_mut(slot).state = State::Alive;
+            self.list_up(cx, slot);
+            self.update_fingerprint(cx, slot);
+            self.note_new_generation(cx);
+            self.emit_about(cx, slot, Event::Up);
+        }
+        if state != State::Alive {
+            self.apply_member_state(cx, slot, &profile.claim, now);
+        }
+        debug_assert_eq!(self.listed_count() + 1, self.table.len(), "every other member is listed as up or down");
+    }
+
+    /// Changes the state and the incarnation of a member as a claim says. The caller has checked that the claim
+    /// supersedes the table's entry. If it begins a suspicion, the timeout counts from `since`.
+    pub(in crate::members) fn apply_member_state(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+        claim: &Claim,
+        since: Instant,
+    ) {
+        debug_assert_ne!(slot, LOCAL_SLOT, "only the node itself changes its own record");
+        let now = cx.now();
+        self.remove_from_fingerprint(now, slot);
+        let member = self.table.get_mut(slot);
+        let (was, was_since, boot) = (member.state, member.settles_or_down_at, member.boot);
+        debug_assert_eq!(member.id, claim.subject, "a claim changes only the member that it is about");
+        debug_assert!(claim.incarnation.life() >= member.incarnation.life(), "generations never decrease");
+        member.incarnation = claim.incarnation;
+        member.state = claim.state;
+        if !claim.state.is_up() {
+            self.end_probe_of(cx, slot);
+            self.list_down(cx, slot);
+            cx.arm_earlier(Timer::Reconnect, now + cx.params.revive_interval);
+            if was.is_up() {
+                self.greet_gone_member(cx, slot);
+            }
+            if claim.state == State::Left {
+                self.end_absence_of_name(claim.subject, Some(boot));
+            }
+        } else if !was.is_up() {
+            self.changes.note(MembershipChange::Returned(was_since));
+            self.list_up(cx, slot);
+        }
+        self.update_fingerprint(cx, slot);
+        self.note_changed(slot);
+        if was == State::Suspect && claim.state != State::Suspect {
+            self.end_suspicion(cx, slot);
+        }
+        debug_assert_eq!(self.roster.is_up(slot), claim.state.is_up());
+        debug_assert!(claim.state == State::Suspect || self.table.get(slot).suspicion.is_none());
+        match claim.state {
+            // Most updates only raise the incarnation of a live member. This concerns no timer and causes no event.
+            State::Alive if was == State::Alive => {}
+            // To the program, the member stays dead until its zone answers again.
+            State::Alive if self.is_unreachable(slot) => {}
+            State::Alive => self.emit_about(cx, slot, Event::Refuted),
+            State::Suspect => {
+                self.begin_suspicion(cx, slot, claim.accuser, since);
+                if was != State::Suspect && !self.is_unreachable(slot) {
+                    self.emit_about(cx, slot, Event::Suspected);
+                }
+            }
+            State::Dead => self.emit_about(cx, slot, Event::Failed),
+            State::Left => self.emit_about(cx, slot, Event::Left),
+        }
+    }
+
+    /// Lists a member as up, and updates everything that depends on this.
+    pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: u32) {
+        let was_up = self.roster.is_up(slot);
+        let table = &self.table;
+        self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
+        self.update_cluster_timing(cx);
+        self.graph.note_change(self.table.get(slot).id, was_up, true);
+        self.update_zone(cx, slot, true);
+        self.changes.note(MembershipChange::Up { slot, was_up });
+        self.end_absences(slot);
+        self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
+        self.join.successors.forget(self.table.get(slot).id);
+        self.arm_forget(cx);
+    }
+
+    /// Lists a member as down, and updates everything that depends on this.
+    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: u32) {
+        let now = cx.now();
+        self.table.get_mut(slot).settles_or_down_at = now;
+        let was_up = self.roster.is_up(slot);
+        let table = &self.table;
+        self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
+        self.update_cluster_timing(cx);
+        let id = self.table.get(slot).id;
+        self.graph.note_change(id, was_up, false);
+        self.update_zone(cx, slot, false);
+        self.changes.note(MembershipChange::Down(id));
+        self.arm_forget(cx);
+    }
+
+    /// Emits an event about the member at a slot.
+    fn emit_about(&mut self, cx: &mut Context, slot: u32, event: fn(MemberRef) -> Event) {
+        let member = self.member_ref(cx, slot);
+        cx.emit(event(member));
+    }
+
+    /// Notes that the embedder should read the member at a slot again.
+    pub(crate) fn note_changed(&mut self, slot: u32) {
+        self.changed.insert(slot);
+    }
+}

@@ -1,0 +1,148 @@
+//! Selects the members to which this node forwards urgent rumors, urgent changes of keys, and single deaths and
+//! departures at once (eager push).
+//!
+//! Every node computes its peers from the ids of the members that are up, so that the links of all nodes form one
+//! connected graph. If the cluster has zones, each large zone has a graph of its own.
+
+use arrayvec::ArrayVec;
+
+use super::push_graph::Ranks;
+use super::queue::Form;
+use crate::config::{DEGREE_MAX, FANOUT_MAX};
+use crate::context::{Context, EagerPeers, Message};
+use crate::members::table::LOCAL_SLOT;
+use crate::members::zones::bridges::Bridges;
+use crate::members::{Members, UnpushedUpdates};
+use crate::types::NodeId;
+
+/// The graph along which urgent data is forwarded.
+#[derive(Debug)]
+pub(crate) struct PushGraph {
+    /// Grows whenever a member comes up, goes down or restarts.
+    version: u32,
+    ranks: Ranks,
+}
+
+impl PushGraph {
+    pub(crate) fn new() -> Self {
+        Self { version: 1, ranks: Ranks::new() }
+    }
+
+    pub(crate) const fn memory_bytes() -> usize {
+        Ranks::memory_bytes()
+    }
+
+    /// Notes that a member has come up, has gone down, or has restarted while it counted as up.
+    pub(in crate::members) fn note_change(&mut self, id: NodeId, was_up: bool, is_up: bool) {
+        match (was_up, is_up) {
+            (false, true) => self.ranks.add(id),
+            (true, false) => self.ranks.remove(id),
+            (true, true) | (false, false) => {}
+        }
+        self.version = self.version.wrapping_add(1);
+    }
+
+    /// Returns a number that changes whenever the peers for eager push may change.
+    pub(crate) const fn version(&self) -> u32 {
+        self.version
+    }
+}
+
+impl Members {
+    /// Returns the slots of the peers for eager push. Computes them again if the membership has changed.
+    pub(crate) fn eager_peers(&self, cx: &mut Context) -> ArrayVec<u32, DEGREE_MAX> {
+        if cx.eager.version != self.graph.version {
+            let mut targets = [0; DEGREE_MAX];
+            let (table, roster) = (&self.table, &self.roster);
+            let up = |first, last| {
+                let up = table.range(first, last).filter(|slot| *slot == LOCAL_SLOT || roster.is_up(*slot));
+                up.map(|slot| (table.get(slot).id, slot))
+            };
+            let (me, fanout, zones) = ((cx.me.id, LOCAL_SLOT), cx.params.fanout, &self.zones);
+            let mut peers = ArrayVec::new_const();
+            if zones.uses_bridges() {
+                // The members of this node's zone form a graph of their own, along which urgent data is forwarded.
+                let in_own_zone = |first, last| up(first, last).filter(|(_, slot)| zones.is_own(*slot));
+                let found = Ranks::forward_targets_among(me, fanout, &mut targets, in_own_zone);
+                peers.extend(targets[..found].iter().copied());
+            }
+            if !zones.uses_bridges() || roster.near().len() >= zones.own_len() as usize {
+                // Members that are in no large zone are reached along the graph that all members would form without
+                // zones. If this node itself is in no large zone, it reaches all members along that graph.
+                let found = self.graph.ranks.forward_targets(me, fanout, &mut targets, up);
+                let outsiders =
+                    targets[..found].iter().filter(|slot| !zones.uses_bridges() || zones.is_near_outsider(**slot));
+                let room = peers.remaining_capacity();
+                peers.extend(outsiders.copied().take(room));
+            }
+            debug_assert!(!peers.contains(&LOCAL_SLOT), "a node forwards nothing to itself");
+            cx.eager = EagerPeers { slots: peers, version: self.graph.version };
+        }
+        cx.eager.slots.clone()
+    }
+
+    /// Whether [`Self::push_new_updates`] has work.
+    pub(crate) const fn has_updates_to_push(&self) -> bool {
+        self.unpushed.is_some()
+    }
+
+    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
+    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
+    pub(crate) fn push_new_updates(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        let Some(updates) = self.unpushed.take() else { return };
+        if !cx.is_member() {
+            return;
+        }
+        let peers = self.peers_for_push(cx, updates);
+        let bridges = if core::mem::take(&mut self.has_updates_for_zones) { self.bridges(cx) } else { Bridges::new() };
+        for slot in peers.iter().chain(&bridges) {
+            if cx.budgets.eager.covers(now, 1) && self.spend_on_updates(cx) && cx.budgets.eager.spend(now, 1) {
+                cx.counters.eager_sends += 1;
+                cx.push(self.outgoing(*slot, Message::Gossip { continues: false }));
+            } else {
+                cx.counters.eager_held += 1;
+            }
+        }
+    }
+
+    /// Chooses the peers to which new updates are forwarded.
+    ///
+    /// A single death or departure takes the graph of urgent rumors, which connects all members. Four random peers would
+    /// miss 2 % of the members, who would then use the dead member until the next gossip round. Every other push goes to
+    /// random peers: while members join, their tables differ too much to agree on a graph.
+    fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
+        let is_not_sender = |slot: u32| Some(slot) != updates.from;
+        if updates.has_down_member && self.can_use_graph(cx) {
+            return self.eager_peers(cx).into_iter().filter(|slot| is_not_sender(*slot)).collect();
+        }
+        let mut peers = ArrayVec::from([0; FANOUT_MAX]);
+        let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
+        peers.truncate(found);
+        peers
+    }
+
+    /// Whether the graph of urgent rumors is suitable for the next push. With a fanout of 1, it falls apart into pairs.
+    ///
+    /// A push also carries all other claims that wait. If many members die, the same few peers would use up the
+    /// transmissions of each claim, and members whose senders in the graph have all died would have to wait for
+    /// anti-entropy. So a claim takes the graph only if no other claim is queued.
+    fn can_use_graph(&self, cx: &Context) -> bool {
+        cx.params.fanout > 1 && self.gossip.waiting(Form::Claim) <= 1
+    }
+
+    /// Takes one datagram from the budget for claims, which limits the datagrams that are only sent for updates.
+    /// Returns `false` if the budget does not permit it: of many deaths and suspicions, only the first few are sent at
+    /// once, and the others travel together.
+    ///
+    /// Every datagram is permitted, and takes nothing from the budget, while the cluster learns that a member has
+    /// joined, has left or was wrongly declared dead. The same holds while there are so many claims that each datagram
+    /// is full.
+    pub(crate) fn spend_on_updates(&mut self, cx: &mut Context) -> bool {
+        let now = cx.now();
+        now < self.claims_unlimited_until
+            || self.gossip.waiting(Form::Profile) > 0
+            || self.gossip.claims_together().is_some()
+            || self.claims_budget.spend(now, 1)
+    }
+}

@@ -1,0 +1,162 @@
+//! Adds waiting updates to a datagram. Each class of updates has a guaranteed share of the room.
+
+use super::queue::{ENDLESS, Form, UpdatePriority};
+use crate::config::Sends;
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::wire::{Claim, Kind, RawClaim, State, Writer};
+
+/// The classes of updates, the most urgent first. Each has a share of every datagram, so that no class can crowd out
+/// another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UpdateClass {
+    /// The claim that the receiver is suspected or dead, so that it can refute the claim (Lifeguard's buddy system),
+    /// and this node's own refutation.
+    Refutation,
+    /// Claims about members whose profiles the receivers know.
+    Claims,
+    /// The profiles of members that are new or have begun another generation.
+    Profiles,
+}
+
+impl UpdateClass {
+    /// The classes in their order, each with the part of the room for updates that it may fill at first, in
+    /// thousandths. Afterwards, every class may use the room that is still free.
+    pub(crate) const SHARES: [(Self, usize); 3] =
+        [(Self::Refutation, 1_000), (Self::Claims, 500), (Self::Profiles, 500)];
+}
+
+impl Members {
+    /// Returns the claim to send about the member at a slot.
+    pub(in crate::members) fn claim_to_send(&self, slot: u32, sends: u32) -> Claim {
+        self.suspicions.claim_about(self.table.get(slot), sends)
+    }
+
+    /// Returns two limits for the number of times that an update is sent. The first applies while the update is sent as
+    /// a claim, the second while it is sent as a profile.
+    pub(crate) fn sends(&self, cx: &Context) -> [u32; 2] {
+        // If many members die at once, half of the datagrams may go to members that are dead too. And the more claims
+        // there are, the more likely is it that one of them misses a member. So each of them is sent more often.
+        let together = self.gossip.claims_together().map_or(1, |claims| claims.saturating_pow(2));
+        let derived = || self.spread.sends(self.up_count().saturating_mul(together));
+        match cx.params.sends {
+            Sends::Derived => [derived(); 2],
+            Sends::Times(n) => [n; 2],
+            Sends::Endless => [ENDLESS, derived()],
+        }
+    }
+
+    /// Adds updates of one class until they fill about `room` bytes.
+    pub(crate) fn fill_class(
+        &mut self,
+        cx: &mut Context,
+        writer: &mut Writer<'_>,
+        class: UpdateClass,
+        receiver: u32,
+        room: usize,
+        limits: [u32; 2],
+    ) {
+        let reserved = writer.remaining().saturating_sub(room);
+        match class {
+            UpdateClass::Refutation => self.fill_refutations(cx, writer, receiver, limits),
+            UpdateClass::Claims => self.fill_form(cx, writer, Form::Claim, reserved, limits),
+            UpdateClass::Profiles => self.fill_form(cx, writer, Form::Profile, reserved, limits),
+        }
+    }
+
+    /// Whether datagrams to a member must contain the claim about that member, because it is suspected, dead or has
+    /// left. For a suspect, the setting `buddy` decides. For a member that is dead or has left, the answer is always
+    /// yes, because it gets few datagrams from other members.
+    pub(crate) fn needs_own_claim(&self, cx: &Context, receiver: u32) -> bool {
+        match self.table.get(receiver).state {
+            State::Alive => false,
+            State::Suspect => cx.params.buddy,
+            State::Dead | State::Left => true,
+        }
+    }
+
+    /// Adds the claim about the receiver if the receiver must get it, and then this node's own refutation.
+    fn fill_refutations(&mut self, cx: &mut Context, writer: &mut Writer<'_>, receiver: u32, limits: [u32; 2]) {
+        if self.needs_own_claim(cx, receiver) && !self.gossip.is_in_burst(receiver) {
+            let claim = self.claim_to_send(receiver, 0);
+            if writer.push(Kind::Claims, &RawClaim::new(&claim)) {
+                cx.counters.sent_one(Kind::Claims);
+                self.gossip.note_sent(receiver, limits, UpdatePriority::of(claim.state, claim.incarnation));
+            }
+        }
+        if let Some((form, sends)) = self.gossip.get(LOCAL_SLOT).filter(|_| !self.gossip.is_in_burst(LOCAL_SLOT)) {
+            self.write_update(cx, writer, LOCAL_SLOT, form, sends, limits);
+        }
+    }
+
+    /// Adds updates that are sent in one form, for example as profiles, until at most `reserved` bytes of the datagram
+    /// remain free. The updates that were sent least often come first.
+    pub(crate) fn fill_form(
+        &mut self,
+        cx: &mut Context,
+        writer: &mut Writer<'_>,
+        form: Form,
+        reserved: usize,
+        limits: [u32; 2],
+    ) {
+        while writer.remaining() > reserved {
+            let Some((slot, sends)) = self.gossip.least_sent(form) else { return };
+            let is_written = match form {
+                Form::Claim | Form::Piggyback => self.write_claims(cx, writer, form, reserved, limits),
+                Form::Profile => self.write_update(cx, writer, slot, form, sends, limits),
+            };
+            if !is_written {
+                return;
+            }
+        }
+    }
+
+    /// Writes the next group of claims. After the first claim, it stops when at most `reserved` bytes remain free. Returns
+    /// `false` if no claim fits.
+    fn write_claims(
+        &mut self,
+        cx: &mut Context,
+        writer: &mut Writer<'_>,
+        form: Form,
+        reserved: usize,
+        limits: [u32; 2],
+    ) -> bool {
+        let Self { gossip, table, suspicions, .. } = self;
+        let priority_of = |slot| UpdatePriority::of(table.get(slot).state, table.get(slot).incarnation);
+        let written = writer.push_records(Kind::Claims, |records| {
+            // The first claim is written even if the header of the section has used up the share.
+            let reserved = reserved.min(records.remaining().saturating_sub(1));
+            gossip.send_group(form, limits, priority_of, |slot, sends| {
+                debug_assert!(table.at(slot).is_some(), "the updates of a removed member are removed too");
+                records.remaining() > reserved
+                    && records.push(&RawClaim::new(&suspicions.claim_about(table.get(slot), sends)), &[])
+            });
+        });
+        cx.counters.sent_many(Kind::Claims, u64::from(written));
+        written > 0
+    }
+
+    /// Writes one update. Returns `false` if it does not fit.
+    fn write_update(
+        &mut self,
+        cx: &mut Context,
+        writer: &mut Writer<'_>,
+        slot: u32,
+        form: Form,
+        sends: u32,
+        limits: [u32; 2],
+    ) -> bool {
+        debug_assert!(self.table.at(slot).is_some(), "the updates of a removed member are removed too");
+        let claim = self.claim_to_send(slot, sends);
+        let (fits, kind) = match form {
+            Form::Claim | Form::Piggyback => (writer.push(Kind::Claims, &RawClaim::new(&claim)), Kind::Claims),
+            Form::Profile => (self.table.profile(slot, claim).write(writer), Kind::Profiles),
+        };
+        if fits {
+            cx.counters.sent_one(kind);
+            self.gossip.note_sent(slot, limits, UpdatePriority::of(claim.state, claim.incarnation));
+        }
+        fits
+    }
+}

@@ -1,0 +1,276 @@
+//! Selects the peers to which a member forwards an urgent rumor at once. The members are the nodes of a directed graph.
+//! Every member can compute its part of the graph without any messages, from the ids of the members that are up.
+//!
+//! If each member chose random peers, some members would be left out: with a fanout of `f`, a share of `e^-f` of the
+//! members would be chosen by nobody. At fanout 4 this is one in 55. In the generalized graph of Imase and Itoh (1983),
+//! each member gets the rumor from `f` others, a few members only from `f - 1`. The rank of a member is its position in
+//! the order of ids. The member of rank `i` among `n` sends to those of ranks `-(f·i + k) mod n` for `k = 1..=f`.
+//!
+//! Without loss, the graph leaves no member out. With a packet loss of `p`, it leaves out a share of about `p^f`. Any
+//! member reaches any other within `⌈log_f n⌉` hops, which is the least possible. While members disagree about which of
+//! them are up, the graph is as good as a random one.
+//!
+//! No ranks are stored. The id space is divided into [`BUCKETS`] buckets, and the members that are up are counted for
+//! each bucket. Only few members share a bucket, so their ranks within it are computed from their ids. When a member
+//! comes up or goes down, only one count changes.
+
+use crate::bounded::boxed_slice;
+use crate::config::DEGREE_MAX;
+use crate::types::NodeId;
+
+/// The number of buckets into which the id space is divided. The upper bits of an id select its bucket. With 10,000
+/// members, about ten share a bucket.
+const BUCKETS: usize = 1 << BUCKET_BITS;
+const BUCKET_BITS: u32 = 10;
+
+/// Finds members by their rank, which is their position in the order of ids. Holds the number of members that are up in
+/// each bucket of the id space, this node included.
+#[derive(Debug)]
+pub struct Ranks {
+    counts: Box<[u32]>,
+    /// The sum of `counts`.
+    len: usize,
+}
+
+const fn bucket_of(id: NodeId) -> usize {
+    (id.as_u64() >> (u64::BITS - BUCKET_BITS)) as usize
+}
+
+/// Returns the first and the last id of a bucket.
+const fn range_of(bucket: usize) -> (NodeId, NodeId) {
+    let first = (bucket as u64) << (u64::BITS - BUCKET_BITS);
+    (NodeId::from_u64(first), NodeId::from_u64(first | u64::MAX >> BUCKET_BITS))
+}
+
+const _: () = {
+    let (_, last) = range_of(BUCKETS - 1);
+    assert!(last.as_u64() == u64::MAX && bucket_of(last) == BUCKETS - 1, "the buckets cover all ids");
+};
+
+impl Ranks {
+    #[must_use]
+    pub fn new() -> Self {
+        Self { counts: boxed_slice(BUCKETS, 0), len: 0 }
+    }
+
+    /// Returns the number of bytes that [`Ranks::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes() -> usize {
+        BUCKETS * size_of::<u32>()
+    }
+
+    /// Counts a member that has come up.
+    pub fn add(&mut self, id: NodeId) {
+        self.counts[bucket_of(id)] += 1;
+        self.len += 1;
+    }
+
+    /// Stops counting a member that has gone down.
+    pub fn remove(&mut self, id: NodeId) {
+        self.counts[bucket_of(id)] -= 1;
+        self.len -= 1;
+    }
+
+    /// Does the same as [`Ranks::forward_targets`] for a graph of only some members, for example those of one zone.
+    /// `up` returns only these members. The function must count them first, so it takes longer.
+    pub fn forward_targets_among<I: Iterator<Item = (NodeId, u32)>>(
+        me: (NodeId, u32),
+        degree: usize,
+        targets: &mut [u32; DEGREE_MAX],
+        up: impl Fn(NodeId, NodeId) -> I,
+    ) -> usize {
+        let (mut counts, mut len) = ([0; BUCKETS], 0);
+        for (id, _) in up(NodeId::from_u64(0), NodeId::from_u64(u64::MAX)) {
+            counts[bucket_of(id)] += 1;
+            len += 1;
+        }
+        BucketCounts { counts: &counts, len }.forward_targets(me, degree, targets, up)
+    }
+
+    /// Finds the peers to which the member `me` forwards a rumor. Writes their slots to `targets`, at most `degree`,
+    /// and returns their number. `me` is the id and slot of the member. `up` returns the ids and slots of the members
+    /// that are up in a range of ids, in any order.
+    pub fn forward_targets<I: Iterator<Item = (NodeId, u32)>>(
+        &self,
+        me: (NodeId, u32),
+        degree: usize,
+        targets: &mut [u32; DEGREE_MAX],
+        up: impl Fn(NodeId, NodeId) -> I,
+    ) -> usize {
+        BucketCounts { counts: &self.counts, len: self.len }.forward_targets(me, degree, targets, up)
+    }
+}
+
+/// The number of members in each bucket, and in all of them together.
+struct BucketCounts<'a> {
+    counts: &'a [u32],
+    len: usize,
+}
+
+impl BucketCounts<'_> {
+    /// Returns the number of members in all buckets before this one.
+    fn members_before(&self, bucket: usize) -> usize {
+        self.counts[..bucket].iter().map(|n| *n as usize).sum()
+    }
+
+    /// Returns the rank of an id: the number of members with lower ids that are up.
+    fn rank_of<I: Iterator<Item = (NodeId, u32)>>(&self, id: NodeId, up: impl Fn(NodeId, NodeId) -> I) -> usize {
+        let bucket = bucket_of(id);
+        let (first, last) = range_of(bucket);
+        self.members_before(bucket) + up(first, last).filter(|(other, _)| *other < id).count()
+    }
+
+    /// Returns the slot of the member with this rank in the order of ids.
+    fn slot_at<I: Iterator<Item = (NodeId, u32)>>(&self, rank: usize, up: impl Fn(NodeId, NodeId) -> I) -> Option<u32> {
+        let mut before = 0;
+        let bucket = self.counts.iter().position(|n| {
+            before += *n as usize;
+            before > rank
+        })?;
+        let (first, last) = range_of(bucket);
+        let mut lowest = up(first, last).min()?;
+        for _ in before - self.counts[bucket] as usize..rank {
+            lowest = up(first, last).filter(|other| *other > lowest).min()?;
+        }
+        Some(lowest.1)
+    }
+
+    fn forward_targets<I: Iterator<Item = (NodeId, u32)>>(
+        &self,
+        me: (NodeId, u32),
+        degree: usize,
+        targets: &mut [u32; DEGREE_MAX],
+        up: impl Fn(NodeId, NodeId) -> I,
+    ) -> usize {
+        let (n, degree) = (self.len, degree.min(DEGREE_MAX));
+        let rank = self.rank_of(me.0, &up);
+        debug_assert!(rank < n, "the member itself is counted");
+        // In a small cluster, everybody forwards to everybody.
+        let (to_all, mut found) = (n <= degree + 1, 0);
+        for k in 1..=if to_all { n } else { degree } {
+            let to = if to_all { k - 1 } else { (n - (degree * rank + k) % n) % n };
+            let slot = self.slot_at(to, &up).filter(|slot| *slot != me.1 && !targets[..found].contains(slot));
+            if let Some(slot) = slot {
+                targets[found] = slot;
+                found += 1;
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    /// The slots of the members that are up, by id.
+    #[derive(Default)]
+    struct Up {
+        ids: BTreeMap<NodeId, u32>,
+        ranks: Option<Ranks>,
+    }
+
+    impl Up {
+        fn all(n: u32) -> Self {
+            let mut up = Self { ranks: Some(Ranks::new()), ..Self::default() };
+            (0..n).for_each(|slot| up.set(slot, true));
+            up
+        }
+
+        fn set(&mut self, slot: u32, is_up: bool) {
+            let ranks = self.ranks.as_mut().expect("made with it");
+            if is_up {
+                self.ids.insert(id_of(slot), slot);
+                ranks.add(id_of(slot));
+            } else {
+                self.ids.remove(&id_of(slot));
+                ranks.remove(id_of(slot));
+            }
+        }
+
+        fn forward_targets(&self, me: u32, degree: usize) -> Vec<u32> {
+            let mut targets = [0; DEGREE_MAX];
+            let up = |first, last| self.ids.range(first..=last).rev().map(|(id, slot)| (*id, *slot));
+            let ranks = self.ranks.as_ref().expect("made with it");
+            let found = ranks.forward_targets((id_of(me), me), degree, &mut targets, up);
+            targets[..found].to_vec()
+        }
+
+        /// Computes the expected result of `Ranks::forward_targets` from a sorted list of all members.
+        fn expected(&self, me: u32, degree: usize) -> Vec<u32> {
+            let sorted: Vec<u32> = self.ids.values().copied().collect();
+            let n = sorted.len();
+            if n <= degree + 1 {
+                return sorted.into_iter().filter(|slot| *slot != me).collect();
+            }
+            let rank = sorted.iter().position(|slot| *slot == me).expect("it is up");
+            let mut targets: Vec<u32> = Vec::new();
+            for k in 1..=degree {
+                let slot = sorted[(n - (degree * rank + k) % n) % n];
+                if slot != me && !targets.contains(&slot) {
+                    targets.push(slot);
+                }
+            }
+            targets
+        }
+    }
+
+    /// Returns a test id for a slot. The ids are spread over the whole id space, but some are adjacent. Their order
+    /// differs from that of the slots.
+    fn id_of(slot: u32) -> NodeId {
+        let spread = u64::from(slot / 3).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        NodeId::from_u64(spread & !0xff | u64::from(slot % 3))
+    }
+
+    #[test]
+    fn ranks_match_a_sorted_list() {
+        for n in [1, 2, 5, 6, 30, 700, 5_000] {
+            let mut up = Up::all(n);
+            for round in 0..3 {
+                for me in (0..n).filter(|me| up.ids.contains_key(&id_of(*me))).step_by(n as usize / 40 + 1) {
+                    assert_eq!(up.forward_targets(me, 4), up.expected(me, 4), "{me} of {n}, round {round}");
+                }
+                (1..n).filter(|slot| slot % 4 == round).for_each(|slot| up.set(slot, false));
+            }
+        }
+    }
+
+    #[test]
+    fn rumors_reach_everyone_in_minimal_hops() {
+        for (n, degree) in [(2, 4), (5, 4), (6, 4), (7, 3), (50, 4), (100, 3), (1_000, 4), (1_001, 4), (4_097, 4)] {
+            let up = Up::all(n);
+            let mut reached = vec![false; n as usize];
+            reached[0] = true;
+            let (mut newest, mut hops) = (vec![0], 0);
+            while !newest.is_empty() {
+                let next: Vec<u32> = newest.iter().flat_map(|me| up.forward_targets(*me, degree)).collect();
+                newest = next.into_iter().filter(|s| !std::mem::replace(&mut reached[*s as usize], true)).collect();
+                hops += u32::from(!newest.is_empty());
+            }
+            assert!(reached.iter().all(|r| *r), "{n} nodes, degree {degree}");
+            let least = (1..).find(|h| (degree as u64).pow(*h) >= u64::from(n)).expect("some power is as large");
+            assert!(hops <= least, "{n} nodes, degree {degree}: {hops} hops, {least} would do");
+        }
+    }
+
+    #[test]
+    fn almost_all_members_have_four_senders() {
+        let up = Up::all(1_000);
+        let mut senders = vec![0; 1_000];
+        (0..1_000).for_each(|me| up.forward_targets(me, 4).iter().for_each(|to| senders[*to as usize] += 1));
+        // By the formula of the graph, a few members would forward to themselves. They do not, so each of them gets the
+        // rumor from three peers instead of four.
+        assert!(senders.iter().all(|n| (3..=4).contains(n)));
+        assert!(senders.iter().filter(|n| **n < 4).count() <= 5);
+    }
+
+    #[test]
+    fn departed_members_get_no_rumors() {
+        let mut up = Up::all(10);
+        (3..10).for_each(|slot| up.set(slot, false));
+        let mut targets = up.forward_targets(1, 4);
+        targets.sort_unstable();
+        assert_eq!(targets, [0, 2]);
+    }
+}

@@ -1,0 +1,447 @@
+//! The queue of updates about members that wait to be sent. Those that were sent least often come first.
+//!
+//! The queue holds slots of the member table, not bytes. The content of an update is read from the table when it is
+//! sent. So a newer claim replaces an older one without any change of the queue.
+
+use crate::bounded::TransmitQueue;
+use crate::config::SENDS_MAX;
+use crate::types::Incarnation;
+use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, RawClaim, State};
+
+/// A limit with this value means that updates are sent for ever.
+pub const ENDLESS: u32 = u32::MAX;
+/// The maximum number of datagrams that are sent to one peer in succession to bring it all waiting updates.
+pub const DATAGRAMS_IN_A_BURST: usize = 8;
+/// From this number on, claims that are sent together fill a whole datagram of the length that reaches every member.
+const MANY_CLAIMS: u32 = (MIN_MAX_DATAGRAM / size_of::<RawClaim>()) as u32;
+/// The number of updates that fit into one datagram.
+const UPDATES_IN_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawClaim>();
+
+/// The form in which an update is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// The update is sent as a claim (the member's id, incarnation and state) without the profile, which most receivers
+    /// know already.
+    Claim = 0,
+    /// The update is sent as a whole profile (with address, name, zone and tags), because most receivers do not have
+    /// this profile yet.
+    Profile = 1,
+    /// The update is sent as a claim, but only piggybacked on datagrams that leave anyway.
+    Piggyback = 2,
+}
+
+const _: () = {
+    let mut form = 0;
+    while form < Form::COUNT {
+        assert!(Form::ALL[form] as usize == form, "the class of an update in the queue is the index of its form");
+        form += 1;
+    }
+};
+
+impl Form {
+    const ALL: [Self; 3] = [Self::Claim, Self::Profile, Self::Piggyback];
+    const COUNT: usize = Self::ALL.len();
+}
+
+/// The importance of an update: whether all members must get it, and how soon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpdatePriority {
+    /// A new generation of a member (for example after a restart), a suspicion, or a claim that a member is down. It is
+    /// sent as often as the limit allows: when many members die together, many of these datagrams go to dead members
+    /// and are lost.
+    Urgent,
+    /// The refutation of a claim that a member is dead, or a refutation whose cause is not known. The last few members
+    /// may receive it later than the others.
+    Refutation,
+    /// The refutation of a suspicion. It is sent less often than other updates: since many members send it, each member
+    /// receives it several times.
+    SuspicionRefutation,
+}
+
+impl UpdatePriority {
+    /// Returns the priority of a claim. A claim does not show whether it refutes a death or a suspicion, so the result
+    /// is never `SuspicionRefutation`.
+    #[must_use]
+    pub const fn of(state: State, incarnation: Incarnation) -> Self {
+        match state {
+            State::Alive if incarnation.refutation() > 0 => Self::Refutation,
+            State::Alive | State::Suspect | State::Dead | State::Left => Self::Urgent,
+        }
+    }
+}
+
+/// The queue of updates about members.
+#[derive(Debug)]
+pub struct UpdateQueue {
+    /// The number of times that the profile of a member that has started or restarted is sent in full. After that, only
+    /// the claim is sent.
+    profile_sends: u32,
+    /// Once a refutation was sent and received this many times in total, gossip rounds no longer send it. It is then
+    /// only piggybacked on other datagrams. 0 means that gossip rounds send it until it leaves the queue.
+    quiet_after: u32,
+    /// If a refutation is queued as [`Form::Piggyback`], its count of transmissions begins at this value instead of 0.
+    /// So it reaches its limit earlier and is sent less often.
+    piggyback_start: u32,
+    waiting: TransmitQueue<{ Form::COUNT }>,
+    /// The highest number of claims that waited at the same time, since there was none.
+    claims_together: u32,
+}
+
+impl UpdateQueue {
+    /// Creates an empty queue with room for all slots. The profile of a member that has started or restarted is sent in
+    /// full `profile_sends` times, while most receivers do not have it yet. After that, only the shorter claim is sent,
+    /// and the few members that still lack the profile ask for it.
+    ///
+    /// Until [`UpdateQueue::set_quiet_after`] is called, every update is sent as often as its limit allows, however
+    /// often this node receives the same update from others.
+    #[must_use]
+    pub fn new(members: usize, profile_sends: u32) -> Self {
+        Self {
+            waiting: TransmitQueue::new(members, UPDATES_IN_DATAGRAM),
+            profile_sends: profile_sends.max(1),
+            quiet_after: 0,
+            piggyback_start: 0,
+            claims_together: 0,
+        }
+    }
+
+    /// Sets when gossip rounds stop sending a refutation: after it was sent and received `times` times in total. From
+    /// then on, it is only piggybacked. With 0, receipts do not count, and gossip rounds send it up to its limit.
+    ///
+    /// If a refutation is only piggybacked from the beginning, its count begins at `piggyback_start`, so it is sent
+    /// less often.
+    pub fn set_quiet_after(&mut self, times: u32, piggyback_start: u32) {
+        self.quiet_after = times.min(SENDS_MAX);
+        self.piggyback_start = piggyback_start.min(self.quiet_after);
+    }
+
+    /// Returns the number of bytes that [`UpdateQueue::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(members: usize) -> usize {
+        TransmitQueue::<{ Form::COUNT }>::memory_bytes(members, UPDATES_IN_DATAGRAM)
+    }
+
+    /// Returns the number of updates that wait to be sent in the given form.
+    #[must_use]
+    pub const fn waiting(&self, form: Form) -> u32 {
+        self.waiting.waiting(form as usize)
+    }
+
+    /// Whether no update waits.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Notes how many claims wait now. Returns whether they have just become so many that they fill a whole datagram.
+    pub fn note_claims(&mut self) -> bool {
+        let (before, waiting) = (self.claims_together(), self.waiting(Form::Claim));
+        self.claims_together = if waiting == 0 { 0 } else { self.claims_together.max(waiting) };
+        before.is_none() && self.claims_together().is_some()
+    }
+
+    /// Returns how many claims are being sent together, if they fill at least one datagram.
+    #[must_use]
+    pub fn claims_together(&self) -> Option<u32> {
+        Some(self.claims_together).filter(|claims| *claims >= MANY_CLAIMS)
+    }
+
+    /// Whether any update waits for a gossip round. Updates that are only piggybacked do not count.
+    #[must_use]
+    pub const fn has_round_updates(&self) -> bool {
+        self.waiting(Form::Claim) + self.waiting(Form::Profile) > 0
+    }
+
+    /// Returns the form of the update about the member at a slot, and how often it was sent already. Returns `None` if
+    /// no update about this member waits.
+    #[must_use]
+    pub fn get(&self, slot: u32) -> Option<(Form, u32)> {
+        self.waiting.status(slot).map(|(form, sends)| (Form::ALL[form], sends))
+    }
+
+    /// Queues an update about the member at a slot. It replaces an earlier update about this member that still waits.
+    ///
+    /// Some members may not have received the earlier update. So if that was waiting as a profile, the new one is sent
+    /// as a profile too. If it was waiting for gossip rounds, the new one is not only piggybacked.
+    pub fn announce(&mut self, slot: u32, form: Form, priority: UpdatePriority) {
+        let form = match self.get(slot) {
+            Some((Form::Profile, _)) => Form::Profile,
+            Some((Form::Claim, _)) if form == Form::Piggyback => Form::Claim,
+            Some((Form::Claim | Form::Piggyback, _)) | None => form,
+        };
+        let sends = match (form, priority) {
+            (Form::Piggyback, UpdatePriority::Refutation | UpdatePriority::SuspicionRefutation) => self.piggyback_start,
+            (Form::Piggyback, UpdatePriority::Urgent) => 0,
+            (Form::Claim, UpdatePriority::SuspicionRefutation) => self.quiet_after / 2,
+            (Form::Claim, UpdatePriority::Refutation | UpdatePriority::Urgent) | (Form::Profile, _) => 0,
+        };
+        self.waiting.put(slot, form as usize, sends);
+    }
+
+    /// Removes the update about the member at a slot from the queue.
+    pub fn forget(&mut self, slot: u32) {
+        self.waiting.remove(slot);
+    }
+
+    /// Begins a burst: one datagram, or several in succession to one peer. No update is written twice into one burst.
+    pub fn begin_burst(&mut self) {
+        self.waiting.begin_burst();
+    }
+
+    /// Whether an update for gossip rounds is left that the present burst (one datagram, or several in succession to
+    /// one peer) does not contain yet.
+    #[must_use]
+    pub fn has_more(&self) -> bool {
+        [Form::Claim, Form::Profile].into_iter().any(|form| self.least_sent(form).is_some())
+    }
+
+    /// Whether the datagrams of the present burst contain the update about the member at a slot.
+    #[must_use]
+    pub fn is_in_burst(&self, slot: u32) -> bool {
+        self.waiting.is_in_burst(slot)
+    }
+
+    /// Finds the update that was sent least often, among those that wait to be sent as `form`. Returns the slot of its
+    /// member, and how often it was sent. Skips updates that the present burst contains already.
+    #[must_use]
+    pub fn least_sent(&self, form: Form) -> Option<(u32, u32)> {
+        self.waiting.least_sent(form as usize)
+    }
+
+    /// Notes that the update about the member at a slot was written into the present datagram. `limits` are the maximum
+    /// numbers of transmissions of a claim and of a profile. At its limit, the update leaves the queue.
+    pub fn note_sent(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+        self.waiting.add_to_burst(slot);
+        self.count(slot, limits, priority);
+    }
+
+    /// Sends a group of updates: the [least sent](UpdateQueue::least_sent) one of a form, and those after it that move from
+    /// the same list to the same next list. The result is the same as that of [`UpdateQueue::note_sent`] for each of them.
+    ///
+    /// `write` gets the slot of each update and the number of times that it was sent before. If it returns `false`, that
+    /// update stays where it is, and the group ends.
+    pub fn send_group(
+        &mut self,
+        form: Form,
+        limits: [u32; 2],
+        priority_of: impl Fn(u32) -> UpdatePriority,
+        mut write: impl FnMut(u32, u32) -> bool,
+    ) {
+        let Some((first, sends)) = self.least_sent(form) else { return };
+        let (priority, after) = (priority_of(first), |priority| self.after_count((form, sends), limits, priority));
+        debug_assert_eq!(after(UpdatePriority::Refutation), after(UpdatePriority::SuspicionRefutation));
+        let priority_matters = after(UpdatePriority::Urgent) != after(UpdatePriority::Refutation);
+        let to = after(priority).map(|(form, sends)| (form as usize, sends));
+        self.waiting.send_while((form as usize, sends), to, |slot| {
+            (!priority_matters || priority_of(slot) == priority) && write(slot, sends)
+        });
+    }
+
+    /// Notes that this node has received an update that may also wait in its own queue. Since other members spread the
+    /// update too, this node then sends it less often: a receipt counts like a transmission. Receipts do not count for
+    /// profiles, nor for urgent claims that wait for gossip rounds.
+    ///
+    /// For the refutation of a claim that a member is dead, receipts count only at the beginning, until transmissions
+    /// and receipts together reach `piggyback_start`. After that, only this node's own transmissions count. In a large
+    /// cluster, many receipts come from the same few senders. If all of them counted, this node would stop too early,
+    /// and some members would never receive the refutation by gossip.
+    pub fn note_received(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+        let Some((form, times)) = self.get(slot).filter(|_| self.quiet_after > 0) else { return };
+        match (form, priority) {
+            (Form::Claim, UpdatePriority::Refutation)
+                if times >= self.piggyback_start && self.piggyback_start < self.quiet_after => {}
+            (Form::Piggyback, _) | (Form::Claim, UpdatePriority::Refutation | UpdatePriority::SuspicionRefutation) => {
+                self.count(slot, limits, priority)
+            }
+            (Form::Claim, UpdatePriority::Urgent) | (Form::Profile, _) => {}
+        }
+    }
+
+    /// Checks the lists and the counts of the queue.
+    #[cfg(feature = "sim")]
+    pub fn check_invariants(&self) {
+        self.waiting.check_invariants();
+    }
+
+    /// Counts a transmission or a receipt of an update. Depending on the new count, the update then changes its form or
+    /// leaves the queue.
+    fn count(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+        let Some(status) = self.get(slot) else { return };
+        match self.after_count(status, limits, priority) {
+            Some((form, times)) => self.waiting.put(slot, form as usize, times),
+            None => self.forget(slot),
+        }
+    }
+
+    /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves the
+    /// queue.
+    fn after_count(
+        &self,
+        (form, times): (Form, u32),
+        limits: [u32; 2],
+        priority: UpdatePriority,
+    ) -> Option<(Form, u32)> {
+        let times = times + 1;
+        let limit = match form {
+            Form::Claim | Form::Piggyback => limits[Form::Claim as usize],
+            Form::Profile => limits[Form::Profile as usize],
+        };
+        if limit == ENDLESS {
+            return Some((form, times.min(SENDS_MAX)));
+        }
+        // Gossip rounds miss a few members. These members have to receive the update with pings and acks, so an update
+        // that is only piggybacked is sent a quarter more often than the limit says. The factor was found by
+        // measurement. With a lower factor, some member misses the update in one case in a hundred, and has to fetch it
+        // later. With twice the limit, these updates take half of all bytes at 30 % packet loss.
+        let limit = if form == Form::Piggyback && priority != UpdatePriority::Urgent { limit * 5 / 4 } else { limit };
+        if times >= limit.min(SENDS_MAX) {
+            return None;
+        }
+        let form = match form {
+            // If claims have no limit, an update that changed from a profile to a claim would stay in the queue for
+            // ever. So the update remains a profile, and leaves the queue when it reaches the limit for profiles.
+            Form::Profile if times < self.profile_sends || limits[Form::Claim as usize] == ENDLESS => Form::Profile,
+            Form::Claim if priority != UpdatePriority::Urgent && self.quiet_after > 0 && times >= self.quiet_after => {
+                Form::Piggyback
+            }
+            Form::Profile | Form::Claim => Form::Claim,
+            Form::Piggyback => Form::Piggyback,
+        };
+        Some((form, times))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn datagram(queue: &mut UpdateQueue, form: Form, room: usize, limit: u32) -> Vec<u32> {
+        queue.begin_burst();
+        let mut sent = Vec::new();
+        while let Some((slot, _)) = queue.least_sent(form).filter(|_| sent.len() < room) {
+            queue.note_sent(slot, [limit; 2], UpdatePriority::Refutation);
+            sent.push(slot);
+        }
+        sent
+    }
+
+    #[test]
+    fn the_least_sent_updates_go_first() {
+        let mut queue = UpdateQueue::new(8, 3);
+        (0..3).for_each(|slot| queue.announce(slot, Form::Claim, UpdatePriority::Refutation));
+        assert_eq!(datagram(&mut queue, Form::Claim, 2, 3), [0, 1]);
+        assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [2, 0, 1], "each once, the new one first");
+        queue.announce(3, Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [3, 2, 0, 1]);
+        assert_eq!(queue.waiting(Form::Claim), 2, "0 and 1 were sent three times");
+    }
+
+    #[test]
+    fn sending_groups_equals_sending_one_by_one() {
+        const SLOTS: u32 = 40;
+        let priorities = [UpdatePriority::Urgent, UpdatePriority::Refutation, UpdatePriority::SuspicionRefutation];
+        let priority_of = |slot: u32| priorities[slot as usize % priorities.len()];
+        let mut rng = crate::types::Rng::from_seed(1);
+        for (limits, quiet_after) in [([8, 8], 0), ([8, 8], 4), ([200, 200], 4), ([ENDLESS, 8], 4)] {
+            let mut queues = [(); 2].map(|()| UpdateQueue::new(SLOTS as usize, 3));
+            queues.iter_mut().for_each(|queue| queue.set_quiet_after(quiet_after, 2));
+            for step in 0..5_000 {
+                // The long pauses between new updates let the counts reach their maximum.
+                for _ in 0..if step % 1_000 < 300 { rng.below(5) } else { 0 } {
+                    let (slot, form) = (rng.below(SLOTS), Form::ALL[rng.below(3) as usize]);
+                    queues.iter_mut().for_each(|queue| queue.announce(slot, form, priority_of(slot)));
+                }
+                if rng.below(3) > 0 {
+                    queues.iter_mut().for_each(UpdateQueue::begin_burst);
+                }
+                let [grouped, single] = &mut queues;
+                let (form, room) = (Form::ALL[rng.below(3) as usize], rng.below(SLOTS) as usize);
+                let (mut sent, mut expected) = (Vec::new(), Vec::new());
+                for _ in 0..room {
+                    grouped.send_group(form, limits, priority_of, |slot, sends| {
+                        let fits = sent.len() < room;
+                        sent.extend(fits.then_some((slot, sends)));
+                        fits
+                    });
+                    if let Some((slot, sends)) = single.least_sent(form) {
+                        single.note_sent(slot, limits, priority_of(slot));
+                        expected.push((slot, sends));
+                    }
+                }
+                assert_eq!(sent, expected, "{limits:?}, step {step}");
+                assert!((0..SLOTS).all(|slot| grouped.get(slot) == single.get(slot)), "{limits:?}, step {step}");
+                grouped.check_invariants();
+            }
+        }
+    }
+
+    #[test]
+    fn consecutive_datagrams_repeat_no_update() {
+        let mut queue = UpdateQueue::new(8, 3);
+        (0..5).for_each(|slot| queue.announce(slot, Form::Claim, UpdatePriority::Refutation));
+        assert_eq!(datagram(&mut queue, Form::Claim, 3, 9), [0, 1, 2]);
+        assert!(queue.has_more());
+        while let Some((slot, _)) = queue.least_sent(Form::Claim) {
+            queue.note_sent(slot, [9; 2], UpdatePriority::Refutation);
+        }
+        assert!(!queue.has_more(), "those of the first datagram are not sent again");
+        assert_eq!((0..5).map(|slot| queue.get(slot)).collect::<Vec<_>>(), [Some((Form::Claim, 1)); 5]);
+    }
+
+    #[test]
+    fn updates_stop_at_the_limit() {
+        let mut queue = UpdateQueue::new(4, 3);
+        queue.announce(1, Form::Profile, UpdatePriority::Refutation);
+        let mut sends = |form| (0..100).filter(|_| !datagram(&mut queue, form, 1, 200).is_empty()).count() as u32;
+        // After three transmissions as a profile, the rest are claims.
+        assert_eq!((sends(Form::Profile), sends(Form::Claim)), (3, SENDS_MAX - 3));
+        assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn larger_clusters_need_more_own_sends() {
+        // Returns how often an update is sent before it is only piggybacked, if this node receives it once after each
+        // transmission.
+        let sent = |quiet_after: u32, priority: UpdatePriority| {
+            let mut queue = UpdateQueue::new(4, 3);
+            queue.set_quiet_after(quiet_after, 9);
+            queue.announce(1, Form::Claim, priority);
+            let mut sent = 0;
+            while queue.get(1).is_some_and(|(form, _)| form == Form::Claim) {
+                queue.note_sent(1, [SENDS_MAX; 2], priority);
+                sent += 1;
+                queue.note_received(1, [SENDS_MAX; 2], priority);
+            }
+            sent
+        };
+        // This node sends and receives the update in turn. Both count until the total is nine (`piggyback_start`),
+        // which takes five transmissions. After that, only transmissions count.
+        assert_eq!(
+            [9, 10, 11, 13, 17].map(|quiet_after| sent(quiet_after, UpdatePriority::Refutation)),
+            [5, 6, 7, 9, 13]
+        );
+        assert_eq!(sent(17, UpdatePriority::SuspicionRefutation), 5);
+    }
+
+    #[test]
+    fn new_updates_precede_endless_ones() {
+        let mut queue = UpdateQueue::new(4, 3);
+        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
+        for _ in 0..200 {
+            assert_eq!(datagram(&mut queue, Form::Claim, 1, ENDLESS), [1]);
+        }
+        queue.announce(2, Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(datagram(&mut queue, Form::Claim, 9, ENDLESS), [2, 1]);
+    }
+
+    #[test]
+    fn an_unsent_profile_stays_a_profile() {
+        let mut queue = UpdateQueue::new(4, 3);
+        queue.announce(1, Form::Profile, UpdatePriority::Refutation);
+        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(queue.get(1), Some((Form::Profile, 0)));
+        queue.forget(1);
+        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(queue.get(1), Some((Form::Claim, 0)));
+    }
+}

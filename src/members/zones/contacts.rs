@@ -1,0 +1,325 @@
+//! Pings the other zones, and finds out whether they can be reached.
+//!
+//! The members of another zone probe each other. This node only pings random ones of them at long intervals. If one
+//! does not answer, it pings others, and then asks helpers to ping them. [`Reach`](super::reach::Reach) draws the
+//! conclusion.
+//!
+//! A helper whose ping fails begins the same check. So if a zone is lost, the first member that notices it alerts the
+//! others, and yet each of them relies only on its own observation.
+
+use arrayvec::ArrayVec;
+
+use super::reach::{Route, Silence};
+use crate::config::HELPERS_MAX;
+use crate::context::{Context, Timer};
+use crate::events::Notice;
+use crate::members::Members;
+use crate::members::table::LOCAL_SLOT;
+use crate::types::{Instant, Phase, Span};
+use crate::wire::State;
+
+/// While a zone does not answer, this node contacts it this many times as often as usual.
+const RETRIES_IN_INTERVAL: u32 = 4;
+/// The number of near members that are asked to ping a zone which does not answer. On a slow link, one is asked.
+const NEAR_HELPERS: usize = 3;
+
+const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
+
+impl Members {
+    /// Contacts the far zones for which this is due, and arms the timer for the next contact.
+    pub(crate) fn contact_due_zones(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        for at in 0..self.zones.all().len() {
+            if !self.zones.is_far_zone(at) {
+                continue;
+            }
+            let retry_after = self.retry_interval(at);
+            let zone = &mut self.zones.all_mut()[at];
+            if zone.contact_at <= now {
+                let is_direct = zone.reach.route() == Route::Direct;
+                zone.contact_at = now + if is_direct { zone.link.interval } else { retry_after };
+                (0..zone.link.fanout).for_each(|_| self.contact_zone(cx, at));
+            }
+            cx.arm_earlier(Timer::Zones, self.zones.all()[at].contact_at);
+        }
+    }
+
+    /// Returns the time between two contacts with a zone that does not answer this node.
+    fn retry_interval(&self, at: usize) -> Span {
+        (self.zones.all()[at].link.interval / RETRIES_IN_INTERVAL).max(self.zones.pause_between_pings(at))
+    }
+
+    /// Pings a random member of another zone. If the last ping there failed, prefers members that have not been silent,
+    /// so that a few dead members do not make their zone seem lost.
+    fn contact_zone(&mut self, cx: &mut Context, at: usize) {
+        let now = cx.now();
+        let is_responsive = |slot: u32| self.zones.is_responsive(now, slot, self.table.get(slot).heard_at);
+        let zone = &self.zones.all()[at];
+        let is_there = |slot: &u32| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
+        let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
+        if preferred.is_none() && zone.reach.unreachable_since().is_some() {
+            // A seed may restart and found a cluster, and must be found before it is ready. Two members look for one.
+            let is_seed = |slot: &u32| self.join.targets.is_seed(self.table.addr(*slot));
+            let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
+            preferred = seeds.next().filter(|slot| self.is_in_charge_of(cx, *slot));
+        }
+        if preferred.is_none() && !zone.reach.is_settled() {
+            preferred = self.random_in(&mut cx.rng, at, is_responsive);
+        }
+        if let Some(slot) = preferred.or_else(|| self.random_in(&mut cx.rng, at, |_| true)) {
+            self.contact(cx, at, slot);
+            if self.zones.all()[at].reach.unreachable_since().is_some() {
+                self.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
+            }
+        }
+    }
+
+    /// Pings a member of another zone, and accepts only an ack as the answer.
+    fn contact(&mut self, cx: &mut Context, at: usize, slot: u32) {
+        // A probe of a suspect that is in flight already must still be able to accuse it.
+        let is_accusing = self.table.get(slot).probe.is_some() && self.table.get(slot).state == State::Suspect;
+        self.probe(cx, slot);
+        let index = self.table.get(slot).probe.filter(|_| !is_accusing);
+        let is_far = self.is_far(slot);
+        match index.and_then(|index| self.probes.get_mut(index.into())) {
+            Some(probe) => probe.needs_ack = is_far,
+            None => self.contact_by(cx, at, cx.now() + cx.params.probe_interval),
+        }
+    }
+
+    /// Makes sure that the next contact with a zone is not later than `latest`.
+    fn contact_by(&mut self, cx: &mut Context, at: usize, latest: Instant) {
+        let zone = &mut self.zones.all_mut()[at];
+        zone.contact_at = zone.contact_at.min(latest);
+        cx.arm_earlier(Timer::Zones, zone.contact_at.max(cx.now()));
+    }
+
+    /// Pings a random member of the zone of the member at a slot.
+    pub(in crate::members) fn contact_zone_of(&mut self, cx: &mut Context, slot: u32) {
+        if let Some(at) = self.zones.position(slot) {
+            self.contact_zone(cx, at);
+        }
+    }
+
+    /// Pings a member that has come up in a zone which does not answer. The zone is probably being restarted, so the
+    /// member gets time for two pings before it counts as unreachable.
+    pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: u32) {
+        let Some(at) = self.zones.position(slot).filter(|_| self.zones.takes_part(slot)) else { return };
+        let until = cx.now() + self.retry_interval(at) + cx.params.probe_interval;
+        let zone = &mut self.zones.all_mut()[at];
+        if !zone.reach.answers() && zone.awaited_newcomer(cx.now()).is_none() && cx.is_member() {
+            zone.newcomer = Some((slot, until));
+            self.contact_by(cx, at, cx.now());
+        }
+    }
+
+    /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
+    pub(in crate::members) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: u32) {
+        let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
+        if answers && cx.phase() == Phase::Joined && self.is_far(slot) && !self.zones.is_limited(slot) {
+            self.contact_zone_of(cx, slot);
+        } else if cx.phase() == Phase::Joined && self.is_near_in_large_zone(slot) {
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Whether a member is in another large zone, and near because this node is in none.
+    fn is_near_in_large_zone(&self, slot: u32) -> bool {
+        let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
+        self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
+    }
+
+    /// Probes two more members of the zone of a member that this node has accused, if that is another large zone. If
+    /// the whole zone is lost, no member of a large zone reports it, so members outside of them must find out themselves.
+    pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: u32) {
+        if self.is_near_in_large_zone(accused) {
+            self.probe_two_beside(cx, accused);
+        }
+    }
+
+    /// Probes two other members of the zone of a member.
+    pub(in crate::members) fn probe_two_beside(&mut self, cx: &mut Context, accused: u32) {
+        let Some(at) = self.zones.position(accused) else { return };
+        for _ in 0..2 {
+            let is_untried =
+                |slot: u32| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
+            if let Some(slot) = self.random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
+                self.probe(cx, slot);
+            }
+        }
+    }
+
+    /// Probes a member whose death its zone may never report to this node, and accuses it if it does not answer. Usually
+    /// only the members of that zone accuse each other. But they may have forgotten the dead member while this node was
+    /// paused, or their verdict has come through an older member, and counts only as a suspicion.
+    pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: u32) {
+        if self.is_unreachable(slot) {
+            return;
+        }
+        self.probe(cx, slot);
+        let index = self.table.get(slot).probe.map(u32::from);
+        if let Some(probe) = index.and_then(|index| self.probes.get_mut(index)) {
+            probe.accuses_far = true;
+        }
+    }
+
+    /// Probes a member of another zone to which this node has just sent data, unless a datagram from it has arrived
+    /// recently, or its whole zone is known not to answer.
+    pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: u32) {
+        let is_silent = cx.now().since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
+        if cx.phase() == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Takes the next step of a probe whose far target has not answered: asks helpers if a verdict on the zone depends
+    /// on them, and otherwise ends the probe.
+    pub(in crate::members) fn on_far_silence(&mut self, cx: &mut Context, index: u32) {
+        let Some(probe) = self.probes.get(index).copied() else { return };
+        let Some(zone) = self.zones.get(probe.target).filter(|zone| zone.reach.needs_helpers()) else {
+            return self.end_contact(cx, index, Silence::NotAsked);
+        };
+        let mut helpers = Helpers::new();
+        helpers.extend(self.proven_helper(probe.target));
+        if helpers.is_empty() || zone.reach.route() != Route::Detour || !zone.reach.is_settled() {
+            let mut near = [0; NEAR_HELPERS];
+            let wanted = if self.zones.is_limited(probe.target) { 1 } else { NEAR_HELPERS };
+            let is_new = |slot: u32| self.can_help(slot, probe.target) && !helpers.contains(&slot);
+            let found = self.roster.sample(&mut cx.rng, &mut near[..wanted], is_new);
+            helpers.extend(near[..found].iter().copied());
+            self.add_helper_in_third_zone(cx, probe.target, &mut helpers);
+        }
+        let wait = self.request_pings(cx, index, &helpers) + probe.timeout;
+        cx.arm(Timer::ProbeInFlight(index), cx.now() + wait);
+        if let Some(probe) = self.probes.get_mut(index) {
+            probe.asks_about_zone = true;
+        }
+    }
+
+    /// Ends a probe that a far member has not answered. Unless the route to its zone is clear, pings another member
+    /// there at once. If the link is slow, does so only once in an interval, and otherwise after a pause.
+    pub(in crate::members) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
+        let now = cx.now();
+        let Some((slot, pinged_at)) = self.probes.get(index).map(|probe| (probe.target, probe.began_at)) else {
+            return;
+        };
+        self.end_probe_of(cx, slot);
+        let Some(at) = self.zones.position(slot).filter(|_| self.is_far(slot)) else { return };
+        let (is_bridge, pause) = (self.zones.is_bridge(slot), self.zones.pause_between_pings(at));
+        self.zones.note_silent(slot, pinged_at);
+        let zone = &mut self.zones.all_mut()[at];
+        let before = zone.reach;
+        zone.reach.note_silence(silence, zone.last_sign_of_life());
+        let reach = zone.reach;
+        // If the silent member was a bridge, another member replaces it, unless no other would answer either.
+        zone.has_lost_bridge |= is_bridge && reach.route() == Route::Direct;
+        if reach.is_settled() {
+            if reach.route() != before.route() {
+                zone.contact_at = now + zone.link.interval / RETRIES_IN_INTERVAL;
+                self.report_route(cx, at, before.route());
+            }
+        } else if pause == Span::ZERO || zone.retry_from <= now {
+            // Any link may lose a ping now and then. Only frequent silence shows that this one may be too busy.
+            zone.retry_from = now + zone.link.interval;
+            self.contact_zone(cx, at);
+        } else {
+            self.contact_by(cx, at, now + pause);
+        }
+        if reach.is_doubtful() && !before.is_doubtful() {
+            self.contact_other_zones(cx);
+        }
+    }
+
+    /// Contacts the zones that seem to answer. They may have been cut off too, and only those that do answer can help.
+    fn contact_other_zones(&mut self, cx: &mut Context) {
+        for at in 0..self.zones.all().len() {
+            if self.zones.is_far_zone(at) && self.zones.all()[at].reach.answers() {
+                self.contact_by(cx, at, cx.now() + self.zones.pause_between_pings(at));
+            }
+        }
+    }
+
+    /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the sender,
+    /// which is known to be alive.
+    pub(in crate::members) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
+        if self.zones.note_received(cx.now(), slot, len) {
+            self.contact_sender(cx, slot);
+        }
+    }
+
+    fn contact_sender(&mut self, cx: &mut Context, slot: u32) {
+        let may_ping = cx.phase() == Phase::Joined && self.zones.takes_part(slot);
+        let Some(at) = self.zones.position(slot).filter(|_| may_ping) else { return };
+        let pause = self.zones.pause_between_pings(at).max(cx.params.probe_interval);
+        let zone = &mut self.zones.all_mut()[at];
+        if zone.sender_ping_from <= cx.now() {
+            zone.sender_ping_from = cx.now() + pause;
+            self.contact(cx, at, slot);
+        }
+    }
+
+    /// Notes an ack from a member. It proves that datagrams travel to the member's zone and back.
+    pub(in crate::members) fn note_answer_from(&mut self, cx: &mut Context, slot: u32) {
+        if self.zones.is_any_known() && self.zones.takes_part(slot) {
+            self.reset_route(cx, slot);
+        }
+    }
+
+    /// Notes that the target of a probe has answered a helper.
+    pub(in crate::members) fn note_answer_through(&mut self, cx: &mut Context, target: u32, helper: u32) {
+        let Some(zone) = self.zones.get_mut(target) else { return };
+        (zone.helper, zone.heard_by_helper_at) = (Some(helper), cx.now());
+        if self.zones.takes_part(target) && !self.is_far(target) {
+            self.reset_route(cx, target);
+        }
+    }
+
+    /// Forgets the unanswered pings to the zone of a member.
+    fn reset_route(&mut self, cx: &mut Context, slot: u32) {
+        let Some(at) = self.zones.position(slot) else { return };
+        let zone = &mut self.zones.all_mut()[at];
+        zone.newcomer = None;
+        let before = core::mem::take(&mut zone.reach).route();
+        if before != Route::Direct {
+            self.report_route(cx, at, before);
+        }
+    }
+
+    /// Reports that the route to a zone has changed. The timer then reports the members of the zone.
+    fn report_route(&mut self, cx: &mut Context, at: usize, before: Route) {
+        cx.arm_earlier(Timer::Zones, cx.now());
+        if let Route::Unreachable { since } = before {
+            cx.notify(Notice::ZoneReachable { zone: self.zones.all()[at].name, after: cx.now().since(since) });
+            if !self.zones.is_far_zone(at) {
+                // The zone has become small while it was unreachable.
+                self.regroup_members(cx);
+            }
+        }
+        let zone = &self.zones.all()[at];
+        match zone.reach.route() {
+            Route::Direct if before == Route::Detour => cx.notify(Notice::ZoneDirect { zone: zone.name }),
+            Route::Direct => {}
+            Route::Detour => {
+                if let Some(helper) = zone.helper.filter(|slot| self.table.at(*slot).is_some()) {
+                    let (through, same_zone) = (self.member_ref(cx, helper).name, self.zones.is_own(helper));
+                    cx.notify(Notice::ZoneDetour { zone: zone.name, through, same_zone });
+                }
+            }
+            Route::Unreachable { .. } => {
+                cx.notify(Notice::ZoneUnreachable { zone: zone.name, members: zone.up_count() });
+            }
+        }
+    }
+
+    /// Whether a member's zone has shown a sign of life since a certain time. Also true if the member is in no zone.
+    pub(in crate::members) fn is_zone_heard_since(&self, slot: u32, since: Instant) -> bool {
+        self.zones.get(slot).is_none_or(|zone| match zone.reach.route() {
+            Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
+            Route::Detour => zone.heard_by_helper_at >= since,
+            Route::Unreachable { .. } => false,
+        })
+    }
+}
+
+/// The slots of the helpers that a probe asks together.
+pub(in crate::members) type Helpers = ArrayVec<u32, HELPERS_MAX>;

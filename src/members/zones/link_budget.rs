@@ -1,0 +1,102 @@
+//! Counts the traffic with each zone, and keeps it within this node's share of the link.
+
+use super::table::Zones;
+use super::zone::{Zone, ZoneTraffic};
+use crate::types::{Instant, Span};
+
+impl Zones {
+    /// Returns the traffic with all zones together, including those that were forgotten.
+    #[must_use]
+    pub fn traffic(&self) -> ZoneTraffic {
+        let mut sum = self.forgotten_traffic;
+        self.known.iter().for_each(|zone| sum.add(&zone.traffic));
+        sum
+    }
+
+    /// Whether a member is far, and the link to its zone has a limited bandwidth.
+    #[must_use]
+    pub fn is_limited(&self, slot: u32) -> bool {
+        self.is_far(slot) && self.get(slot).is_some_and(|zone| zone.link.bytes_per_second > 0)
+    }
+
+    /// Whether the budget of the link to a member's zone permits another datagram.
+    #[must_use]
+    pub fn has_budget(&self, now: Instant, slot: u32) -> bool {
+        self.get(slot).is_none_or(|zone| zone.busy_until <= now + ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES)))
+    }
+
+    /// Whether this node has not exceeded its share of the link to a member's zone. Only then does it begin a
+    /// comparison of data, so that budget is left for new data and for answers.
+    #[must_use]
+    pub fn is_idle(&self, now: Instant, slot: u32) -> bool {
+        self.get(slot).is_none_or(|zone| zone.busy_until <= now)
+    }
+
+    /// Returns the least time between two pings to a zone that does not answer; zero if the link has no limit. If many
+    /// nodes pinged such a zone without pauses, they could keep a slow link busy for ever, and no ack would arrive in
+    /// time.
+    #[must_use]
+    pub fn pause_between_pings(&self, at: usize) -> Span {
+        self.time_on_link(&self.all()[at], PING_BYTES)
+    }
+
+    /// Returns how long `bytes` bytes occupy this node's share of the link to a zone; zero if the link has no limit.
+    pub(super) fn time_on_link(&self, zone: &Zone, bytes: u64) -> Span {
+        let sharers = u64::from(self.own_len().max(1));
+        // A quarter of the link is left for probes, and for the headers of IP and UDP.
+        match u64::from(zone.link.bytes_per_second) * 3 / 4 {
+            0 => Span::ZERO,
+            rate => Span::nanos(bytes * sharers * 1_000_000_000 / rate),
+        }
+    }
+
+    /// Counts a datagram to a member. `uses_budget` says whether it counts against this node's share of the link.
+    pub fn note_sent(&mut self, now: Instant, slot: u32, len: usize, uses_budget: bool) {
+        if uses_budget && self.is_far(slot) {
+            self.note_time_on_link(now, slot, len);
+        }
+        if let Some(zone) = self.get_mut(slot) {
+            zone.traffic.sent_datagrams += 1;
+            zone.traffic.sent_bytes += len as u64;
+        }
+    }
+
+    /// Counts a datagram against this node's share of the link to a zone.
+    fn note_time_on_link(&mut self, now: Instant, slot: u32, len: usize) {
+        let time = self.get(slot).map(|zone| self.time_on_link(zone, len as u64));
+        let Some(time) = time.filter(|time| *time > Span::ZERO) else { return };
+        if let Some(zone) = self.get_mut(slot) {
+            zone.busy_until = zone.busy_until.max(now) + time;
+        }
+    }
+
+    /// Counts a datagram from a member. Returns whether the member's zone has left several pings unanswered.
+    pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> bool {
+        let Some(zone) = self.count_received(slot, len) else { return false };
+        (zone.received_at, zone.heard_at) = (now, now);
+        zone.reach.note_datagram();
+        zone.reach.is_doubtful()
+    }
+
+    /// Adds a datagram from a member to the traffic of its zone, and returns this zone.
+    pub fn count_received(&mut self, slot: u32, len: usize) -> Option<&mut Zone> {
+        let zone = self.get_mut(slot)?;
+        zone.traffic.received_datagrams += 1;
+        zone.traffic.received_bytes += len as u64;
+        Some(zone)
+    }
+}
+
+/// The nodes of a zone share the bandwidth of the link to another zone. A node may use its share up to this long in
+/// advance, or send [`BURST_BYTES`] at once if that is more.
+const ADVANCE_MAX: Span = Span::secs(1);
+
+/// A node may send this many bytes at once, however small its share of the link to another zone is. That is enough for
+/// a new rumor or a write to both bridges, and for the answers by which two nodes find and repair a difference. Without
+/// this minimum, a share of some bytes a second would only permit single datagrams with long pauses between them.
+/// Repairs would never be completed, and the zones would never agree.
+pub(super) const BURST_BYTES: u64 = 4_800;
+
+/// Three times the length of a ping and its ack with all headers, because pings may use a third as much of a link as
+/// data.
+const PING_BYTES: u64 = 480;

@@ -1,0 +1,12 @@
+//! Divides the members into zones, and keeps the traffic between zones low.
+
+pub(crate) mod bridges;
+pub(crate) mod contacts;
+mod link_budget;
+pub(crate) mod reach;
+pub(crate) mod repair_lottery;
+mod round_trips;
+pub(crate) mod table;
+mod unreachable;
+pub(crate) mod view;
+pub(crate) mod zone;

@@ -1,0 +1,48 @@
+//! Measures the round-trip time to each other zone.
+//!
+//! A node rarely pings the same far member twice, so it knows the round-trip time of few of them. The waits in the
+//! configuration are meant for the node's own zone, and can be shorter than a round trip to another one. So all members
+//! of a zone share one estimate, which also learns from acks that have come too late.
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::Span;
+
+/// The longest wait for an answer that the round-trip time to a zone can cause.
+const WAIT_MAX: Span = Span::secs(4);
+
+impl Members {
+    /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
+    /// round trip to its zone has been measured.
+    pub(crate) fn far_timeout(&self, slot: u32) -> Span {
+        if self.is_far(slot) { self.timeout_of_zone(slot) } else { Span::ZERO }
+    }
+
+    fn timeout_of_zone(&self, slot: u32) -> Span {
+        let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
+        // A ping to a far member is not repeated, so wait a quarter longer even if the round-trip time hardly varies.
+        let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
+        zone.rtt.timeout(floor, Span::ZERO, WAIT_MAX)
+    }
+
+    /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
+    pub(in crate::members) fn note_far_round_trip(&mut self, slot: u32, rtt: Span) {
+        if !self.is_far(slot) {
+            return;
+        }
+        if let Some(zone) = self.zones.get_mut(slot) {
+            zone.rtt.add_sample(rtt);
+        }
+    }
+
+    /// Handles an ack that belongs to no probe in flight. If this node has just given up a ping to this far member, the
+    /// wait was too short.
+    pub(in crate::members) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
+        cx.counters.late_answers += 1;
+        let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now().since(pinged_at));
+        if let Some(rtt) = rtt.filter(|rtt| *rtt <= WAIT_MAX) {
+            // Limit the sample, because the member may have been paused.
+            self.note_far_round_trip(slot, rtt.min(self.ack_timeout(cx, slot) * 2));
+        }
+    }
+}

@@ -1,0 +1,534 @@
+//! Keeps track of the zones in which the members are.
+//!
+//! A node exchanges most data with the members of its own zone, which are *near*. The members of other zones are *far*:
+//! the node rarely probes them, and exchanges little with most of them. Instead, each node sends its own rumors and
+//! writes to two members of every other zone, its [bridges](Zones::bridges). The bridges forward the rumors and writes
+//! within their zone.
+//!
+//! Zones are only used where they help. A zone counts as *large* if at least [`LARGE_MIN`] members of it are up.
+//! Members are near to everybody if their zone is small, if they have none, or if they do not support zones. To a node
+//! that is in no large zone itself, all members are near.
+//!
+//! A zone is forgotten with its last member, or earlier if none of its members is up and a new zone needs the room.
+
+use arrayvec::ArrayVec;
+
+use super::reach::{Reach, Route};
+use super::zone::{BRIDGES, LARGE_MIN, Zone, ZoneLink, ZoneTraffic};
+use crate::bounded::boxed_slice;
+use crate::members::table::{LOCAL_SLOT, Rtt};
+use crate::types::{Instant, Name, Span};
+
+/// One more than the maximum number of zones, because 0 stands for no zone. The members of any further zone count as
+/// members without a zone.
+pub const ZONES_MAX: usize = 32;
+/// This node remembers at most this many members that did not answer.
+const SILENT_MAX: usize = 16;
+/// For this time after a member did not answer, it is chosen as a bridge only if there is no other.
+const SILENT_FOR: Span = Span::secs(30);
+
+/// The lowest bits of an entry in `Zones::by_slot` are the index of the zone plus 1; 0 stands for no zone.
+const ZONE_MASK: u8 = ZONES_MAX as u8 - 1;
+/// The flag in `Zones::by_slot` for a member that is up.
+const UP: u8 = 1 << 7;
+/// The flag in `Zones::by_slot` for a member that supports zones.
+const SUPPORTS_ZONES: u8 = 1 << 6;
+/// The flag in `Zones::by_slot` for a member that is down at this node only, because its zone does not answer. With
+/// `UP`, the member is unreachable. Without it, this node has given the member up.
+const SILENT_ZONE: u8 = 1 << 5;
+
+const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
+
+/// Says which members may have become near or far because of a change. A node exchanges most of its data with near
+/// members, and little with far ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Regrouped {
+    /// Only the member that has changed.
+    OnlyMember,
+    /// All members, because a zone has become large or small.
+    AllMembers,
+}
+
+/// The zones of all members.
+#[derive(Debug)]
+pub struct Zones {
+    /// The zone of each slot, with the flags `UP`, `SUPPORTS_ZONES` and `SILENT_ZONE`.
+    by_slot: Box<[u8]>,
+    /// The zones that the members in the table have named. An entry in `by_slot` is the index here plus 1.
+    pub(super) known: Vec<Zone>,
+    /// The index of this node's own zone in `known`, plus 1; 0 if this node is in no zone.
+    own: u8,
+    /// Whether this node's own zone is large, so that the node reaches other large zones only through bridges.
+    uses_bridges: bool,
+    /// The members that did not answer this node, each with the time of the ping.
+    silent: ArrayVec<(u32, Instant), SILENT_MAX>,
+    /// This number grows whenever the node may have to choose other bridges, the members that forward its data in other
+    /// zones.
+    version: u32,
+    /// The number of members for which [`Zones::is_unreachable`] holds.
+    unreachable_len: u32,
+    /// The traffic with the zones that were forgotten.
+    pub(super) forgotten_traffic: ZoneTraffic,
+    /// Whether there was no room for the zone of a member.
+    has_refused: bool,
+}
+
+impl Zones {
+    /// Creates the table of zones for a member table with `members` slots. No zone is known yet.
+    #[must_use]
+    pub fn new(members: usize) -> Self {
+        Self {
+            by_slot: boxed_slice(members, 0),
+            known: Vec::with_capacity(ZONES_MAX - 1),
+            own: 0,
+            uses_bridges: false,
+            silent: ArrayVec::new_const(),
+            version: 1,
+            unreachable_len: 0,
+            forgotten_traffic: ZoneTraffic::default(),
+            has_refused: false,
+        }
+    }
+
+    /// Returns the number of bytes that [`Zones::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(members: usize) -> usize {
+        members + (ZONES_MAX - 1) * size_of::<Zone>()
+    }
+
+    /// Whether any member has named a zone.
+    #[must_use]
+    pub fn is_any_known(&self) -> bool {
+        !self.known.is_empty()
+    }
+
+    /// Whether this node reaches other large zones only through bridges. This is so if its own zone is large.
+    #[must_use]
+    pub const fn uses_bridges(&self) -> bool {
+        self.uses_bridges
+    }
+
+    /// Returns the index of a member's zone plus 1, or 0 if the member is in no zone.
+    fn index(&self, slot: u32) -> u8 {
+        self.by_slot[slot as usize] & ZONE_MASK
+    }
+
+    /// Returns the zone of a member, or `None` if the member is in no zone.
+    #[must_use]
+    pub fn get(&self, slot: u32) -> Option<&Zone> {
+        self.known.get(self.position(slot)?)
+    }
+
+    /// Returns the index of a member's zone in [`Zones::all`], or `None` if the member is in no zone.
+    pub fn position(&self, slot: u32) -> Option<usize> {
+        self.index(slot).checked_sub(1).map(usize::from)
+    }
+
+    /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
+    pub fn get_mut(&mut self, slot: u32) -> Option<&mut Zone> {
+        let at = usize::from(self.index(slot).checked_sub(1)?);
+        self.known.get_mut(at)
+    }
+
+    /// Returns all known zones.
+    #[must_use]
+    pub fn all(&self) -> &[Zone] {
+        &self.known
+    }
+
+    /// Returns mutable references to all known zones.
+    pub fn all_mut(&mut self) -> &mut [Zone] {
+        &mut self.known
+    }
+
+    /// Whether the zone at index `at` of [`Zones::all`] is far: it is not this node's own zone, and both zones are
+    /// large.
+    #[must_use]
+    pub fn is_far_zone(&self, at: usize) -> bool {
+        self.uses_bridges && at + 1 != usize::from(self.own) && self.known[at].is_large()
+    }
+
+    /// Whether a member is far: it is in another large zone, and this node's own zone is large too.
+    #[must_use]
+    pub fn is_far(&self, slot: u32) -> bool {
+        if !self.uses_bridges {
+            return false;
+        }
+        let (entry, index) = (self.by_slot[slot as usize], self.index(slot));
+        index != 0 && entry & SUPPORTS_ZONES != 0 && self.is_far_zone(usize::from(index) - 1)
+    }
+
+    /// Whether a member is in this node's own zone and supports zones. True for this node itself, if it is in a zone.
+    #[must_use]
+    pub fn is_own(&self, slot: u32) -> bool {
+        self.own != 0 && self.by_slot[slot as usize] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
+    }
+
+    /// Whether this node treats a member like those of its own zone, although the member is not in this zone.
+    #[must_use]
+    pub fn is_near_outsider(&self, slot: u32) -> bool {
+        !self.is_own(slot) && !self.is_far(slot)
+    }
+
+    /// Returns the number of members that are up in this node's own zone and support zones, this node included.
+    #[must_use]
+    pub fn own_len(&self) -> u32 {
+        self.own.checked_sub(1).map_or(0, |at| self.known[usize::from(at)].up_count)
+    }
+
+    /// Whether [`Zones::enter`] has added the member at a slot, and [`Zones::leave`] has not removed it since. This is
+    /// so for all members that are up.
+    #[must_use]
+    pub fn is_entered(&self, slot: u32) -> bool {
+        self.by_slot[slot as usize] & UP != 0
+    }
+
+    /// Adds a member that has come up, and returns which members may have become near or far because of this. `zone` is
+    /// the name of the member's zone, and may be empty. `link` returns the settings of the link between two zones.
+    pub fn enter(
+        &mut self,
+        now: Instant,
+        slot: u32,
+        (zone, supports_zones): (&str, bool),
+        link: impl FnOnce(&str, &str) -> ZoneLink,
+    ) -> Regrouped {
+        debug_assert!(!self.is_entered(slot), "a member is in one zone");
+        if self.get(slot).is_some_and(|before| before.name.as_str() != zone) {
+            self.forget_member(slot);
+        }
+        let index = self.find_or_add(now, zone, link);
+        if slot == LOCAL_SLOT && supports_zones {
+            self.own = index;
+        }
+        if self.index(slot) != index {
+            self.known[usize::from(index) - 1].listed += 1;
+        }
+        self.by_slot[slot as usize] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
+        self.change_count(slot, true)
+    }
+
+    /// Removes a member that has gone down, and returns which members may have become near or far because of this. Does
+    /// nothing if the member was not added.
+    pub fn leave(&mut self, slot: u32) -> Regrouped {
+        if !self.is_entered(slot) {
+            return Regrouped::OnlyMember;
+        }
+        self.set_unreachable(slot, false);
+        self.by_slot[slot as usize] &= !UP;
+        self.change_count(slot, false)
+    }
+
+    /// Removes a member that is not up from its zone, and forgets the zone if this was its last member.
+    pub fn forget_member(&mut self, slot: u32) {
+        debug_assert!(!self.is_entered(slot), "the member has left its zone");
+        let at = self.position(slot);
+        self.by_slot[slot as usize] = 0;
+        if let Some(at) = at {
+            self.known[at].listed -= 1;
+            if self.known[at].listed == 0 {
+                self.forget_zone(at);
+            }
+        }
+    }
+
+    /// Forgets a zone in which no member is up. The last zone takes its index.
+    fn forget_zone(&mut self, at: usize) {
+        let (index, last) = (at as u8 + 1, self.known.len() as u8);
+        self.forgotten_traffic.add(&self.known.swap_remove(at).traffic);
+        let renumbered = |old: u8| match old {
+            _ if old == index => 0,
+            _ if old == last => index,
+            _ => old,
+        };
+        self.by_slot.iter_mut().for_each(|entry| *entry = *entry & !ZONE_MASK | renumbered(*entry & ZONE_MASK));
+        self.own = renumbered(self.own);
+    }
+
+    /// Whether there is room again after the zone of a member was refused. Returns `true` once for each such case.
+    pub fn take_new_room(&mut self) -> bool {
+        let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.entered == 0);
+        self.has_refused && has_room() && core::mem::take(&mut self.has_refused)
+    }
+
+    /// Whether a member is up, has a zone, and supports zones.
+    #[must_use]
+    pub fn takes_part(&self, slot: u32) -> bool {
+        self.index(slot) != 0 && self.by_slot[slot as usize] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
+    }
+
+    /// Returns the way on which this node reaches the zone of a member.
+    #[must_use]
+    pub fn route(&self, slot: u32) -> Route {
+        self.get(slot).map_or(Route::Direct, |zone| zone.reach.route())
+    }
+
+    /// Whether any zone is unreachable.
+    #[must_use]
+    pub fn is_any_unreachable(&self) -> bool {
+        self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
+    }
+
+    /// Whether a member takes part in a zone that is unreachable. [`Zones::is_unreachable`] follows a moment later.
+    #[must_use]
+    pub fn is_in_unreachable_zone(&self, slot: u32) -> bool {
+        self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
+    }
+
+    /// Whether a member is up, and marked as unreachable.
+    #[must_use]
+    pub fn is_unreachable(&self, slot: u32) -> bool {
+        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == UP | SILENT_ZONE
+    }
+
+    /// Returns the number of members that are marked as unreachable.
+    #[must_use]
+    pub const fn unreachable_len(&self) -> u32 {
+        self.unreachable_len
+    }
+
+    /// Marks a member that is up as unreachable, or removes the mark.
+    pub fn set_unreachable(&mut self, slot: u32, is_unreachable: bool) {
+        debug_assert!(self.is_entered(slot), "only members that are up can be unreachable");
+        self.unreachable_len = self.unreachable_len + u32::from(is_unreachable) - u32::from(self.is_unreachable(slot));
+        let entry = &mut self.by_slot[slot as usize];
+        *entry = if is_unreachable { *entry | SILENT_ZONE } else { *entry & !SILENT_ZONE };
+    }
+
+    /// Notes that a member is dead only because its zone was silent.
+    pub fn note_given_up(&mut self, slot: u32) {
+        debug_assert!(!self.is_entered(slot), "the member is down");
+        self.by_slot[slot as usize] |= SILENT_ZONE;
+    }
+
+    /// Whether a member is dead only because its zone was silent.
+    #[must_use]
+    pub fn is_given_up(&self, slot: u32) -> bool {
+        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == SILENT_ZONE
+    }
+
+    /// Updates the number of members that are up in the zone of a member that has come up or gone down. Returns which
+    /// members may have become near or far because of this.
+    fn change_count(&mut self, slot: u32, is_up: bool) -> Regrouped {
+        self.version = self.version.wrapping_add(1);
+        let index = self.index(slot);
+        if index == 0 {
+            return Regrouped::OnlyMember;
+        }
+        let zone = &mut self.known[usize::from(index) - 1];
+        let was_large = zone.is_large();
+        let changed = |count: u32| if is_up { count + 1 } else { count - 1 };
+        zone.entered = changed(zone.entered);
+        if self.by_slot[slot as usize] & SUPPORTS_ZONES != 0 {
+            zone.up_count = changed(zone.up_count);
+        }
+        if zone.up_count == 0 || !zone.is_large() {
+            // This node does not contact such a zone, so it knows nothing about the route.
+            zone.reach = Reach::default();
+        }
+        let has_crossed_limit = was_large != zone.is_large();
+        if index == self.own {
+            self.uses_bridges = zone.up_count >= LARGE_MIN;
+        }
+        if has_crossed_limit { Regrouped::AllMembers } else { Regrouped::OnlyMember }
+    }
+
+    /// Returns the index of a zone plus 1. Adds the zone if it is new. Returns 0 if there is no room for it, or if the
+    /// name is empty or too long.
+    fn find_or_add(&mut self, now: Instant, zone: &str, link: impl FnOnce(&str, &str) -> ZoneLink) -> u8 {
+        if zone.is_empty() {
+            return 0;
+        }
+        if let Some(at) = self.known.iter().position(|known| known.name.as_str() == zone) {
+            return at as u8 + 1;
+        }
+        let Some(name) = Name::new(zone) else { return 0 };
+        if self.known.len() == ZONES_MAX - 1 {
+            let Some(unused) = self.known.iter().position(|zone| zone.entered == 0) else {
+                self.has_refused = true;
+                return 0;
+            };
+            self.forget_zone(unused);
+        }
+        let own = self.own.checked_sub(1).map_or("", |at| self.known[usize::from(at)].name.as_str());
+        let link = link(own, zone);
+        self.known.push(Zone {
+            name,
+            link,
+            traffic: ZoneTraffic::default(),
+            up_count: 0,
+            entered: 0,
+            listed: 0,
+            received_at: now,
+            heard_at: now,
+            rtt: Rtt::UNKNOWN,
+            reach: Reach::default(),
+            helper: None,
+            heard_by_helper_at: Instant::ZERO,
+            sender_ping_from: Instant::ZERO,
+            newcomer: None,
+            retry_from: Instant::ZERO,
+            contact_at: now,
+            busy_until: now,
+            bridges: (0, ArrayVec::new_const()),
+            has_lost_bridge: false,
+        });
+        self.known.len() as u8
+    }
+
+    /// Notes that a member did not answer a ping. Until a datagram from it arrives, at most for [`SILENT_FOR`], it is
+    /// chosen as a bridge only if there is no other member.
+    pub fn note_silent(&mut self, slot: u32, pinged_at: Instant) {
+        self.silent.retain(|(silent, at)| *silent != slot && *at + SILENT_FOR > pinged_at);
+        if self.silent.is_full() {
+            self.silent.remove(0);
+        }
+        self.silent.push((slot, pinged_at));
+        self.version = self.version.wrapping_add(1);
+    }
+
+    /// Removes and returns the time of a member's last unanswered ping. The member may then be a bridge again.
+    pub fn take_unanswered_ping(&mut self, slot: u32) -> Option<Instant> {
+        let at = self.silent.iter().position(|(silent, _)| *silent == slot)?;
+        Some(self.silent.remove(at).1)
+    }
+
+    /// Whether a member is a good bridge, because it has not recently failed to answer. `heard_at` is the time at which
+    /// its last datagram arrived.
+    #[must_use]
+    pub fn is_responsive(&self, now: Instant, slot: u32, heard_at: Instant) -> bool {
+        !self.silent.iter().any(|(silent, at)| *silent == slot && heard_at <= *at && now < *at + SILENT_FOR)
+    }
+
+    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`], or `None` if others may have to be
+    /// chosen.
+    #[must_use]
+    pub fn current_bridges(&self, at: usize) -> Option<&ArrayVec<u32, BRIDGES>> {
+        let (version, bridges) = &self.known[at].bridges;
+        (*version == self.version).then_some(bridges)
+    }
+
+    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`]. `choose` is called if they may have
+    /// changed.
+    pub fn bridges(&mut self, at: usize, choose: impl FnOnce(&Self) -> ArrayVec<u32, BRIDGES>) -> &[u32] {
+        if self.known[at].bridges.0 != self.version {
+            let chosen = choose(self);
+            self.known[at].bridges = (self.version, chosen);
+        }
+        &self.known[at].bridges.1
+    }
+
+    /// Whether this node has chosen the member at a slot as a bridge, which forwards the node's data in the member's
+    /// zone.
+    #[must_use]
+    pub fn is_bridge(&self, slot: u32) -> bool {
+        self.get(slot).is_some_and(|zone| zone.bridges.1.contains(&slot))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LINK: ZoneLink = ZoneLink { interval: Span::secs(10), fanout: 1, bytes_per_second: 8_000 };
+    const NOW: Instant = Instant::ZERO;
+
+    /// Adds one member for each of these zones, at the slots from 0 on. The first member is this node.
+    fn zones(names: &[&str]) -> Zones {
+        let mut zones = Zones::new(names.len());
+        for (slot, name) in names.iter().enumerate() {
+            zones.enter(NOW, slot as u32, (name, true), |_, _| LINK);
+        }
+        zones
+    }
+
+    fn far(zones: &Zones) -> Vec<usize> {
+        (0..zones.by_slot.len()).filter(|slot| zones.is_far(*slot as u32)).collect()
+    }
+
+    #[test]
+    fn only_members_of_large_other_zones_are_far() {
+        let cases: [(&[&str], &[usize], &str); 5] = [
+            (&["a", "a", "a", "b", "b", "b"], &[3, 4, 5], "two large zones"),
+            (&["a", "a", "b", "b", "b"], &[], "this node's zone is small"),
+            (&["a", "a", "a", "b", "b", ""], &[], "the other zone is small"),
+            (&["", "b", "b", "b"], &[], "this node has no zone"),
+            (&["a", "a", "a", "b", "b", "b", "c", ""], &[3, 4, 5], "small ones beside a large one"),
+        ];
+        for (names, expected, why) in cases {
+            assert_eq!(far(&zones(names)), expected, "{why}");
+        }
+    }
+
+    #[test]
+    fn zones_grow_and_shrink() {
+        let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
+        assert_eq!((zones.leave(5), far(&zones)), (Regrouped::AllMembers, vec![]), "the other zone is small now");
+        assert_eq!(zones.leave(5), Regrouped::OnlyMember, "it has left already");
+        assert_eq!(zones.enter(NOW, 5, ("b", true), |_, _| LINK), Regrouped::AllMembers);
+        assert_eq!(zones.leave(1), Regrouped::AllMembers);
+        assert!(!zones.uses_bridges() && far(&zones).is_empty(), "this node's zone is small now");
+    }
+
+    #[test]
+    fn members_that_know_no_zones_are_near() {
+        let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
+        zones.leave(3);
+        zones.enter(NOW, 3, ("b", false), |_, _| LINK);
+        assert_eq!(far(&zones), [] as [usize; 0], "two are left that support zones");
+        assert!(!zones.is_own(3) && zones.is_own(0));
+    }
+
+    #[test]
+    fn zones_beyond_the_limit_count_as_none() {
+        let names: Vec<String> = (0..ZONES_MAX + 5).flat_map(|n| [n, n, n].map(|n| n.to_string())).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let zones = zones(&names);
+        assert_eq!(zones.all().len(), ZONES_MAX - 1);
+        assert_eq!(far(&zones).len(), (ZONES_MAX - 2) * 3);
+        assert!(zones.get(names.len() as u32 - 1).is_none());
+    }
+
+    #[test]
+    fn zones_are_forgotten_with_their_last_member() {
+        let mut zones = zones(&["a", "b", "b", "c"]);
+        let names = |zones: &Zones| zones.all().iter().map(|zone| zone.name.to_string()).collect::<Vec<_>>();
+        zones.note_sent(NOW, 1, 100, false);
+        for (slot, left) in [(1, &["a", "b", "c"][..]), (2, &["a", "c"])] {
+            zones.leave(slot);
+            zones.forget_member(slot);
+            assert_eq!(names(&zones), left);
+        }
+        assert_eq!((zones.position(3), zones.traffic().sent_bytes), (Some(1), 100));
+        zones.leave(3);
+        zones.enter(NOW, 3, ("d", true), |_, _| LINK);
+        assert_eq!(names(&zones), ["a", "d"], "the last member has moved");
+    }
+
+    #[test]
+    fn the_link_budget_is_shared_and_kept() {
+        let mut zones = zones(&["a", "a", "a", "a", "b", "b", "b"]);
+        let (mut now, mut sent) = (NOW, 0);
+        while now < NOW + Span::secs(1_000) {
+            if zones.has_budget(now, 4) {
+                zones.note_sent(now, 4, 1_000, true);
+                sent += 1_000;
+            }
+            now += Span::millis(10);
+        }
+        // The four nodes of the zone share three quarters of 8,000 bytes a second. So this node may send 1,500 of them.
+        assert!((1_500_000..1_510_000).contains(&sent), "{sent}");
+        assert!(zones.has_budget(now, 1), "the own zone has no budget");
+        assert_eq!(zones.get(4).map(|zone| zone.traffic.sent_bytes), Some(sent));
+    }
+
+    #[test]
+    fn silent_members_are_no_bridges() {
+        let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
+        assert!(zones.is_responsive(NOW, 4, NOW));
+        zones.note_silent(4, NOW + Span::secs(1));
+        let later = NOW + Span::secs(2);
+        assert!(!zones.is_responsive(later, 4, NOW) && zones.is_responsive(later, 5, NOW));
+        assert!(zones.is_responsive(later, 4, later), "a datagram has arrived since");
+        assert!(zones.is_responsive(later + SILENT_FOR, 4, NOW), "it is tried again after a while");
+    }
+}

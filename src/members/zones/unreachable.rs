@@ -1,0 +1,79 @@
+//! Treats the members of a zone that cannot be reached as down, at this node only.
+//!
+//! Their entries in the member table do not change, so fingerprints and updates say nothing about this node's
+//! observation, and the members return without a refutation. But the program sees them as dead, their attributes do
+//! not count, and neither surveys nor fences count on them. After `down_after`, the entries become dead, and this node
+//! does not announce that either.
+
+use crate::context::{Context, Timer};
+use crate::events::Event;
+use crate::members::Members;
+use crate::members::table::MembershipChange;
+use crate::types::Span;
+use crate::wire::{Claim, State};
+
+/// If a zone was unreachable for too long, its members are given up in groups of this size.
+const DEATHS_AT_ONCE: usize = 16;
+/// The time between two groups of members that are given up.
+const DEATHS_APART: Span = Span::millis(100);
+
+impl Members {
+    /// Whether a member is up according to the table, but was reported as failed because its zone cannot be reached.
+    pub(crate) fn is_unreachable(&self, slot: u32) -> bool {
+        self.zones.is_unreachable(slot)
+    }
+
+    /// Returns the state of a member as the program sees it: members of an unreachable zone are dead.
+    pub(crate) fn shown_state(&self, slot: u32) -> State {
+        if self.is_unreachable(slot) { State::Dead } else { self.table.get(slot).state }
+    }
+
+    /// Whether another member is up, and not in an unreachable zone.
+    pub(crate) fn is_reachable(&self, slot: u32) -> bool {
+        self.roster.is_up(slot) && !self.is_unreachable(slot)
+    }
+
+    /// Returns the number of members that are up and not in an unreachable zone, including this node.
+    pub(crate) fn reachable_count(&self) -> u32 {
+        self.up_count() - self.zones.unreachable_len()
+    }
+
+    /// Reports a member as failed or as back, because the route to its zone has changed. Returns the change.
+    pub(crate) fn report_reach(&mut self, cx: &mut Context, slot: u32) -> MembershipChange {
+        let (member, is_back) = (self.member_ref(cx, slot), self.is_unreachable(slot));
+        self.zones.set_unreachable(slot, !is_back);
+        self.note_changed(slot);
+        if !is_back {
+            cx.emit(Event::Failed(member));
+            return MembershipChange::Down(member.id);
+        }
+        cx.emit(Event::Refuted(member));
+        if self.table.get(slot).state == State::Suspect {
+            cx.emit(Event::Suspected(member));
+        }
+        MembershipChange::Up { slot, was_up: false }
+    }
+
+    /// Gives up the next members of the zones that have been unreachable for `down_after`.
+    pub(crate) fn give_up_lost_zones(&mut self, cx: &mut Context) {
+        let (now, down_after) = (cx.now(), Span::from(cx.params.zone_links.down_after()));
+        if self.zones.unreachable_len() == 0 {
+            return;
+        }
+        for _ in 0..DEATHS_AT_ONCE {
+            let since = |slot: u32| self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
+            let is_lost =
+                |slot: &u32| self.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after);
+            let Some(slot) = self.roster.up().iter().copied().find(is_lost) else { return };
+            self.give_up(cx, slot, &Claim { state: State::Dead, ..self.table.get(slot).claim() });
+        }
+        cx.arm_earlier(Timer::Zones, now + DEATHS_APART);
+    }
+
+    /// Applies the claim that a member is dead, and keeps it from being announced. It rests on the silence of a zone.
+    pub(in crate::members) fn give_up(&mut self, cx: &mut Context, slot: u32, death: &Claim) {
+        self.apply_member_state(cx, slot, death, cx.now());
+        self.gossip.forget(slot);
+        self.zones.note_given_up(slot);
+    }
+}

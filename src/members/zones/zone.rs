@@ -1,0 +1,123 @@
+//! One zone: its members, its link and its traffic.
+
+use arrayvec::ArrayVec;
+
+use super::reach::Reach;
+use crate::members::table::Rtt;
+use crate::types::{Instant, Name, Span};
+
+/// The number of members that must be up in a zone so that it counts as large. In a smaller zone, a dead member might
+/// never be declared dead, because this needs two accusers.
+pub(super) const LARGE_MIN: u32 = 3;
+
+/// The number of bridges in every other zone. Bridges are the members there to which a node sends its own rumors and
+/// writes.
+pub const BRIDGES: usize = 2;
+
+/// The datagrams and bytes that this node has exchanged with a zone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct ZoneTraffic {
+    /// Datagrams sent to members of the zone.
+    pub sent_datagrams: u64,
+    /// Bytes of UDP payload sent to members of the zone.
+    pub sent_bytes: u64,
+    /// Datagrams received from members of the zone.
+    pub received_datagrams: u64,
+    /// Bytes of UDP payload received from members of the zone.
+    pub received_bytes: u64,
+}
+
+impl ZoneTraffic {
+    pub(super) fn add(&mut self, other: &Self) {
+        self.sent_datagrams += other.sent_datagrams;
+        self.sent_bytes += other.sent_bytes;
+        self.received_datagrams += other.received_datagrams;
+        self.received_bytes += other.received_bytes;
+    }
+}
+
+/// The settings of the link between this node's zone and another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ZoneLink {
+    /// The interval at which this node contacts the zone.
+    pub interval: Span,
+    /// The number of members of the zone that this node contacts in an interval.
+    pub fanout: u32,
+    /// The maximum number of bytes per second that all nodes of this node's zone together send to the other zone; 0 for
+    /// no limit.
+    pub bytes_per_second: u32,
+}
+
+/// One zone, as this node sees it.
+#[derive(Debug)]
+pub struct Zone {
+    /// The name of the zone.
+    pub name: Name,
+    /// The settings of the link to the zone.
+    pub link: ZoneLink,
+    /// The datagrams that this node has exchanged with the zone.
+    pub traffic: ZoneTraffic,
+    /// The number of members that are up and support zones. In this node's own zone, this node counts too.
+    pub(super) up_count: u32,
+    /// The number of members that are up, whether they support zones or not.
+    pub(super) entered: u32,
+    /// The number of members in the member table, in any state.
+    pub(super) listed: u32,
+    /// The time at which the last datagram from any member of the zone arrived.
+    pub received_at: Instant,
+    /// The same, or the time at which the zone became far if that is later. Its silence is measured from this time.
+    pub heard_at: Instant,
+    /// The round-trip time to the members of the zone, if they are far.
+    pub rtt: Rtt,
+    /// Whether the zone answers this node, or only others.
+    pub reach: Reach,
+    /// The slot of the helper that has last reached a member of the zone for this node.
+    pub helper: Option<u32>,
+    /// The time at which that helper reported it.
+    pub heard_by_helper_at: Instant,
+    /// The time from which on a datagram from the zone may cause another ping, while the zone does not answer pings.
+    pub sender_ping_from: Instant,
+    /// The slot of a member that has come up while the zone did not answer, and the time until which it may show that
+    /// the zone is back. Until then, no further member of the zone is marked as unreachable.
+    pub newcomer: Option<(u32, Instant)>,
+    /// The time from which this node may ping the zone again at once if a ping gets no answer, although the link is slow.
+    pub retry_from: Instant,
+    /// The time at which this node contacts the zone next.
+    pub contact_at: Instant,
+    /// The time until which this node's share of the link is used up by the datagrams that it has sent. It may lie in
+    /// the future, since a node may exceed its share for a short time.
+    pub(super) busy_until: Instant,
+    /// This node's bridges to the zone: the members there to which it sends its own rumors and writes. The number is
+    /// the value that `Zones::version` had when they were chosen.
+    pub(super) bridges: (u32, ArrayVec<u32, BRIDGES>),
+    /// Whether a bridge (a member that forwards this node's data in the zone) has not answered and must be replaced.
+    pub has_lost_bridge: bool,
+}
+
+impl Zone {
+    /// Returns the number of members that are up and support zones.
+    #[must_use]
+    pub const fn up_count(&self) -> u32 {
+        self.up_count
+    }
+
+    /// Returns the time at which this node or one of its helpers has last heard the zone.
+    #[must_use]
+    pub fn last_sign_of_life(&self) -> Instant {
+        self.heard_at.max(self.heard_by_helper_at)
+    }
+
+    /// Returns [`Zone::newcomer`], unless its time is over.
+    #[must_use]
+    pub fn awaited_newcomer(&self, now: Instant) -> Option<(u32, Instant)> {
+        self.newcomer.filter(|(_, until)| now < *until)
+    }
+
+    /// Whether enough members are up. An unreachable zone stays large while its members are removed, since otherwise
+    /// the last ones would be accused for the silence of their zone.
+    #[must_use]
+    pub const fn is_large(&self) -> bool {
+        self.up_count >= LARGE_MIN || self.reach.unreachable_since().is_some()
+    }
+}

@@ -1,0 +1,206 @@
+//! Has one method for each input of a node. Each method returns the result of its input: [`Node::publish`] returns the
+//! id of the rumor, and [`Node::tick`], which cannot fail, returns nothing. [`Node::handle_input`] takes the same
+//! inputs as values.
+
+use core::fmt;
+use core::net::SocketAddr;
+
+use crate::node::{Input, Node};
+use crate::rumors::{Order, Publication};
+use crate::state::{SharedWrite, Stamp, Write};
+use crate::types::{Instant, NodeId, Refusal, RumorId, Topic};
+use crate::wire::KEY_MAX;
+
+/// Each method processes its input before it returns. Afterwards, drain the datagrams and events that the input has
+/// caused, as after [`Node::handle_input`].
+impl Node {
+    /// Takes a datagram that has arrived: its sender, and its payload exactly as received. An invalid datagram is
+    /// dropped and counted.
+    pub fn receive(&mut self, now: Instant, from: SocketAddr, bytes: &[u8]) {
+        self.accept(now, Input::Datagram { from, bytes });
+    }
+
+    /// Runs the timers that are due. Call this at the time that [`Node::poll_timeout`] returns, after
+    /// [`Node::receive`] for all datagrams that have arrived by then.
+    pub fn tick(&mut self, now: Instant) {
+        self.accept(now, Input::Tick);
+    }
+
+    /// Notes that the kernel has reported an ICMP port unreachable: nothing listens at an address to which this node
+    /// has sent.
+    pub fn note_unreachable(&mut self, now: Instant, to: SocketAddr) {
+        self.accept(now, Input::Unreachable { to });
+    }
+
+    /// Joins the cluster through these addresses. The first call starts the node, and founds a new cluster if there are
+    /// no addresses. Each later call adds more addresses.
+    ///
+    /// # Errors
+    /// [`Refusal::TooManySeeds`] if there are more addresses than [`Limits::seeds`](crate::Limits::seeds), and
+    /// [`Refusal::NotRunning`] if the node is leaving or has left.
+    pub fn join(&mut self, now: Instant, seeds: &[SocketAddr]) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Join(seeds))
+    }
+
+    /// Leaves the cluster. [`Event::LeaveDone`](crate::Event::LeaveDone) reports that the other members know.
+    ///
+    /// # Errors
+    /// [`Refusal::NotRunning`] if the node is leaving already or has left.
+    pub fn leave(&mut self, now: Instant) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Leave)
+    }
+
+    /// Removes a member that is dead or in an unreachable zone. All members are told that it has left, and no
+    /// [fold](Node::folding) waits for it any more.
+    ///
+    /// # Errors
+    /// If there is no such member, if it is up, or if this node is no member.
+    pub fn remove(&mut self, now: Instant, member: NodeId) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Remove(member))
+    }
+
+    /// Publishes a rumor to all members. Returns the id by which the whole cluster knows it.
+    ///
+    /// # Errors
+    /// If this node is no member, if the payload is too long, or if earlier rumors still wait to be sent.
+    pub fn publish(&mut self, now: Instant, publication: Publication<'_>) -> Result<RumorId, Refusal> {
+        self.handle_input(now, Input::Publish(publication))?;
+        Ok(self.published().expect("a rumor has just been published"))
+    }
+
+    /// Subscribes to a topic, or to all topics with `None`. The rumors arrive as
+    /// [`Event::Rumor`](crate::Event::Rumor).
+    ///
+    /// # Errors
+    /// [`Refusal::TooManyTopics`] if the list of topics is full.
+    pub fn subscribe(&mut self, now: Instant, topic: Option<Topic>, order: Order) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Subscribe { topic, order })
+    }
+
+    /// Ends the subscription to a topic, or the one to all topics with `None`.
+    pub fn unsubscribe(&mut self, now: Instant, topic: Option<Topic>) {
+        self.accept(now, Input::Unsubscribe { topic });
+    }
+
+    /// Writes a key of this node's own map. All members hold a copy of the map. Returns the identity of the write, for
+    /// [`Node::survey`].
+    ///
+    /// # Errors
+    /// If this node is no member, if key or value are too long, or if there is no room.
+    pub fn write(&mut self, now: Instant, write: Write<'_>) -> Result<Stamp, Refusal> {
+        self.handle_input(now, Input::Write(write))?;
+        Ok(self.last_stamp())
+    }
+
+    /// Writes a shared key, which every member can write. Returns the identity of the write, for [`Node::survey`].
+    ///
+    /// # Errors
+    /// If this node is no member, if the operation does not fit the rule of the key, if key or value are too long, or
+    /// if there is no room.
+    pub fn write_shared(&mut self, now: Instant, write: SharedWrite<'_>) -> Result<Stamp, Refusal> {
+        self.handle_input(now, Input::WriteShared(write))?;
+        Ok(self.last_stamp())
+    }
+
+    /// Asks all members whether they hold a write and all earlier writes of the same owner. Replaces the previous
+    /// survey. [`Node::coverage`] and [`Node::surveyed`] return the answers.
+    ///
+    /// # Errors
+    /// If this node is no member.
+    pub fn survey(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
+        let Stamp { owner, life, version } = write;
+        self.handle_input(now, Input::Survey { owner, life, version })
+    }
+
+    /// Like [`Node::survey`], but a member counts only when it has the write on disk, see [`Node::keep_snapshots`].
+    /// Members that hold the write store it at once. [`Node::unable_to_store`] returns those that cannot.
+    ///
+    /// # Errors
+    /// If this node is no member.
+    pub fn survey_stored(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
+        self.set_now(now);
+        self.states.on_survey_command(&mut self.cx, &self.members, write, true)
+    }
+
+    /// Ends the survey: this node no longer asks the members that have not answered.
+    pub fn end_survey(&mut self, now: Instant) {
+        self.accept(now, Input::EndSurvey);
+    }
+
+    /// Rebuilds the replicated state of the whole cluster; see [`Input::ResetState`].
+    ///
+    /// # Errors
+    /// If this node is no member.
+    pub fn reset_state(&mut self, now: Instant) -> Result<(), Refusal> {
+        self.handle_input(now, Input::ResetState)
+    }
+
+    /// Contributes a number to an average over all members, or withdraws it with `None`. [`Node::estimate`] returns the
+    /// result.
+    ///
+    /// # Errors
+    /// If this node is no member, if the name is too long, if the number is not finite, or if there are too many
+    /// averages.
+    pub fn contribute(&mut self, now: Instant, name: &[u8], value: Option<f64>) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Contribute { name, value })
+    }
+
+    /// Reports changes of one key, of any owner, as [`Event::Changed`](crate::Event::Changed).
+    ///
+    /// # Errors
+    /// [`Refusal::KeyLength`] if no key has this length, and [`Refusal::TooManyWatches`] if the list of watches is
+    /// full.
+    pub fn watch_key(&mut self, now: Instant, key: &[u8]) -> Result<(), Refusal> {
+        self.set_now(now);
+        if key.is_empty() || key.len() > KEY_MAX {
+            return Err(Refusal::KeyLength { got: key.len(), max: KEY_MAX });
+        }
+        let max = self.cx.params.limits.watches;
+        if self.states.watches.add_key(key) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
+    }
+
+    /// Reports changes of all keys with this prefix, as [`Event::Changed`](crate::Event::Changed). The empty prefix
+    /// stands for all keys.
+    ///
+    /// # Errors
+    /// [`Refusal::KeyLength`] if the prefix is longer than any key, and [`Refusal::TooManyWatches`] if the list of
+    /// watches is full.
+    pub fn watch_prefix(&mut self, now: Instant, prefix: &[u8]) -> Result<(), Refusal> {
+        self.handle_input(now, Input::Watch(prefix))
+    }
+
+    /// Ends the reports for one key that [`Node::watch_key`] began.
+    pub fn unwatch_key(&mut self, now: Instant, key: &[u8]) {
+        self.set_now(now);
+        self.states.watches.remove_key(key);
+    }
+
+    /// Ends the reports for a prefix that [`Node::watch_prefix`] began.
+    pub fn unwatch_prefix(&mut self, now: Instant, prefix: &[u8]) {
+        self.accept(now, Input::Unwatch(prefix));
+    }
+
+    /// Takes an input that is never refused.
+    fn accept(&mut self, now: Instant, input: Input<'_>) {
+        let taken = self.handle_input(now, input);
+        debug_assert!(taken.is_ok(), "this input is never refused: {taken:?}");
+    }
+
+    fn last_stamp(&self) -> Stamp {
+        let (owner, life, version) = self.last_write();
+        Stamp { owner, life, version }
+    }
+}
+
+/// Prints one line, however many members and keys there are.
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let me = self.me();
+        f.debug_struct("Node")
+            .field("name", &me.name)
+            .field("addr", &me.addr)
+            .field("phase", &self.phase())
+            .field("members", &self.members().count())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,72 @@
+//! Lets the driver tell a node about its socket, its network and its clock.
+
+use core::net::{IpAddr, SocketAddr};
+
+use crate::node::Node;
+use crate::types::{Instant, Span};
+
+impl Node {
+    /// Sets whether datagrams pile up at the driver (the program that runs this node), because its socket or the
+    /// network has no room for more.
+    ///
+    /// While datagrams pile up, the node writes only those that cannot wait: probes, answers to probes, votes for
+    /// fences, and announcements that it leaves the cluster. Once the driver has reported that there is room again and
+    /// calls [`Node::poll_transmit`], the node continues where it stopped.
+    pub const fn set_congested(&mut self, congested: bool) {
+        self.cx.set_congested(&self.access, congested);
+    }
+
+    /// Makes probe rounds begin at multiples of `grid` on the driver's clock. This takes effect when the node joins.
+    /// With zero, the default, they begin at any time.
+    ///
+    /// This is for a driver that runs several nodes on one clock. With the same `grid`, several nodes begin their
+    /// rounds at the same moment, so the driver wakes up less often. A wake-up costs more than the work that is done in
+    /// it. With a tenth of [`Config::probe_interval`](crate::Config::probe_interval), the nodes are still spread over
+    /// ten moments of each interval. If the interval is not a multiple of `grid`, the rounds of a node drift over these
+    /// moments.
+    pub fn align_probes(&mut self, grid: Span) {
+        self.members.probe_grid = grid;
+    }
+
+    /// Returns the earliest time, not before `at`, at which a probe round may begin.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn probe_round(&self, at: Instant) -> Instant {
+        self.members.next_on_grid(at)
+    }
+
+    /// Handles the kernel's report that no process listens at an address.
+    ///
+    /// The report is only evidence, because anybody on the path can forge it. It begins a probe of the member at this
+    /// address, or speeds up the probe that is in flight. If the member becomes suspected, the report also shortens the
+    /// suspicion timeout.
+    pub(in crate::node) fn on_unreachable(&mut self, to: SocketAddr) {
+        let has_addr = |slot: &u32| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot) == to;
+        let Some(slot) = self.recent_receivers.slots().find(has_addr) else { return };
+        self.members.on_port_closed(&mut self.cx, slot);
+    }
+
+    /// Tells the node what the kernel knows about the path to an address: datagrams with a payload of more than `bytes`
+    /// bytes do not pass in one piece. The kernel learns this from ICMP messages or from the host's own interface.
+    ///
+    /// The node finds this out by itself, but sooner with this call. Anybody on the path can forge an ICMP message. So
+    /// the node checks the value, and never makes datagrams shorter than 1,200 bytes because of it.
+    pub fn set_path_limit(&mut self, now: Instant, to: IpAddr, bytes: usize) {
+        self.set_now(now);
+        let has_ip = |slot: &u32| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot).ip() == to;
+        let Some(slot) = self.recent_receivers.slots().find(has_ip) else { return };
+        let peer = self.members.path_peer(&self.cx, slot);
+        let ping = self.members.paths.on_kernel_limit(now, slot, u16::try_from(bytes).unwrap_or(u16::MAX), &peer);
+        self.members.send_padded_ping(&mut self.cx, slot, ping);
+    }
+
+    /// Whether the datagram that [`Node::poll_transmit`] has just written must not be fragmented, because it tests
+    /// which length arrives in one piece.
+    ///
+    /// A driver that cannot forbid fragmentation may ignore this. Longer datagrams are then fragmented, which works on
+    /// all paths where fragments arrive.
+    #[must_use]
+    pub const fn must_stay_whole(&self) -> bool {
+        self.stays_whole
+    }
+}

@@ -1,0 +1,64 @@
+//! Reads and changes the voters, and reads the fence.
+
+use crate::config::{SeenVoters, Voters, VotersError};
+use crate::fences::Fences;
+use crate::node::Node;
+use crate::types::{Instant, NodeId, Phase};
+
+impl Node {
+    /// Returns how many voters there are, and how many of them this node sees. `None` if its parameters declare
+    /// [no voters](crate::Params::with_voters).
+    ///
+    /// Once the voters have agreed on their seats, only those with a seat are counted. While there are fewer seats than
+    /// declared voters, [`SeenVoters::declared`] is the number of seats.
+    #[must_use]
+    pub fn seen_voters(&self) -> Option<SeenVoters> {
+        self.fences.as_ref().map(|fences| fences.seen_voters())
+    }
+
+    /// Returns the voters that have a seat, as far as this node knows. A fence needs the votes of more than half of
+    /// them. The list is empty while the voters have not agreed on seats.
+    #[must_use]
+    pub fn seated_voters(&self) -> &[NodeId] {
+        let seating = self.fences.as_deref().map(Fences::seating);
+        seating.filter(|seating| !seating.is_void).map_or(&[], |seating| &seating.seats)
+    }
+
+    /// Declares another number or tag of the voters, without a restart. Do so at every node, in any order.
+    ///
+    /// The call changes no majority by itself. The voters agree on their seats: a new voter gets one as soon as it
+    /// votes, and one that is gone loses its seat when the declared number is reached without it.
+    ///
+    /// # Errors
+    /// If the node was started without voters, if it has no room for that many members, or if the tag would change
+    /// while the node has a fence and the voters have no seats.
+    pub fn set_voters(&mut self, now: Instant, voters: &Voters) -> Result<(), VotersError> {
+        self.set_now(now);
+        let fences = self.fences.as_mut().ok_or(VotersError::Undeclared)?;
+        fences.declare(&mut self.cx, voters)?;
+        self.count_voters();
+        Ok(())
+    }
+
+    /// Counts the voters at once.
+    pub(in crate::node) fn count_voters(&mut self) {
+        self.with_fences(Fences::recount);
+    }
+
+    /// Returns the time until which the fence of this node is valid, by the clock of `now`. The fence is not valid if
+    /// this time has passed, or if the node has no fence (see [`Params::with_fence`](crate::Params::with_fence)).
+    ///
+    /// As long as the fence is valid, a majority of the voters has answered requests that this node sent less than the
+    /// configured time ago. Compare the deadline with your clock before each step that only one side of a partition may
+    /// take.
+    ///
+    /// Fences need a clock that includes the time for which the machine was suspended, such as `CLOCK_BOOTTIME` on
+    /// Linux. Hand in each datagram with a time that you have read after receiving it. If you read the time first, and
+    /// the machine is paused before the datagram is received, this node may vote too early that other members hold no
+    /// fence.
+    #[must_use]
+    pub fn fence_deadline(&self) -> Instant {
+        let fences = self.fences.as_ref().filter(|_| self.cx.phase() == Phase::Joined);
+        fences.map_or(Instant::ZERO, |fences| fences.valid_until)
+    }
+}

@@ -1,0 +1,128 @@
+//! Lets several event loops work for one node.
+//!
+//! Such a node has one [`Node`] for each event loop. The first does everything that the only one of other nodes does,
+//! except that it handles the rumors of a part of the origins only. Each of the others handles another part, and
+//! nothing else. It is called a rumor loop here.
+//!
+//! Other nodes see one node with one address, one boot id and one packet counter. Each event loop has a socket at that
+//! address. A datagram that names no event loop arrives at the first one. If it has rumors for others, the driver
+//! passes it on to them. If this happens often, the sender is told how many event loops there are
+//! ([`crate::extensions::loops`]). Then it sends urgent rumors straight to those that handle them.
+//!
+//! A rumor loop learns the members and the phase of the node from the first event loop, by [`Node::copy_member`] and
+//! [`Node::follow`]. It never changes them itself: the context ignores all timers, messages and events that do not
+//! concern rumors.
+
+use core::net::SocketAddr;
+use core::sync::atomic::AtomicU64;
+use std::sync::Arc;
+
+use crate::context::{Division, Sender, Timer};
+use crate::members::MemberView;
+use crate::node::Node;
+use crate::rumors::messages::loops::RawLoops;
+use crate::types::{Instant, NodeId, Part, Phase};
+
+impl Node {
+    /// Makes this one of `count` event loops that work for the node. The first one has the index 0. `packet_counter`
+    /// must be the same for all of them, and 0 at the start.
+    ///
+    /// A rumor loop must not be told to join. It follows the first event loop, see [`Node::follow`].
+    #[doc(hidden)]
+    pub fn divide(&mut self, index: u8, count: u8, packet_counter: Arc<AtomicU64>) {
+        debug_assert!(self.cx.phase() == Phase::Idle && self.cx.me.counter == 0, "the node has not begun yet");
+        *self.cx.division.get_mut(&self.access) = Division {
+            part: Part::new(self.cx.me.id, index, count),
+            only_rumors: index > 0,
+            packet_counter: Some(packet_counter),
+            ..Division::whole(self.cx.me.id)
+        };
+    }
+
+    /// Returns which other event loops need the datagram that was handled last, with one bit for each.
+    #[doc(hidden)]
+    pub const fn take_needed_by(&mut self) -> u32 {
+        self.cx.take_needed_by()
+    }
+
+    /// Handles a datagram that another event loop has received, because this one needs it.
+    #[doc(hidden)]
+    pub fn on_passed_datagram(&mut self, now: Instant, from: SocketAddr, bytes: &[u8]) {
+        self.set_now(now);
+        self.on_datagram(from, bytes, true);
+        self.report_changes();
+        self.cx.take_needed_by();
+    }
+
+    /// Tells a rumor loop what the first event loop knows about the whole node: its phase, and the fingerprints of its
+    /// members and its replicated state.
+    #[doc(hidden)]
+    pub fn follow(&mut self, now: Instant, phase: Phase, fingerprints: (u64, u64)) {
+        debug_assert!(self.cx.division.only_rumors);
+        self.set_now(now);
+        self.cx.division.get_mut(&self.access).fingerprints = fingerprints;
+        if self.cx.phase() == phase {
+            return;
+        }
+        self.members.set_phase(&mut self.cx, phase);
+        match phase {
+            Phase::Joined => self.rumors.begin_receiving_rumors(&mut self.cx, &self.members),
+            Phase::Left => {
+                for timer in [Timer::Gossip, Timer::Rumors, Timer::RumorWalk, Timer::RumorPush] {
+                    self.cx.disarm(timer);
+                }
+            }
+            Phase::Idle | Phase::Joining | Phase::Leaving => {}
+        }
+    }
+
+    /// Copies a member from the first event loop to a rumor loop. `member` is the content of a slot there, and `before`
+    /// is the member that the slot held at the last call. The number is the high half of the member's packet counter.
+    #[doc(hidden)]
+    pub fn copy_member(&mut self, now: Instant, before: Option<NodeId>, member: Option<(&MemberView<'_>, u32)>) {
+        debug_assert!(self.cx.division.only_rumors);
+        self.set_now(now);
+        self.members.copy_member(&mut self.cx, before, member);
+        self.report_changes();
+    }
+
+    /// Returns what the rumors that this event loop handles add to the fingerprint of all rumors.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rumor_root_of_part(&self) -> u64 {
+        self.rumors.root_of_part()
+    }
+
+    /// Sets what the rumors that the other event loops handle add to the fingerprint.
+    #[doc(hidden)]
+    pub fn set_rumor_root_of_others(&mut self, now: Instant, root: u64) {
+        self.rumors.set_root_of_others(now, root);
+    }
+
+    /// Returns a member that has sent rumors to this rumor loop although the round-trip time to it is not known. The
+    /// first event loop then measures it, see [`Node::measure`].
+    #[doc(hidden)]
+    pub fn take_unmeasured(&mut self) -> Option<NodeId> {
+        let slot = self.rumors.unmeasured.take()?;
+        self.members.table.at(slot).map(|member| member.id)
+    }
+
+    /// Makes this node soon ping a member, to measure the round-trip time.
+    #[doc(hidden)]
+    pub fn measure(&mut self, member: NodeId) {
+        self.rumors.unmeasured = self.members.table.find(member).or(self.rumors.unmeasured);
+    }
+
+    /// Tells a member how many event loops this node has, now and then. Called after a datagram of this member has
+    /// arrived at the first event loop.
+    pub(in crate::node) fn tell_loops(&mut self, sender: &Sender) {
+        if self.cx.is_needed_elsewhere() && sender.slot.is_some() && self.cx.rng.below(TELL_ONE_IN) == 0 {
+            // Without an answer, the sender goes on as before.
+            let _queued = self.cx.answer(*sender, RawLoops::new(self.cx.division.part.count()).into());
+        }
+    }
+}
+
+/// When a datagram has arrived at the first event loop although others need it too, its sender is told the number of
+/// event loops with this probability: one in so many times.
+const TELL_ONE_IN: u32 = 16;

@@ -1,0 +1,158 @@
+//! Reads the members and the zones, and removes lost zones.
+
+use crate::members::leave::removal::may_remove;
+use crate::members::table::MemberEntry;
+use crate::members::{LOCAL_SLOT, MemberView, Members, ZoneView};
+use crate::node::Node;
+use crate::types::{Instant, NodeId, Refusal};
+use crate::wire::State;
+
+impl Node {
+    /// Removes all members of a zone that is lost for good, as [`Node::remove`] removes one. Returns their number,
+    /// without those that have left already.
+    ///
+    /// # Errors
+    /// [`Refusal::StillAlive`] if a member of the zone is up, and then none is removed. [`Refusal::UnknownMember`] if no
+    /// member is in this zone, or the name is empty. Also if this node is no member.
+    pub fn remove_zone(&mut self, now: Instant, zone: &str) -> Result<u32, Refusal> {
+        self.set_now(now);
+        may_remove(self.cx.phase())?;
+        let state = |members: &Members, slot: u32| {
+            let is_there = !zone.is_empty() && members.table.at(slot).is_some() && members.table.texts(slot).1 == zone;
+            is_there.then(|| members.shown_state(slot))
+        };
+        let slots = 0..self.members.table.end();
+        match slots.clone().filter_map(|slot| state(&self.members, slot)).map(State::is_up).max() {
+            None => return Err(Refusal::UnknownMember),
+            Some(true) => return Err(Refusal::StillAlive),
+            Some(false) => {}
+        }
+        let mut removed = 0;
+        for slot in slots {
+            if state(&self.members, slot) == Some(State::Dead) {
+                self.members.remove(&mut self.cx, slot);
+                self.report_changes();
+                removed += 1;
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Returns this node in the form in which other members are shown. Its incarnation is 0 until it has joined.
+    #[must_use]
+    pub fn me(&self) -> MemberView<'_> {
+        self.members.view(LOCAL_SLOT)
+    }
+
+    /// Returns every member in the table, this node first.
+    pub fn members(&self) -> impl Iterator<Item = MemberView<'_>> {
+        self.members.table.slots().map(|slot| self.members.view(slot))
+    }
+
+    /// Returns the member with this id, if the table holds it.
+    #[must_use]
+    pub fn member(&self, id: NodeId) -> Option<MemberView<'_>> {
+        self.members.table.find(id).map(|slot| self.members.view(slot))
+    }
+
+    /// Returns the time of the last proof that a member is alive: an authentic datagram of its present instance, or the
+    /// report of a helper that the member has acked a ping. Returns `None` if there was none yet, for this node itself,
+    /// and if the table does not hold the member.
+    #[must_use]
+    pub fn last_heard(&self, id: NodeId) -> Option<Instant> {
+        let slot = self.members.table.find(id).filter(|slot| *slot != LOCAL_SLOT)?;
+        Some(self.members.table.get(slot).heard_at).filter(|at| *at != Instant::ZERO)
+    }
+
+    /// Returns the members that accuse a suspected member, as far as the table holds them. Returns none if the member
+    /// is not suspected.
+    pub fn accusers(&self, id: NodeId) -> impl Iterator<Item = MemberView<'_>> {
+        let slot = self.members.table.find(id).filter(|slot| self.members.shown_state(*slot) == State::Suspect);
+        let tags = slot.map_or(&[][..], |slot| self.members.suspicion(slot).accusers());
+        tags.iter().filter_map(|tag| self.members.table.by_tag(*tag)).map(|slot| self.members.view(slot))
+    }
+
+    /// Returns the next slot of the member table that has changed since it was last returned, with the member that is
+    /// there now. The member is `None` if the slot is free now. Returns `None` when there are no more changes.
+    ///
+    /// A program can keep a copy of the table up to date with this method. The cost depends on the number of changes,
+    /// not on the size of the table. Slots are below [`Limits::members`](crate::Limits::members).
+    pub fn poll_changed(&mut self) -> Option<(u32, Option<MemberView<'_>>)> {
+        self.poll_changed_record().map(|(slot, record)| (slot, record.map(|(member, _)| member)))
+    }
+
+    /// Does the same as [`Node::poll_changed`], and also returns the highest packet counter of the member.
+    #[doc(hidden)]
+    pub fn poll_changed_record(&mut self) -> Option<(u32, Option<(MemberView<'_>, u64)>)> {
+        let slot = self.members.changed.pop()?;
+        let member = self.members.table.at(slot);
+        Some((slot, member.map(|member| (self.members.view(slot), member.counter))))
+    }
+
+    /// Does the same as [`Node::poll_changed`], and returns the whole entry.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)> {
+        let slot = self.members.changed.pop()?;
+        let members = &self.members;
+        let entry = members.table.at(slot).map(|member| MemberEntry {
+            member: members.entry(slot),
+            counter: member.counter,
+            is_unreachable: members.is_unreachable(slot),
+            protocol: member.protocol.1,
+        });
+        Some((slot, entry))
+    }
+
+    /// Returns the fingerprint of the membership. It is equal at two nodes that have the same members up, in the same
+    /// incarnations. It only includes changes that are old enough to have reached all members.
+    #[must_use]
+    pub const fn membership_fingerprint(&self) -> u64 {
+        self.members.fingerprint.root()
+    }
+
+    /// Returns the local health score of Lifeguard. A healthy node has 0; the maximum is
+    /// [`Config::health_max`](crate::Config::health_max).
+    #[must_use]
+    pub const fn health(&self) -> u32 {
+        self.members.health.score()
+    }
+
+    /// Returns the number of members that this node knows to be up, itself included. Members of an unreachable zone
+    /// are not up.
+    #[must_use]
+    pub fn members_up(&self) -> u32 {
+        self.members.reachable_count()
+    }
+
+    /// Returns all zones, and at the end the members that are in no zone, if there are any.
+    pub fn zones(&self) -> impl Iterator<Item = ZoneView<'_>> {
+        self.members.zone_views(&self.cx)
+    }
+
+    /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be alive.
+    #[must_use]
+    pub fn is_unreachable(&self, id: NodeId) -> bool {
+        let slot = self.members.table.find(id);
+        slot.is_some_and(|slot| self.members.is_unreachable(slot))
+    }
+
+    /// Removes a dead member on the operator's command. It may also be a voter that only has its seat left, or a member
+    /// that is known only as one for which a fold waits.
+    pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
+        let is_awaited =
+            self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
+        let mut result = self.members.on_remove_command(&mut self.cx, id);
+        let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
+        // If the name is up, a fold may wait for another process of it.
+        let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
+        if is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
+            self.members.give_up_absent(&self.cx, id);
+            result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
+        }
+        if is_forgotten && self.fences.as_mut().is_some_and(|fences| fences.remove_voter(id)) {
+            self.count_voters();
+            return Ok(());
+        }
+        result
+    }
+}

@@ -1,0 +1,27 @@
+//! Changes single bits of the replicated state, as a memory error would. Only tests of the repair do this.
+
+use crate::node::Node;
+use crate::state::store::PROTECTED_BITS;
+use crate::types::NodeId;
+
+impl Node {
+    /// The number of bits of an entry that its hash protects, not counting the bits of its key and its value.
+    #[doc(hidden)]
+    pub const STATE_ENTRY_BITS: usize = PROTECTED_BITS;
+
+    /// Flips one bit of the entry in a slot that [`Node::next_state_from`] has returned. If `bit` is below
+    /// [`Node::STATE_ENTRY_BITS`], it is in the fields of the entry itself. The bits of the key and the value follow.
+    #[doc(hidden)]
+    pub fn flip_state_bit(&mut self, slot: u32, bit: usize) {
+        self.states.store.flip(slot, bit);
+    }
+
+    /// Flips one bit of the sums that make up the fingerprint of the state. There are four sums of 64 bits: the
+    /// fingerprint itself, the sum of the bucket (a range of ids) to which the owner belongs, and the two sums of the
+    /// owner's log.
+    #[doc(hidden)]
+    pub fn flip_state_sum(&mut self, owner: NodeId, life: u32, bit: usize) {
+        let log = self.states.store.find_log(owner, life).expect("the owner has written in this generation");
+        self.states.store.flip_sum(log, bit);
+    }
+}

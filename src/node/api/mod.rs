@@ -1,0 +1,18 @@
+//! The public methods of [`Node`](crate::Node) besides the four calls that drive it, by topic.
+
+mod averaging;
+mod commands;
+mod driver;
+mod fences;
+mod labels;
+mod loops;
+mod members;
+#[cfg(feature = "sim")]
+mod memory_errors;
+mod profile;
+mod rumors;
+mod sealing;
+mod state;
+mod stats;
+#[cfg(feature = "sim")]
+mod watchers;

@@ -1,0 +1,47 @@
+//! Reads the rumors that a node holds.
+
+use crate::events::RumorRef;
+use crate::node::Node;
+use crate::rumors::Order;
+use crate::types::{Instant, Phase, RumorId, Topic};
+
+impl Node {
+    /// Returns the id of the last rumor that this node has published.
+    #[must_use]
+    pub const fn published(&self) -> Option<RumorId> {
+        self.rumors.published
+    }
+
+    /// Returns the order in which this node delivers the rumors of a topic, or `None` if it has not subscribed to it.
+    #[must_use]
+    pub fn order_of(&self, topic: Topic) -> Option<Order> {
+        self.rumors.subscriptions.order(topic)
+    }
+
+    /// Whether each rumor that is published from now on reaches this node or is reported as lost. This is so once the
+    /// node has joined, and has learned which rumors the other members had published before.
+    #[must_use]
+    pub fn hears_rumors(&self) -> bool {
+        self.cx.phase() == Phase::Joined && !self.rumors.starting
+    }
+
+    /// Returns the fingerprint of the rumors. It is equal at two nodes that have received the same rumors. The rumors
+    /// of an origin count in it once no new one has arrived for a while.
+    #[must_use]
+    pub const fn rumor_root(&self) -> u64 {
+        self.rumors.root()
+    }
+
+    /// Returns the payload of a rumor, as long as this node retains it.
+    #[must_use]
+    pub fn rumor(&self, rumor: &RumorRef) -> Option<&[u8]> {
+        self.rumors.payload(rumor)
+    }
+
+    /// Returns a retained rumor and its payload, whether the rumor was delivered or not. A program that has missed
+    /// events can read the rumors again with this method.
+    #[must_use]
+    pub fn retained(&self, now: Instant, id: RumorId) -> Option<(RumorRef, &[u8])> {
+        self.rumors.retained(now, id)
+    }
+}

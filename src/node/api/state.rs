@@ -1,0 +1,174 @@
+//! Reads keys and surveys, and writes shared keys with further options.
+
+use crate::events::StateRef;
+use crate::node::Node;
+use crate::state::{Coverage, Folding, Inability, SharedContribution, SharedValue, SharedWrite, StateView};
+use crate::types::{Instant, MergeRule, NodeId, Refusal, Span};
+use crate::wire::Progress;
+
+impl Node {
+    /// Returns the fingerprint of the state. It covers all entries that are old enough for every member to have them.
+    /// Entries that are valid only while their owner is up are left out while the owner is down. Two nodes have the
+    /// same fingerprint if they hold the same entries that are old enough, and agree on which members are up.
+    #[must_use]
+    pub const fn state_root(&self) -> u64 {
+        self.states.root()
+    }
+
+    /// Returns [`Node::state_root`], computed anew from all entries. Tests use it to check the fingerprint that the
+    /// node maintains.
+    #[cfg(any(test, feature = "sim"))]
+    #[must_use]
+    pub fn state_root_anew(&self) -> u64 {
+        self.states.store.recomputed_root()
+    }
+
+    /// Returns the value of an owner's key, if the owner is up or the value outlives it.
+    #[must_use]
+    pub fn state(&self, now: Instant, owner: NodeId, key: &[u8]) -> Option<StateView<'_>> {
+        let slot = self.states.store.find(owner, key)?;
+        self.states.view_of(&self.cx, &self.members, now, slot)
+    }
+
+    /// Returns the value that this node has written to a key.
+    #[must_use]
+    pub fn own_state(&self, now: Instant, key: &[u8]) -> Option<StateView<'_>> {
+        self.state(now, self.cx.me.id, key)
+    }
+
+    /// Returns the value that an event has reported, if it still is the latest.
+    #[must_use]
+    pub fn state_at(&self, now: Instant, changed: &StateRef) -> Option<StateView<'_>> {
+        let view = self.states.view_of(&self.cx, &self.members, now, changed.slot)?;
+        let is_latest = (view.owner, view.life, view.version) == (changed.owner, changed.life, changed.version);
+        is_latest.then_some(view)
+    }
+
+    /// Returns the first key whose slot is `slot` or a later one, and its slot. To go through all keys, begin at 0, and
+    /// continue with the slot after the returned one. Keys that are written meanwhile may be included or not.
+    #[must_use]
+    pub fn next_state_from(&self, now: Instant, mut slot: u32) -> Option<(u32, StateView<'_>)> {
+        loop {
+            slot = self.states.store.first_held_from(slot)?;
+            if let Some(view) = self.states.view_of(&self.cx, &self.members, now, slot) {
+                return Some((slot, view));
+            }
+            slot += 1;
+        }
+    }
+
+    /// Returns the last write of this node: the owner and the generation of its log, and its version. With these three, a
+    /// survey or [`Node::watermark`] finds out which members hold the write.
+    ///
+    /// A process writes shared keys to logs of its own, whose owner id and generation are not those of the node.
+    #[must_use]
+    pub fn last_write(&self) -> (NodeId, u32, u64) {
+        self.states.last_write(&self.cx, &self.members)
+    }
+
+    /// Returns the version up to which no write of one generation of an owner is missing here: this node holds each of
+    /// these writes, or knows that it was replaced or removed, or has expired.
+    #[must_use]
+    pub fn watermark(&self, owner: NodeId, life: u32) -> u64 {
+        self.states.watermark(owner, life)
+    }
+
+    /// Returns the number of entries that are held (keys and tombstones), the number of their logs (one for each
+    /// generation of an owner), and the number of bytes of all keys and values.
+    #[must_use]
+    pub const fn state_used(&self) -> (u32, u32, usize) {
+        let store = &self.states.store;
+        (store.len(), store.log_count(), store.bytes_used())
+    }
+
+    /// Writes a shared key that expires. All members remove the value `ttl` after the write, even if the writer has
+    /// gone. A later write of a member that has seen this one replaces both the value and its time to live.
+    ///
+    /// The time to live has whole milliseconds: at least one, and at most 2^32 - 1 (49 days).
+    ///
+    /// # Errors
+    /// Returns a [`Refusal`] if the write cannot be carried out now. It is [`Refusal::OtherRule`] unless the operation
+    /// is [`SharedOp::Set`](crate::SharedOp::Set) and the merge rule is [`MergeRule::Conflict`] or [`MergeRule::Latest`].
+    pub fn write_shared_with_ttl(&mut self, now: Instant, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
+        self.set_now(now);
+        let done = self.states.on_write_shared(&mut self.cx, &self.members, write, Some(ttl));
+        self.report_changes();
+        done
+    }
+
+    /// Adds a value to a key with the rule [`MergeRule::Conflict`], as a concurrent writer would: the values that the key
+    /// has stay beside it. This restores a conflict from a backup. Other operations are carried out as usual.
+    ///
+    /// # Errors
+    /// Returns a [`Refusal`] if the write cannot be carried out now.
+    pub fn write_shared_beside(
+        &mut self,
+        now: Instant,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        self.set_now(now);
+        let done = self.states.on_write_beside(&mut self.cx, &self.members, write, ttl);
+        self.report_changes();
+        done
+    }
+
+    /// Sets the wall clock for the logs of this process, in case a program passes none with its writes.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
+        self.states.set_wall_clock(wall_ms);
+    }
+
+    /// Returns the contributions of all writers to a shared key, in no particular order. Contributions that do not
+    /// count any more are included until they are removed.
+    pub fn shared_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
+        self.states.shown_contributions(key)
+    }
+
+    /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key.
+    #[must_use]
+    pub fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+        self.states.shared(key)
+    }
+
+    /// Returns the elements of a set, in no particular order. An element that several members have added may occur
+    /// repeatedly.
+    pub fn shared_elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
+        self.states.elements(key).map(|found| found.element)
+    }
+
+    /// Returns the state of the folding.
+    ///
+    /// Each process that writes shared keys leaves entries in the store. When the store needs their room, all members
+    /// agree to fold them into one entry for each key. They wait for members that have been absent for less than
+    /// [`down_retention`](crate::Config::down_retention), and writes are refused if the store fills up meanwhile.
+    #[must_use]
+    pub const fn folding(&self) -> Folding {
+        self.states.folds.status
+    }
+
+    /// Returns the members that cannot confirm the last survey, if it asked for [their disks](Node::survey_stored). This
+    /// node may be one of them.
+    pub fn unable_to_store(&self) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
+        self.states.unable_to_store(&self.cx, &self.members)
+    }
+
+    /// Returns the progress of the last survey, or `None` if there was none.
+    #[must_use]
+    pub fn coverage(&self) -> Option<Coverage> {
+        self.states.coverage(&self.cx, &self.members)
+    }
+
+    /// Returns each member that is up, with its answer to the last survey, or `None` if it has not answered. This node
+    /// comes first. The watermark in an answer reaches the version of the survey only if the member has confirmed all
+    /// that the survey asks for.
+    ///
+    /// The node stores 64 different answers, and one more for each 16 members. If there are more, the other members
+    /// that hold the writes have fingerprints of 0 here, and the rest counts as not having answered. This only happens
+    /// in a large cluster whose data changes while the members answer.
+    pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
+        let others = self.states.survey_answers(&self.members);
+        core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))
+            .chain(others)
+    }
+}

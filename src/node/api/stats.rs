@@ -1,0 +1,115 @@
+//! Reads the parameters, the counters and the use of each capacity.
+
+use crate::averaging::rounds::Averaging;
+use crate::config::Params;
+use crate::context::Context;
+use crate::events::Notice;
+use crate::fences::Fences;
+use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
+use crate::members::Members;
+use crate::node::Node;
+use crate::rumors::Rumors;
+use crate::state::States;
+use crate::types::{ClusterKey, Phase};
+
+impl Node {
+    /// Returns the parameters of the node.
+    #[must_use]
+    pub fn params(&self) -> &Params {
+        &self.cx.params
+    }
+
+    /// Returns the key of the cluster: the hash of the cluster's label. The key is part of every checksum, so datagrams
+    /// of other clusters are rejected.
+    #[must_use]
+    pub const fn cluster(&self) -> ClusterKey {
+        self.cx.me.get().cluster
+    }
+
+    /// Returns the unread notices, the oldest first.
+    pub fn notices(&self) -> impl Iterator<Item = Notice> + '_ {
+        (0..self.cx.notices.len()).filter_map(|nth| self.cx.notices.nth(nth))
+    }
+
+    /// Returns whether this node is idle, joining, a member, leaving, or has left.
+    #[must_use]
+    pub const fn phase(&self) -> Phase {
+        self.cx.phase()
+    }
+
+    /// Returns the counters of this node, such as the numbers of datagrams that it has sent and dropped.
+    #[must_use]
+    pub const fn counters(&self) -> &Counters {
+        &self.cx.counters
+    }
+
+    /// Returns what this node has refused because senders asked for too much.
+    #[must_use]
+    pub const fn refused(&self) -> Refused {
+        self.cx.refused
+    }
+
+    /// Returns the histograms of this node: the round-trip times of pings, the delays of its timers, and the ages of
+    /// rumors at their arrival.
+    #[must_use]
+    pub const fn histograms(&self) -> &NodeHistograms {
+        &self.cx.histograms
+    }
+
+    /// Returns how old changes of keys were when they arrived.
+    ///
+    /// An age is the sum of the times for which each node on the way has held the change, and of half a round trip for
+    /// each hop. A change that arrives only when nodes compare their state can be older than that. Changes from before
+    /// this node joined are left out.
+    #[must_use]
+    pub const fn change_age(&self) -> &Histogram {
+        &self.states.change_age
+    }
+
+    /// Returns the use of each capacity: its name in [`Limits`](crate::Limits), the amount in use, and the limit.
+    ///
+    /// For `text_bytes`, both numbers are totals for all members. If several members write at the same time, a node can
+    /// hold more replicated state than its limits permit. In this case the amount in use is also returned as the limit.
+    #[must_use]
+    pub fn usage(&self) -> [(&'static str, u32, u32); 18] {
+        let limits = &self.cx.params.limits;
+        let (text_bytes, text_bytes_max) = self.members.table.text_bytes();
+        let (state_keys, state_owners, state_bytes) = self.state_used();
+        [
+            ("members", self.members.table.len(), limits.members),
+            ("text_bytes", text_bytes, text_bytes_max),
+            ("suspects", self.members.suspicions.len(), limits.suspects),
+            ("probes", self.members.probes.len(), limits.probes),
+            ("relays", self.members.relays.len(), limits.relays),
+            ("outbox", self.cx.outbox.len() as u32, limits.outbox),
+            ("events", self.cx.events.len() as u32, limits.events),
+            ("seeds", self.members.join.targets.len(), limits.seeds),
+            ("book", self.members.forgotten.len(), limits.book),
+            ("origins", self.rumors.origins.len(), limits.origins),
+            ("rumors", self.rumors.store.len(), limits.rumors),
+            ("rumor_bytes", self.rumors.store.bytes_used(), limits.rumor_bytes),
+            ("topics", self.rumors.subscriptions.len(), limits.topics),
+            ("state_owners", state_owners, limits.state_owners.max(state_owners)),
+            ("state_keys", state_keys, limits.state_keys.max(state_keys)),
+            ("state_bytes", state_bytes as u32, limits.state_bytes.max(state_bytes as u32)),
+            ("watches", self.states.watches.len(), limits.watches),
+            ("averages", self.averaging.averages_used(), limits.averages),
+        ]
+    }
+
+    /// Returns the number of bytes that [`Node::new`] allocates with these parameters.
+    #[must_use]
+    pub fn memory_bytes(params: &Params) -> usize {
+        let limits = &params.limits;
+        Context::memory_bytes(limits)
+            + Members::memory_bytes(params)
+            + Rumors::memory_bytes(limits)
+            + States::memory_bytes(limits)
+            + Averaging::memory_bytes(limits)
+            + Fences::memory_bytes(params)
+            // Nodes may share the parameters in an `Arc`, which also contains two reference counts.
+            + 2 * size_of::<usize>()
+            + size_of::<Params>()
+            + params.zone_links.memory_bytes()
+    }
+}

@@ -1,0 +1,232 @@
+//! Messages that can be added without harm to earlier builds. Each of them is a section of a kind above 30, and a build
+//! that does not know this kind skips the section.
+//!
+//! Each message has a file in the folder `messages` of its component, with its code, its layout and its check. To add a
+//! message, write its file, and add an entry to the table in this file. `src/fences/messages/vote_request.rs` is a short
+//! example for records of fixed length, `src/state/messages/state_piece.rs` for content of any length. Later versions may
+//! add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
+
+pub use crate::fences::messages::{seating, seating_vote, vote, vote_request};
+pub use crate::members::messages::{keys_kept, padding};
+pub use crate::rumors::messages::{loops, rumor_ends, rumor_start};
+pub use crate::state::messages::{fold_notes, fold_request, fold_vote, state_fetch, state_piece, survey_of_logs};
+
+use zerocopy::{Immutable, IntoBytes};
+
+use super::Node;
+use crate::context::{Extension, QueuedExtension, Sender};
+use crate::types::DropReason;
+use crate::wire::{Body, Kind, RawExtension, Sections, Writer};
+
+/// Defines the kinds of sections from a table. An entry has the name of a kind, the type that reads its body, its code and
+/// its printed name, and the call that processes the `body`. If a section is the main content of a message, the entry
+/// also has the type that waits in the outbox, and the call that writes this `content`.
+macro_rules! extensions {
+    (
+        |$node:ident, $sender:ident, $body:ident, $code:ident, $content:ident, $writer:ident|
+        $($(#[$doc:meta])* $name:ident($type:ty) = ($value:expr, $text:literal) => $process:expr
+            $(, $queued:ty => $write:expr)?;)*
+    ) => {
+        /// The kinds of sections above 30 that this build knows, with their codes on the wire.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        #[repr(u8)]
+        pub enum ExtensionKind { $($(#[$doc])* $name = $value,)* }
+
+        impl ExtensionKind {
+            /// All kinds.
+            pub const ALL: [Self; [$($text),*].len()] = [$(Self::$name),*];
+
+            /// Returns the name under which the kind is printed.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$name => $text,)* }
+            }
+
+            /// Checks the length of a section and every value in it.
+            fn check<'a>(self, count: u8, body: &'a [u8]) -> Result<(), DropReason> {
+                let is_valid = match self {
+                    $(Self::$name => <$type>::read(count, body).ok_or(DropReason::BadSection)?.check(),)*
+                };
+                if is_valid { Ok(()) } else { Err(DropReason::BadRecord) }
+            }
+
+            /// Processes a section that has been checked. The sender is not always a member.
+            #[expect(unused_variables, reason = "some sections have no content")]
+            fn process<'a>(self, count: u8, bytes: &'a [u8], $node: &mut Node, $sender: Sender) {
+                match self { $(Self::$name => if let Some($body) = <$type>::read(count, bytes) { $process },)* }
+            }
+        }
+
+        impl Node {
+            /// Writes a queued extension into an empty datagram.
+            #[expect(unused_variables, reason = "some messages have no content")]
+            pub(super) fn write_extension(&mut self, extension: &Extension, $writer: &mut Writer<'_>) {
+                let ($node, $code) = (self, extension.code);
+                $($(if let Some($content) = extension.content::<$queued>() {
+                    if $node.knows(ExtensionKind::$name) || <$queued>::HAS_OLDER_FORM { $write }
+                })?)*
+            }
+        }
+    };
+}
+
+extensions! {
+    |node, sender, body, code, content, writer|
+
+    /// A part of a page of the replicated state that is too long for one datagram.
+    StatePiece(state_piece::StatePiece<'a>) = (state_piece::CODE, "state_piece")
+        => node.on_state_piece(sender, &body);
+    /// Requests entries of the replicated state: for each listed owner, those in a range of versions. The request also
+    /// says how many datagrams the answer may have.
+    StateFetch(state_fetch::StateFetch<'a>) = (state_fetch::CODE, "state_fetch")
+        => node.states.on_state_fetch(&mut node.cx, &node.members, sender, &body),
+        state_fetch::MissingState => node.states.write_state_fetch(&mut node.cx, &node.members, writer);
+    /// Bytes without content. They make a ping as long as later datagrams will be, to find out whether datagrams of
+    /// this length arrive.
+    Padding(padding::Padding) = (padding::CODE, "padding")
+        => ();
+    /// Asks a voter whether a member may hold a fence (the proof that it belongs to the majority), or for a
+    /// confirmation that it holds none.
+    VoteRequest(&'a vote_request::RawVoteRequest) = (vote_request::CODE, "vote_request")
+        => node.with_fences(|fences, cx, members| fences.on_vote_request(cx, members, sender, body)),
+        vote_request::RawVoteRequest => write_record(writer, code, content);
+    /// The vote of a voter, in answer to a vote request.
+    Vote(&'a vote::RawVote) = (vote::CODE, "vote")
+        => node.with_fences(|fences, cx, members| fences.on_vote(cx, members, sender, (body, None))),
+        vote::RawVote => node.with_fences(|fences, cx, _| fences.write_vote(cx.now(), content, writer));
+    /// The number of event loops of the sender. The receiver can send rumors straight to the one that handles them.
+    Loops(&'a loops::RawLoops) = (loops::CODE, "loops")
+        => node.rumors.on_loops(sender, *body),
+        loops::RawLoops => write_record(writer, code, content);
+    /// The voters that have a seat, and the state of their agreement on the next seats.
+    Seating(seating::SeatingSection<'a>) = (seating::CODE, "seating")
+        => node.with_fences(|fences, cx, members| fences.on_seating(cx, members, sender, &body)),
+        seating::OwnSeating => node.with_fences(|fences, cx, _| fences.write_seating(cx.now(), content.asks, writer));
+    /// A vote that names the seating of the voter.
+    SeatingVote(&'a seating_vote::RawSeatingVote) = (seating_vote::CODE, "seating_vote")
+        => node.with_fences(|fences, cx, members| {
+            fences.on_vote(cx, members, sender, (&body.vote(), Some(body.digest())));
+        }),
+        seating_vote::RawSeatingVote => write_record(writer, code, content);
+    /// Asks how many rumors an origin had published when the sender joined.
+    RumorStartRequest(&'a rumor_start::RawRumorStartRequest) = (rumor_start::REQUEST_CODE, "rumor_start_request")
+        => node.rumors.on_start_request(&mut node.cx, sender, body),
+        rumor_start::StartRequest => node.rumors.write_start_request(&mut node.cx, &node.members, &content, writer);
+    /// The sequence number up to which the rumors of an origin are older than the membership of the receiver.
+    RumorStart(&'a rumor_start::RawRumorStart) = (rumor_start::ANSWER_CODE, "rumor_start")
+        => node.rumors.on_start_answer(&mut node.cx, &node.members, sender, body),
+        rumor_start::RawRumorStart => write_record(writer, code, content);
+    /// The last rumors of origins that have died, left or restarted.
+    RumorEnds(&'a [rumor_ends::RawRumorEnd]) = (rumor_ends::CODE, "rumor_ends")
+        => node.rumors.on_ends(&mut node.cx, &node.members, sender, body),
+        rumor_ends::NextEnds => node.rumors.write_ends(&node.cx, writer);
+    /// Asks whether the receiver holds several logs of the replicated state, or has them on disk.
+    SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
+        => node.states.on_survey_of_logs(&mut node.cx, sender, &body),
+        survey_of_logs::Question => node.states.write_survey_of_logs(content.nonce, writer);
+    /// The answer to a survey of logs.
+    LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) = (survey_of_logs::ANSWER_CODE, "logs_surveyed")
+        => node.states.on_logs_surveyed(&mut node.cx, sender, body),
+        survey_of_logs::Answer => {
+            let roots = [node.members.fingerprint.root(), node.rumors.root(), node.states.root()];
+            write_record(writer, code, content.record(roots));
+        };
+    /// Asks a member to confirm a proposed checkpoint of the shared keys.
+    FoldRequest(&'a fold_request::RawFoldRequest) = (fold_request::CODE, "fold_request")
+        => node.states.on_fold_request(&mut node.cx, &node.members, sender, body),
+        fold_request::Asking => if let Some(request) = node.states.fold_request() {
+            write_record(writer, code, request);
+        };
+    /// Says that the sender has pledged a proposed checkpoint, and whether it confirms it.
+    FoldVote(&'a fold_vote::RawFoldVote) = (fold_vote::CODE, "fold_vote")
+        => node.states.on_fold_vote(&mut node.cx, sender, body),
+        fold_vote::RawFoldVote => write_record(writer, code, content);
+    /// The pledges of a seed and the members that it misses, for a node that joins.
+    FoldNotes(fold_notes::FoldNotes<'a>) = (fold_notes::CODE, "fold_notes")
+        => node.on_fold_notes(sender, &body);
+    /// Says that the sender leaves with shared keys on its disk that no member has confirmed.
+    KeysKept(keys_kept::KeysKept) = (keys_kept::CODE, "keys_kept")
+        => node.members.on_keys_kept(&node.cx, sender);
+}
+
+/// Writes a section with one record into an empty datagram.
+fn write_record(writer: &mut Writer<'_>, code: u8, record: impl IntoBytes + Immutable) {
+    let written = writer.push_extension(code, &(), core::iter::once(record));
+    debug_assert_eq!(written, 1, "the datagram is still empty");
+}
+
+impl ExtensionKind {
+    /// Returns the code on the wire.
+    #[must_use]
+    pub const fn code(self) -> u8 {
+        self as u8
+    }
+
+    /// Returns the oldest protocol version whose members may know this kind.
+    const fn oldest_protocol(self) -> u8 {
+        match self.code() {
+            ..50 => 2,
+            50.. => 4,
+        }
+    }
+
+    /// Whether rumor loops process sections of this kind.
+    const fn is_about_rumors(self) -> bool {
+        matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds)
+    }
+
+    /// Returns the kind with this code.
+    #[must_use]
+    pub fn from_code(code: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.code() == code)
+    }
+}
+
+const _: () = {
+    let mut nth = 0;
+    while nth < ExtensionKind::ALL.len() {
+        assert!(ExtensionKind::ALL[nth].code() as usize > Kind::ALL.len(), "each code has one meaning");
+        nth += 1;
+    }
+};
+
+/// Checks the length of every section of a kind above 30 that this build knows, and every value in it.
+/// [`Datagram::open`] has only checked the sections of the kinds up to 30.
+///
+/// # Errors
+/// Returns [`DropReason::BadSection`] if the length of a section does not match its kind and its number of records, and
+/// [`DropReason::BadRecord`] if a value is out of range. The datagram is then dropped as a whole.
+///
+/// [`Datagram::open`]: crate::wire::Datagram::open
+pub fn check(sections: Sections<'_>) -> Result<(), DropReason> {
+    sections.extensions().try_for_each(check_one)
+}
+
+/// Checks one section of these kinds. Sections that this build does not know are not checked.
+pub(super) fn check_one(section: RawExtension<'_>) -> Result<(), DropReason> {
+    let kind = ExtensionKind::from_code(section.code);
+    kind.map_or(Ok(()), |kind| kind.check(section.count, section.body))
+}
+
+impl Node {
+    /// Whether this node sends and processes sections of a kind. It does unless the simulator lets it play a member of
+    /// an older protocol version.
+    pub(super) fn knows(&self, kind: ExtensionKind) -> bool {
+        kind.oldest_protocol() <= self.cx.params.newest_protocol
+    }
+
+    /// Processes the sections of kinds above 30 in a datagram. Those that this build does not know are only counted.
+    pub(super) fn on_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
+        for section in sections.extensions() {
+            match ExtensionKind::from_code(section.code).filter(|kind| self.knows(*kind)) {
+                Some(kind) if !self.cx.division.only_rumors || kind.is_about_rumors() => {
+                    kind.process(section.count, section.body, self, sender);
+                }
+                Some(_) => {}
+                None => self.cx.counters.unknown_sections += u64::from(!self.cx.division.only_rumors),
+            }
+            self.cx.report_implausible(sender.addr, || self.members.named(sender.id));
+        }
+    }
+}

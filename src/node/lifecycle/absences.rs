@@ -1,0 +1,64 @@
+//! Tells joining and remaining members about the absent processes for which a fold must wait.
+
+use crate::context::{Outgoing, Sender};
+use crate::members::messages::keys_kept;
+use crate::node::Node;
+use crate::node::extensions::ExtensionKind;
+use crate::state::messages::fold_notes::FoldNotes;
+use crate::types::{DropReason, Phase};
+use crate::wire::{RawPageRequest, Writer};
+
+impl Node {
+    /// Handles a request for pages of the member list. A node that begins to join is absent until it is a member: it may
+    /// be cut off before any member hears of it, and then write.
+    pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
+        self.members.on_page_request(&mut self.cx, sender, raw)?;
+        // A node whose name is taken may ask for ever. If it gets the name, the former holder is waited for.
+        let is_taken =
+            self.members.table.find(sender.id).is_some_and(|slot| self.members.table.get(slot).state.is_up());
+        if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
+            self.members.note_absence(&self.cx, sender.id, self.cx.now(), Some((sender.boot, sender.addr)));
+        }
+        Ok(())
+    }
+
+    /// Writes a page of the member list. The first one has the notes in place of members, if there are any.
+    pub(in crate::node) fn write_page_with_notes(
+        &mut self,
+        outgoing: &Outgoing,
+        page: (u64, u32, u8),
+        writer: &mut Writer<'_>,
+    ) {
+        let has_absent =
+            || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
+        let has_notes =
+            page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && (self.states.ended_era() > 0 || has_absent());
+        self.members.write_page(&mut self.cx, outgoing, page, has_notes, writer);
+        if has_notes {
+            self.states.write_fold_notes(&self.cx, &self.members, writer);
+        }
+    }
+
+    /// Adds the section to this node's farewell, if it applies.
+    pub(in crate::node) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
+        let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
+        if has_kept_keys && !self.has_handed_over() && self.knows(ExtensionKind::KeysKept) {
+            let written = writer.push_long_extension(keys_kept::CODE, &(), 0);
+            debug_assert!(written.is_some(), "the datagram is nearly empty");
+        }
+    }
+
+    /// Takes over the pledges and the absences of the member whose list this node fetches.
+    pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &FoldNotes<'_>) {
+        if self.cx.phase() != Phase::Joining && self.members.join.walk().is_none_or(|walk| walk.peer.1 != sender.boot) {
+            self.cx.counters.late_answers += 1;
+            return;
+        }
+        self.states.on_fold_notes(&self.cx, notes.head());
+        for (absence, stands_for_more) in notes.absences(self.cx.now()) {
+            if absence.0 != sender.id || stands_for_more {
+                self.members.inherit_absence(&self.cx, absence, stands_for_more);
+            }
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Takes a node from its first hello to its membership.
+
+use core::net::SocketAddr;
+
+use crate::context::{Sender, Timer};
+use crate::events::{Event, JoinRefusal};
+use crate::members::LOCAL_SLOT;
+use crate::members::join::progress::JoinStep;
+use crate::members::join::targets::TargetKind;
+use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE};
+use crate::node::Node;
+use crate::types::{DropReason, Phase, Refusal};
+use crate::wire::{Cookie, Hello, RawCookie, SHOWS_STATE_VERSION, SeedStatus};
+
+impl Node {
+    /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
+    pub(in crate::node) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
+        self.members.add_seeds(&mut self.cx, seeds)?;
+        if self.cx.phase() == Phase::Idle {
+            self.members.set_phase(&mut self.cx, Phase::Joining);
+            self.start_joining();
+        }
+        Ok(())
+    }
+
+    /// Founds a cluster if this is permitted at once, and otherwise sends the first hellos.
+    fn start_joining(&mut self) {
+        self.members.begin_joining(&mut self.cx);
+        if self.members.may_found(&self.cx) {
+            self.found_cluster();
+        } else {
+            self.send_hellos();
+        }
+    }
+
+    /// Takes the next step of joining. If this node is a member already, sends hellos to the seeds at which it knows no
+    /// member yet. They may belong to another part of the cluster.
+    pub(in crate::node) fn on_join_timer(&mut self) {
+        let now = self.cx.now();
+        if let Some(walk) = self.members.join.take_walk() {
+            self.members.retry_walk(&mut self.cx, walk);
+            return;
+        }
+        if self.cx.phase() == Phase::Joined {
+            self.members.send_hellos_to_wanted(&mut self.cx);
+            return;
+        }
+        if self.cx.phase() != Phase::Joining || self.states.walks_state() {
+            return;
+        }
+        match self.members.join.step {
+            JoinStep::CheckNamesake { until } if now >= until => self.become_member(),
+            JoinStep::CheckNamesake { until } => {
+                self.members.send_hello_to_namesake(&mut self.cx);
+                self.cx.arm(Timer::Join, until.min(now + self.cx.params.hello_interval));
+            }
+            JoinStep::Hellos { .. } | JoinStep::Walk(_) => self.send_hellos(),
+        }
+    }
+
+    /// Founds a cluster if this is permitted, and otherwise sends hellos to the join targets.
+    fn send_hellos(&mut self) {
+        self.members.review_join_targets(&self.cx);
+        if self.members.may_found(&self.cx) {
+            self.found_cluster();
+            return;
+        }
+        self.members.send_hello_round(&mut self.cx);
+    }
+
+    /// Answers a hello with a cookie, which says whether the sender can join through this node.
+    pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
+        self.note_greeting(sender, &hello);
+        let missing = self.members.missing_capacity_for(sender);
+        let status = match self.cx.phase() {
+            _ if sender.id == self.cx.me.id => match self.on_hello_of_namesake(sender, &hello) {
+                Some(status) => status,
+                None => return Ok(()),
+            },
+            Phase::Joining => SeedStatus::Joining,
+            Phase::Joined if missing.is_none() => SeedStatus::Joined,
+            Phase::Joined => SeedStatus::Full,
+            Phase::Idle | Phase::Leaving | Phase::Left => return Err(DropReason::NotRunning),
+        };
+        self.members.answer_hello(&mut self.cx, sender, hello, status, missing)
+    }
+
+    /// Handles the answer to a hello. Its nonce shows why this node has sent the hello.
+    pub(in crate::node) fn on_cookie(&mut self, sender: Sender, raw: &RawCookie) {
+        let Some(cookie) = raw.get() else { return };
+        let id = sender.id;
+        if !self.members.note_cookie(&mut self.cx, sender, cookie) {
+            return;
+        }
+        self.hurry_handover();
+        if self.cx.phase() == Phase::Joining {
+            if cookie.status == SeedStatus::Joining {
+                self.note_uptime_of_seed(0);
+            }
+            self.members.reachability.note_observed_addr(self.members.table.addr(LOCAL_SLOT), cookie.observed);
+        }
+        if id == self.cx.me.id {
+            self.on_answer_of_namesake(sender, cookie.status);
+            return;
+        }
+        self.members.note_held_by(&mut self.cx, &cookie);
+        match cookie.status {
+            SeedStatus::Joined => {
+                self.members.send_introduction(&mut self.cx, id, sender.addr);
+                self.begin_walk(sender, &cookie);
+            }
+            SeedStatus::Full if self.cx.phase() == Phase::Joining => {
+                self.cx.emit(Event::JoinRefused { reason: JoinRefusal::Full, by: sender.addr });
+                self.members.send_hellos_rarely(&mut self.cx);
+            }
+            SeedStatus::Joining => self.members.note_other_joiner(&mut self.cx),
+            SeedStatus::Full | SeedStatus::Taken => {}
+        }
+    }
+
+    /// Makes this node the first member of a cluster.
+    fn found_cluster(&mut self) {
+        self.readiness.witness = None;
+        self.become_member();
+    }
+
+    /// Makes this node a member, and announces it to the others. Its new generation is one above the highest generation
+    /// of its name that is known, from the member tables of others or from the replicated state.
+    fn become_member(&mut self) {
+        debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
+        let own = self.members.table.get(LOCAL_SLOT).incarnation;
+        let held = self.members.join.highest_held.map_or(own, |held| held.max(own));
+        let Some(incarnation) = held.max(self.states.last_written_life(&self.cx, held)).next_life() else { return };
+        debug_assert!(incarnation > held, "no other instance of this name may seem newer");
+        self.members.set_phase(&mut self.cx, Phase::Joined);
+        self.rumors.begin_receiving_rumors(&mut self.cx, &self.members);
+        self.states.end_first_transfer(&mut self.cx);
+        self.members.take_incarnation(&mut self.cx, incarnation);
+        self.states.on_owner_up(&self.members, LOCAL_SLOT);
+        let known_at = self.members.begin_membership(&mut self.cx);
+        if let Some(fences) = &mut self.fences {
+            fences.begin(&mut self.cx, known_at);
+        }
+        self.members.introduce_to_seeds(&mut self.cx);
+        self.members.restart_recall(&mut self.cx);
+        self.begin_getting_ready();
+        self.cx.emit(Event::Joined { members: self.members.up_count() });
+    }
+
+    /// Begins to fetch the member list from a member: to join the cluster, or to find the other half of a partitioned
+    /// one.
+    fn begin_walk(&mut self, sender: Sender, cookie: &Cookie) {
+        // A node that is a member already needs the list only from the other half of a partitioned cluster. A sender
+        // that is up in this node's table is in the same half. If the sender is down there, but only few others are, it
+        // has come back alone, and announces its return itself.
+        let is_known = sender
+            .slot
+            .is_some_and(|slot| self.members.table.get(slot).state.is_up() || !self.members.may_be_half_of_a_cluster());
+        let is_wanted = match self.cx.phase() {
+            Phase::Joining => matches!(self.members.join.step, JoinStep::Hellos { .. }) && !self.states.walks_state(),
+            // The member list is useless if the table has no room for any further member.
+            Phase::Joined => {
+                !is_known && (self.members.table.missing_capacity(0).is_none() || self.members.roster.down_len() > 0)
+            }
+            Phase::Idle | Phase::Leaving | Phase::Left => false,
+        };
+        if !is_wanted || self.members.join.walk().is_some() {
+            return;
+        }
+        let peer = (sender.id, sender.boot, sender.addr);
+        let mut walk = MemberListWalk::new(peer, cookie.nonce, cookie.cookie);
+        if self.cx.phase() == Phase::Joined {
+            walk.pages = PAGES_AT_ONCE;
+        } else {
+            self.note_uptime_of_seed(cookie.uptime_ms);
+        }
+        walk.note_request();
+        self.members.request_pages(&mut self.cx, walk);
+    }
+
+    /// Takes the last step of joining, after this node has copied the member list and the replicated state of the
+    /// others. This node becomes a member at once, unless another instance with its name is up according to other
+    /// members. Then this node first sends a hello to that instance.
+    pub(in crate::node) fn finish_joining(&mut self) {
+        debug_assert_eq!(self.cx.phase(), Phase::Joining);
+        let now = self.cx.now();
+        if self.members.roster.up_len() == 0 {
+            // The table had no room for any member, so this node could not announce itself to any. The usual reason is
+            // that its own limits are too low. Wait for long before the next attempt, because the member list may be
+            // long.
+            self.members.send_hellos_rarely(&mut self.cx);
+            self.cx.arm(Timer::Join, now + self.cx.params.hello_interval * NO_ROOM_WAIT);
+            return;
+        }
+        match self.members.join.namesake {
+            Some((addr, _)) if self.members.join.targets.add(addr, TargetKind::Namesake).is_some() => {
+                self.members.join.step = JoinStep::CheckNamesake { until: now + self.cx.params.conflict_wait };
+                self.cx.arm(Timer::Join, now);
+            }
+            Some(_) | None => self.become_member(),
+        }
+    }
+
+    /// Ends the walk if the last page of the member list was applied. A joining node then copies the replicated state
+    /// of the others, or becomes a member. A node that was a member already has merged the other half of the cluster by
+    /// then.
+    pub(in crate::node) fn finish_walk(&mut self) {
+        if let Some(walk) = self.members.join.walk().filter(|walk| walk.is_done()) {
+            self.end_walk(*walk);
+        }
+    }
+
+    pub(crate) fn end_walk(&mut self, walk: MemberListWalk) {
+        let now = self.cx.now();
+        self.members.join.step = JoinStep::HELLOS;
+        if self.cx.phase() == Phase::Joining {
+            self.readiness.witness = Some(walk.peer.0);
+        }
+        match self.cx.phase() {
+            Phase::Joining if self.states.is_restored => self.finish_joining(),
+            Phase::Joining if self.members.join.cluster_has_state && self.members.roster.up_len() > 0 => {
+                self.cx.disarm(Timer::Join);
+                self.states.begin_state_walk(&mut self.cx, (walk.peer.1, walk.peer.2), walk.cookie);
+            }
+            Phase::Joining => {
+                let supplier = self.members.table.find(walk.peer.0).map(|slot| self.members.table.get(slot));
+                self.states.is_copy_complete = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
+                self.finish_joining();
+            }
+            Phase::Joined => {
+                self.note_witness(walk.peer.0);
+                // The member that sent the pages may not know this node. A ping introduces this node to it.
+                let slot = self.members.table.find(walk.peer.0);
+                slot.into_iter().for_each(|slot| self.members.probe(&mut self.cx, slot));
+                if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
+                    self.members.want_again(walk.peer.2);
+                }
+                // After this interval, the other wanted seeds get their next hellos.
+                self.cx.arm(Timer::Join, now + self.cx.params.hello_interval);
+            }
+            Phase::Idle | Phase::Leaving | Phase::Left => {}
+        }
+    }
+}
+
+/// A node whose table had no room for any member tries to join again after this many hello intervals.
+const NO_ROOM_WAIT: u32 = 600;

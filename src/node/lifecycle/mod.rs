@@ -1,0 +1,7 @@
+//! The steps of joining and stopping that change several components.
+
+mod absences;
+pub(crate) mod handover;
+mod join;
+pub(crate) mod readiness;
+mod rejoin;

@@ -1,0 +1,204 @@
+//! Decides when a new member is *ready*: it holds the replicated state of its cluster, so another member may be stopped.
+//!
+//! A joiner that has copied all state is ready at once. If its copy may be incomplete, it is ready when a member has the
+//! same fingerprint. A founder cannot know whether its cluster exists already, so it first waits until its former
+//! members would have greeted it (`members/repair/reconnect.rs`). A joiner that finds no state at a seed that has only just
+//! started waits too, since that seed may be such a founder. Every wait has a limit.
+
+use crate::context::{Sender, Timer};
+use crate::events::Notice;
+use crate::node::Node;
+use crate::state::join::peer_check::Scope;
+use crate::types::{Instant, NodeId, Phase, Span};
+use crate::wire::{Hello, State};
+
+/// A founder waits for this share of `revive_interval`, in permille. Members greet a missing seed in each interval.
+const FOUNDER_WAIT_PERMILLE: u64 = 1_500;
+/// A founder that hears from strangers waits longer, but at most this many times as long. The strangers may belong to
+/// another cluster, whose member had this address.
+const FOUNDER_WAITS_MAX: u32 = 3;
+/// A node stops waiting for the state if no new entry has arrived for this many times `revive_interval`. One interval is
+/// enough if it has had no room for an entry.
+const STALLED_AFTER: u32 = 5;
+/// A node stops waiting for the state after this many times `revive_interval`, even if entries still arrive.
+const CATCH_UP_MAX: u32 = 60;
+
+/// The progress of a node towards being ready.
+#[derive(Debug, Default)]
+pub(crate) struct Readiness {
+    stage: Stage,
+    /// A member that should hold the state: the one from which this node has copied it, or one that has run for longer
+    /// than this founder. Any other member may have joined through this node, and lack the same entries.
+    pub witness: Option<NodeId>,
+    /// The time until which the seed of this node would wait, if it were a founder.
+    seed_waits_until: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// The node has never been a member.
+    #[default]
+    Outside,
+    /// The node has founded a cluster, or joined a new one, at the time `at`. It waits for former members up to the time
+    /// `until`. `is_sought` is set if a stranger has been looking for a node at its address.
+    Founded { at: Instant, until: Instant, is_sought: bool },
+    /// The node has compared its state with that of members from the time `since` on. `entries` is the number of entries
+    /// that it has received, and `progress_at` the time at which that number last grew.
+    CatchingUp { since: Instant, entries: u64, progress_at: Instant },
+    /// The node is ready.
+    Ready,
+}
+
+impl Node {
+    /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the next
+    /// member only then.
+    ///
+    /// A node that has joined through a seed is usually ready as soon as it is a member and its seed is ready. A node that has founded a
+    /// cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s, in which the members
+    /// of an earlier instance would have found it. It can publish and write before that. If the state does not fit or no
+    /// member supplies it, the node becomes ready without it, and reports [`Notice::StateIncomplete`]. A node that
+    /// is [locked out](Node::missing_key) is not ready.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.cx.phase() == Phase::Joined && self.readiness.stage == Stage::Ready && self.missing_key().is_none()
+    }
+
+    /// Begins the wait of a node that has just become a member. It has founded its cluster if there is no witness.
+    pub(super) fn begin_getting_ready(&mut self) {
+        let now = self.cx.now();
+        self.states.end_peer_check();
+        self.states.folds.has_caught_up = false;
+        let until = match self.readiness.witness {
+            // A restored node knows that its cluster had no other member, unless a node has answered since.
+            None if self.members.has_met_all_recalled() && self.readiness.seed_waits_until.is_none() => Some(now),
+            None => Some(now + self.founder_wait()),
+            Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && !self.has_older_state(*until)),
+        };
+        if let Some(until) = until {
+            self.readiness.stage = Stage::Founded { at: now, until, is_sought: false };
+            self.cx.arm(Timer::StateCheck, until);
+        } else if self.states.is_copy_complete {
+            self.become_ready();
+        } else {
+            // Equal fingerprints prove nothing before they include everything that was written until now.
+            self.catch_up_from(now + self.members.settle_time());
+        }
+    }
+
+    /// Whether this node holds an entry from before the start of a seed that waits `until` a time. Later entries do not
+    /// show that the seed has found its cluster.
+    fn has_older_state(&self, until: Instant) -> bool {
+        let (store, now) = (&self.states.store, self.cx.now());
+        let uptime = self.founder_wait().saturating_sub(until.since(now));
+        let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
+        slots.any(|slot| store.get(slot).born.age(now) > uptime + self.cx.params.gossip_interval)
+    }
+
+    /// Notes for how long the seed has been running through which this node joins. A seed that is still joining counts as
+    /// just started, since it may found a cluster next.
+    pub(super) fn note_uptime_of_seed(&mut self, uptime_ms: u64) {
+        let left = self.founder_wait().as_millis().saturating_sub(uptime_ms);
+        self.readiness.seed_waits_until = self.readiness.seed_waits_until.max(Some(self.cx.now() + Span::millis(left)));
+    }
+
+    /// Ends the wait of a restored founder, because all its former members have joined it.
+    pub(in crate::node) fn end_founder_wait(&mut self) {
+        if matches!(self.readiness.stage, Stage::Founded { .. }) {
+            self.catch_up_from(self.cx.now() + self.members.settle_time());
+        }
+    }
+
+    const fn become_ready(&mut self) {
+        (self.readiness.stage, self.states.folds.has_caught_up) = (Stage::Ready, true);
+    }
+
+    fn founder_wait(&self) -> Span {
+        self.cx.params.revive_interval.permille(FOUNDER_WAIT_PERMILLE)
+    }
+
+    fn catch_up_from(&mut self, since: Instant) {
+        self.readiness.stage = Stage::CatchingUp { since, entries: self.cx.counters.state_new, progress_at: since };
+        self.cx.arm_earlier(Timer::StateCheck, since);
+    }
+
+    /// Makes a founder wait longer, because a member of some cluster is looking for a node at this address.
+    pub(in crate::node) fn note_being_sought(&mut self) {
+        let (now, wait) = (self.cx.now(), self.founder_wait());
+        if let Stage::Founded { at, until, is_sought } = &mut self.readiness.stage {
+            (*until, *is_sought) = ((now + wait).min(*at + wait * FOUNDER_WAITS_MAX), true);
+        }
+    }
+
+    /// Notes a hello. If it comes from a member of a cluster that is older than this founder, that may be its own.
+    pub(super) fn note_greeting(&mut self, sender: Sender, hello: &Hello) {
+        if hello.joined && sender.slot.is_none() && hello.uptime_ms > self.cx.uptime().as_millis() {
+            self.note_witness(sender.id);
+        }
+    }
+
+    /// Notes a member of another part of the cluster, unless this founder has a witness that is a member already.
+    pub(super) fn note_witness(&mut self, id: NodeId) {
+        self.note_being_sought();
+        if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
+            self.readiness.witness = Some(id);
+        }
+    }
+
+    fn witness_slot(&self) -> Option<u32> {
+        let table = &self.members.table;
+        let slot = table.find(self.readiness.witness.filter(|id| *id != self.cx.me.id)?)?;
+        (table.get(slot).state == State::Alive).then_some(slot)
+    }
+
+    /// Takes the next step of a handover, or else towards being ready. Both check the state with one member at a time.
+    pub(in crate::node) fn on_state_check_timer(&mut self) {
+        let now = self.cx.now();
+        if self.continue_handover() || self.cx.phase() != Phase::Joined {
+            return;
+        }
+        match self.readiness.stage {
+            Stage::Founded { until: due, .. } | Stage::CatchingUp { since: due, .. } if now < due => {
+                self.cx.arm(Timer::StateCheck, due);
+            }
+            Stage::Founded { is_sought, .. }
+                if self.members.table.len() == 1 || !is_sought && !self.members.join.cluster_has_state =>
+            {
+                self.become_ready();
+            }
+            Stage::Founded { .. } => self.catch_up_from(now),
+            Stage::CatchingUp { since, entries, progress_at } => {
+                let received = self.cx.counters.state_new;
+                let progress_at = if received > entries { now } else { progress_at };
+                self.readiness.stage = Stage::CatchingUp { since, entries: received, progress_at };
+                self.catch_up(now.since(since), now.since(progress_at));
+            }
+            Stage::Outside | Stage::Ready => {}
+        }
+    }
+
+    /// Asks a member for its fingerprint, unless one has had the same or the wait is over. The node has waited for the
+    /// time `waited`, and no entry has arrived for the time `stalled`.
+    fn catch_up(&mut self, waited: Span, stalled: Span) {
+        let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
+        let patience = if self.cx.counters.state_refused > 0 { interval } else { interval * STALLED_AFTER };
+        // A founder whose only company were visitors has nobody to ask, and lacks nothing.
+        let is_left_alone = self.readiness.witness.is_none() && self.members.up_count() == 1;
+        let is_complete = self.states.take_agreed_peer().is_some() || is_left_alone;
+        if is_complete || stalled >= patience || waited >= interval * CATCH_UP_MAX {
+            if !is_complete {
+                self.cx.notify(Notice::StateIncomplete { waited });
+            }
+            self.states.end_peer_check();
+            self.become_ready();
+            return;
+        }
+        let silence = self.cx.params.ack_ceiling * 2;
+        // Once the witness has been silent, other members are asked for as long as they answer.
+        let is_asked = |slot: &u32| self.states.checked_peer().is_none_or(|checked| checked == *slot);
+        let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
+        if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {
+            self.states.check_peer(&mut self.cx, &self.members, slot, Scope::Settled);
+        }
+        self.cx.arm(Timer::StateCheck, now + self.cx.params.hello_interval);
+    }
+}

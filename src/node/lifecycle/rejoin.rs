@@ -1,0 +1,113 @@
+//! Gives up the membership and joins again, because another node keeps the name or the members have no slot.
+
+use core::net::SocketAddr;
+
+use crate::context::Sender;
+use crate::events::{Event, JoinRefusal};
+use crate::members::join::progress::JoinStep;
+use crate::node::Node;
+use crate::types::{Incarnation, Phase};
+use crate::wire::{Hello, SeedStatus};
+
+impl Node {
+    /// Handles a hello from a live node with this node's own name, and decides which of the two keeps it. Returns the
+    /// status to answer with, or `None` for no answer.
+    pub(super) fn on_hello_of_namesake(&mut self, sender: Sender, hello: &Hello) -> Option<SeedStatus> {
+        if hello.joined && hello.incarnation == Incarnation::default() {
+            return None;
+        }
+        let own = self.members.own_hello(&self.cx, hello.nonce);
+        let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
+        let status = match self.cx.phase() {
+            Phase::Joined | Phase::Joining if keeps_name => SeedStatus::Taken,
+            // The other node keeps the name. It concludes this from any status other than `Taken`.
+            Phase::Joined | Phase::Joining => SeedStatus::Joining,
+            Phase::Idle | Phase::Leaving | Phase::Left => return None,
+        };
+        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
+        if !keeps_name {
+            self.give_up_name(sender.addr, is_first);
+        }
+        Some(status)
+    }
+
+    /// Handles the answer to a hello, if it comes from another node with this node's name.
+    ///
+    /// The uptime in a hello is that at the time of sending. So if two nodes were started at nearly the same time, each
+    /// may find that it has run for longer, and answer that it keeps the name. In this case, the node with the smaller
+    /// boot id keeps the name.
+    pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, status: SeedStatus) {
+        let both_keep_name = self.members.join.reported_conflict == Some((sender.boot, true));
+        let keeps_name = match status {
+            SeedStatus::Taken => both_keep_name && self.cx.me.boot < sender.boot,
+            SeedStatus::Joining | SeedStatus::Joined | SeedStatus::Full => true,
+        };
+        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
+        if !keeps_name {
+            self.give_up_name(sender.addr, is_first);
+        }
+    }
+
+    /// Gives up this node's name, because the other node takes precedence and keeps it.
+    ///
+    /// This node leaves the cluster without a farewell, because a farewell would report the name as left, and the name
+    /// belongs to the other node now. Then it tries to join again, at long intervals.
+    fn give_up_name(&mut self, by: SocketAddr, is_first: bool) {
+        let now = self.cx.now();
+        let was_member = self.cx.phase() == Phase::Joined;
+        if was_member {
+            self.forget_all_members();
+            self.members.set_phase(&mut self.cx, Phase::Joining);
+            self.members.join.started_at = now;
+        }
+        self.members.join.step = JoinStep::HELLOS;
+        // This node may be copying the replicated state of others, and would become a member after that.
+        self.states.drop_state_walk(&mut self.cx);
+        self.members.join.namesake = None;
+        // The earlier answers of the seeds are outdated. With them, this node might found a cluster of its own.
+        self.members.join.targets.iter_mut().for_each(|target| target.answer = None);
+        self.members.join.targets.add_name_holder(by);
+        // This node continues to send hellos to the node that keeps the name, which refuses each of them. Report only
+        // the first refusal.
+        if is_first || was_member {
+            self.cx.emit(Event::JoinRefused { reason: JoinRefusal::NameTaken, by });
+        }
+        self.members.send_hellos_rarely(&mut self.cx);
+    }
+
+    /// Removes all other members from the table, and resets this node's incarnation, so that it can join again.
+    fn forget_all_members(&mut self) {
+        let now = self.cx.now();
+        self.states.on_owner_forgotten(now, self.cx.me.id);
+        for slot in 1..self.members.table.end() {
+            if self.members.table.at(slot).is_some() {
+                self.members.free_slot(&mut self.cx, slot);
+                self.report_changes();
+            }
+        }
+        self.members.reset_own_entry(&mut self.cx);
+    }
+
+    /// Takes the next step of the check whether the other members have a slot for this node. Asks a few of them if
+    /// there is any doubt, and leaves if most of them have no slot. When this node has left for this reason, begins to
+    /// join again.
+    pub(in crate::node) fn on_admission_timer(&mut self) {
+        match self.cx.phase() {
+            Phase::Joined => {}
+            // The farewell is over, and this node has left because there was no slot for it.
+            Phase::Leaving => {
+                self.rejoin_after_refusal();
+                return;
+            }
+            Phase::Idle | Phase::Joining | Phase::Left => return,
+        }
+        self.members.check_admission(&mut self.cx);
+    }
+
+    /// Forgets the cluster that this node has left because there was no slot for it, and begins to join again.
+    fn rejoin_after_refusal(&mut self) {
+        let Some(by) = self.members.end_refused_membership(&mut self.cx) else { return };
+        self.forget_all_members();
+        self.members.join_after_refusal(&mut self.cx, by);
+    }
+}

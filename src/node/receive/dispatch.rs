@@ -1,0 +1,190 @@
+//! Passes each section of a datagram to its component.
+
+use crate::context::Sender;
+use crate::members::updates::apply::UpdateSource;
+use crate::node::Node;
+use crate::state::messages::state_piece::StatePiece;
+use crate::types::{DropReason, Phase};
+use crate::wire::{Datagram, Listing, RawClaim, Section, Sections};
+
+impl Node {
+    /// Passes the sections of a datagram to the components, and reports if the state had no room for their content.
+    pub(super) fn dispatch(&mut self, datagram: &Datagram<'_>, sender: &mut Sender, sections: Sections<'_>) {
+        // Each event loop counts the sections that are addressed to it. The first one also counts those that it passes on.
+        let counts = !self.cx.division.only_rumors || datagram.event_loop() == self.cx.division.part.index();
+        let refused_before = self.cx.counters.state_refused;
+        self.on_sections(*sender, sections, counts);
+        if self.cx.counters.state_refused > refused_before {
+            self.states.report_full_state(&mut self.cx, &self.members, sender.id);
+        }
+        // A section may have removed the sender from the table, and a later one may have added it again.
+        sender.slot = self.members.present_slot(sender);
+    }
+
+    /// Passes each section to the function for its kind. A section that cannot be processed is counted as dropped, and
+    /// the others are still processed.
+    fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) {
+        let mut via = UpdateSource::Gossip { from: sender.slot };
+        let mut has_extensions = false;
+        for section in sections {
+            if let Some(kind) = section.kind().filter(|_| counts) {
+                self.cx.counters.received_one(kind);
+            }
+            let processed = self.on_section(&sender, &section, &mut via);
+            self.report_changes();
+            sender.slot = self.members.present_slot(&sender);
+            match processed {
+                Ok(()) => has_extensions |= matches!(section, Section::Unknown(_)),
+                Err(reason) => self.cx.counters.count_drop(reason),
+            }
+            if self.cx.phase() == Phase::Left {
+                // This datagram contained the last ack that the node needed to leave. The sections after it must not
+                // start anything.
+                return;
+            }
+        }
+        if has_extensions {
+            self.on_extensions(sender, sections);
+        }
+        if !self.cx.division.only_rumors {
+            self.members.ask_for_unknown(&mut self.cx, sender);
+            self.finish_walk();
+            self.states.finish_state_walk(&mut self.cx);
+            self.serve_state_requests();
+            self.states.continue_fetching(&mut self.cx, &self.members);
+            self.tell_loops(&sender);
+        }
+    }
+
+    /// Passes a section of a datagram to its component. `via` says how the updates in the datagram have reached this
+    /// node. A page of the member list changes `via`, because the profiles after it are copied from the sender's table.
+    fn on_section(&mut self, sender: &Sender, section: &Section<'_>, via: &mut UpdateSource) -> Result<(), DropReason> {
+        let only_rumors = self.cx.division.only_rumors;
+        let is_data = matches!(section, Section::Rumors(_) | Section::RumorDigests(_) | Section::StatePage(_));
+        if sender.slot.is_none() && (is_data || only_rumors) {
+            self.admit_data(sender)?;
+        }
+        match *section {
+            Section::Rumors(new) => self.rumors.on_rumors(&mut self.cx, &self.members, sender, new),
+            Section::RumorDigests(all) => self.rumors.on_rumor_digests(&mut self.cx, &self.members, *sender, all),
+            Section::RumorFeedback(known) => self.rumors.on_rumor_feedback(&mut self.cx, *sender, known),
+            Section::RumorWants(wants) => self.rumors.on_rumor_wants(&mut self.cx, &self.members, *sender, wants),
+            Section::RumorSync(raw) => self.rumors.on_rumor_sync(&mut self.cx, *sender, raw)?,
+            Section::RumorPage(page) => self.rumors.on_rumor_page(&mut self.cx, &self.members, *sender, &page),
+            // A rumor loop handles only the sections above.
+            _ if only_rumors => {}
+            Section::Ping(raw) => {
+                self.members.reachability.note_ping(self.cx.now());
+                return self.members.on_ping(&mut self.cx, *sender, raw.nonce.get());
+            }
+            Section::PingRequest(raw) => return self.members.on_ping_request(&mut self.cx, *sender, raw),
+            Section::Leave(raw) => return self.members.on_leave(&mut self.cx, *sender, raw),
+            Section::Hello(raw) => return self.on_hello(*sender, raw.get()),
+            Section::PageRequest(raw) => return self.on_page_request(*sender, raw),
+            Section::StateWalk(raw) => {
+                return self.states.on_state_walk(&mut self.cx, &self.members, *sender, raw);
+            }
+            Section::Ack(acks) => {
+                acks.iter().for_each(|ack| self.members.on_ack(&mut self.cx, *sender, ack.nonce.get()))
+            }
+            Section::Nack(raw) => self.members.on_nack(&mut self.cx, *sender, raw),
+            Section::Claims(claims) => self.apply_claims(claims, *via),
+            Section::Profiles(profiles) => {
+                for profile in profiles {
+                    self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
+                    self.report_changes();
+                }
+            }
+            Section::Cookie(raw) => self.on_cookie(*sender, raw),
+            Section::Page(raw) => *via = self.members.on_page(&mut self.cx, *sender, raw).unwrap_or(*via),
+            Section::Whois(raw) => {
+                self.members.on_whois(&mut self.cx, *sender, raw.counter.get());
+                self.members.recheck_admission(&mut self.cx);
+            }
+            Section::Sums(raw) => self.members.on_sums(&mut self.cx, *sender, raw),
+            Section::Listing(listing) => self.on_listing(*sender, &listing),
+            Section::Want(wants) => self.members.on_want(&mut self.cx, *sender, wants),
+            Section::StateSums(raw) => self.states.on_state_sums(&mut self.cx, &self.members, *sender, raw),
+            Section::StateListing(listing) => {
+                self.states.on_state_listing(&mut self.cx, &self.members, *sender, &listing)
+            }
+            Section::StateWants(wants) => self.states.on_state_wants(&mut self.cx, *sender, wants),
+            Section::StatePage(page) => {
+                self.states.on_state_page(&mut self.cx, &self.members, *sender, &page);
+                self.serve_state_requests();
+            }
+            Section::StateSpan(span) => {
+                self.states.on_state_span(&mut self.cx, *sender, span);
+                self.serve_state_requests();
+            }
+            Section::Survey(raw) => self.states.on_survey_request(&mut self.cx, *sender, raw),
+            Section::Surveyed(raw) => self.states.on_surveyed(&mut self.cx, &self.members, *sender, raw),
+            Section::Averages(flows) => self.averaging.on_averages(&mut self.cx, &self.members, *sender, &flows),
+            // A section of an unknown kind may be an extension. Extensions are processed later, after all other
+            // sections.
+            Section::Unknown(_) => {}
+        }
+        self.cx.report_implausible(sender.addr, || self.members.named(sender.id));
+        Ok(())
+    }
+
+    /// Returns an error if data of users must not be processed, because too much of it comes from strangers. A few rumors
+    /// of a new member may arrive before the update that it has joined. A node that joins itself knows nobody yet.
+    fn admit_data(&mut self, sender: &Sender) -> Result<(), DropReason> {
+        let is_admitted = self.cx.phase() != Phase::Joined
+            || self.members.is_member(sender)
+            || self.cx.admit_data_of_stranger(sender.addr);
+        if is_admitted { Ok(()) } else { Err(DropReason::OverBudget) }
+    }
+
+    /// Applies the claims in one section of a datagram.
+    ///
+    /// Most claims equal the table's entries. They are skipped in a separate loop, which is so short that the processor
+    /// looks up several members at once. With 10,000 members, most of the time is spent waiting for their entries to
+    /// arrive from memory.
+    ///
+    /// Skipping these claims before the others are applied is safe. An entry is only ever replaced by a claim that
+    /// supersedes it, so an outdated claim stays outdated.
+    fn apply_claims(&mut self, claims: &[RawClaim], source: UpdateSource) {
+        for part in claims.chunks(u64::BITS as usize) {
+            let mut new_claims = 0_u64;
+            for (at, raw) in part.iter().enumerate() {
+                new_claims |= u64::from(!self.members.equals_entry(raw)) << at;
+            }
+            self.cx.counters.claims_known += part.len() as u64 - u64::from(new_claims.count_ones());
+            if self.members.gossip.has_round_updates() {
+                self.members.note_redundant_claims(&mut self.cx, part, new_claims);
+            }
+            while new_claims != 0 {
+                if let Some(claim) = part[new_claims.trailing_zeros() as usize].get() {
+                    self.members.apply_claim(&mut self.cx, &claim, source);
+                    self.report_changes();
+                }
+                new_claims &= new_claims - 1;
+            }
+        }
+    }
+
+    /// Applies a peer's listing, which contains a claim about each member in a range of ids. Requests the profiles that
+    /// this node lacks, and sends those that the peer lacks.
+    fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
+        let Some(slot) = sender.slot.filter(|_| self.cx.phase() == Phase::Joined) else { return };
+        self.members.begin_listing(&mut self.cx);
+        let source = UpdateSource::TableCopy { holder: sender.id, spread: true };
+        for claim in listing.claims.iter().filter_map(crate::wire::RawClaim::get) {
+            self.members.apply_listed_claim(&mut self.cx, claim, source);
+            self.report_changes();
+        }
+        self.members.answer_listing(&mut self.cx, slot, listing);
+    }
+
+    /// Passes a piece of a long page to the replicated state.
+    pub(in crate::node) fn on_state_piece(&mut self, sender: Sender, piece: &StatePiece<'_>) {
+        if let Err(reason) = self.admit_data(&sender) {
+            return self.cx.counters.count_drop(reason);
+        }
+        self.states.on_state_piece(&mut self.cx, &self.members, sender, piece);
+        self.serve_state_requests();
+        self.states.continue_fetching(&mut self.cx, &self.members);
+    }
+}

@@ -1,0 +1,277 @@
+//! Snapshots: the data with which a node survives a restart. This file decides when one is due, and notes its fate.
+//!
+//! `src/snapshot` has the records, `src/state/disk` the side of the replicated state, and `src/members/join/recall.rs`
+//! that of the members.
+
+mod restore;
+pub(crate) mod write;
+
+use arrayvec::ArrayVec;
+
+use super::Node;
+use crate::config::PROFILE_BYTES_MAX;
+use crate::events::Notice;
+use crate::members::table::encode_tags;
+use crate::members::{LOCAL_SLOT, TagsError};
+use crate::seal::KeyId;
+use crate::types::{ClusterKey, Instant, Span};
+
+/// The shortest pause after a snapshot, unless somebody waits for the next one. Also the pause after a first failure.
+const PAUSE_MIN: Span = Span::secs(1);
+/// The longest pause after a snapshot.
+const PAUSE_MAX: Span = Span::secs(30);
+/// The pause after a snapshot keeps the average rate of writing below this many bytes per millisecond.
+const BYTES_PER_MS: u64 = 500;
+/// The pause after a failure doubles at most this many times.
+const DOUBLINGS_MAX: u32 = 3;
+/// Failures in succession are reported when their number is a power of this, and then each time that
+/// [`REPORTED_EVERY`] more have happened.
+const REPORTED_POWER: u32 = 8;
+const REPORTED_EVERY: u32 = 512;
+
+/// The snapshots of a node so far, see [`Node::snapshot_status`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct SnapshotStatus {
+    /// The number of snapshots that were stored since the start.
+    pub stored: u64,
+    /// The time at which the last of them was stored.
+    pub stored_at: Option<Instant>,
+    /// The wall clock at the end of the last stored snapshot, which may be the restored one.
+    pub stored_wall_ms: Option<u64>,
+    /// The length of that snapshot in bytes.
+    pub bytes: u64,
+    /// The number of attempts to store a snapshot that have failed.
+    pub failures: u64,
+    /// Whether the last attempt has failed.
+    pub is_failing: bool,
+    /// The error code of the operating system for the last failure, if it had one.
+    pub os_error: Option<i32>,
+    /// Whether nothing has changed since the last snapshot that this node has stored.
+    pub is_current: bool,
+    /// The number of entries that the node held after it was restored.
+    pub restored_keys: u32,
+}
+
+/// Everything besides the replicated state whose change calls for a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Facts {
+    /// The number of changes of the membership and of the configured tags.
+    changes: u64,
+    /// The generation. New tags come with a new one.
+    life: u32,
+    clusters: (ClusterKey, Option<ClusterKey>),
+    key: Option<KeyId>,
+}
+
+/// The progress of the present snapshot.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// No snapshot is in progress.
+    Idle,
+    /// The snapshot is being handed out.
+    Writing(write::Writing),
+    /// The last part was handed out, and the driver has not reported the result yet.
+    Storing(write::Writing),
+}
+
+/// The snapshots of a node that keeps them.
+#[derive(Debug)]
+pub(crate) struct Snapshots {
+    stage: Stage,
+    /// The records that are being handed out.
+    records: Vec<u8>,
+    /// The value for [`Facts::changes`].
+    pub changes: u64,
+    /// The facts in the last stored snapshot.
+    stored_facts: Option<Facts>,
+    /// The earliest time for the next snapshot.
+    next_at: Instant,
+    /// The earliest time for the next snapshot if somebody waits for it.
+    urgent_at: Instant,
+    /// The number of failures since the last snapshot that was stored.
+    failures: u32,
+    /// Whether the node is being stopped.
+    is_last: bool,
+    /// The tags of the configuration. The present tags differ from them by the changes that were made while running.
+    configured_tags: ArrayVec<u8, { PROFILE_BYTES_MAX as usize }>,
+    /// The key with which the node was configured to seal at its start.
+    configured_key: Option<KeyId>,
+    status: SnapshotStatus,
+}
+
+impl Node {
+    /// Makes this node hand out snapshots, from which [`Node::restore`] rebuilds it after a restart. Call this before
+    /// [`Node::join`]. It allocates the memory for snapshots, unless it was called before.
+    ///
+    /// A snapshot has the shared keys and the durable keys of all owners, the addresses of the members, the generation,
+    /// the tags, and the id of the key that seals. It has no secret key, and is not encrypted. [`folder`](crate::folder)
+    /// keeps snapshots in files.
+    ///
+    /// ```
+    /// # use bruit::{BootId, Config, Identity, Instant, Node, Params};
+    /// # fn main() -> Result<(), Box<dyn core::error::Error>> {
+    /// # let (now, wall_ms) = (Instant::ZERO, 1_700_000_000_000);
+    /// # let start = || -> Result<Node, Box<dyn core::error::Error>> {
+    /// #     let (name, addr) = ("alpha".parse()?, "127.0.0.1:4100".parse()?);
+    /// #     let identity = Identity { name, cluster: "example", addr, boot: BootId::random(), zone: "", tags: &[] };
+    /// #     Ok(Node::new(Params::try_from(Config::default())?, &identity, 7, now)?)
+    /// # };
+    /// let mut node = start()?;
+    /// node.keep_snapshots();
+    /// node.join(now, &[])?;
+    ///
+    /// let (mut file, mut buf) = (Vec::new(), [0; 4_096]);
+    /// while let Some(part) = node.poll_snapshot(now, wall_ms, &mut buf) {
+    ///     if part.is_first {
+    ///         file.clear();
+    ///     }
+    ///     file.extend_from_slice(&buf[..part.len]);
+    ///     if part.is_last {
+    ///         node.snapshot_stored(now); // only when the file is on the disk
+    ///     }
+    /// }
+    ///
+    /// let mut restarted = start()?;
+    /// restarted.restore(now, wall_ms, &file)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn keep_snapshots(&mut self) {
+        if self.snapshots.is_some() {
+            return;
+        }
+        let limits = &self.cx.params.limits;
+        self.states.keep_snapshots(limits);
+        self.snapshots = Some(Box::new(Snapshots {
+            stage: Stage::Idle,
+            records: Vec::with_capacity(write::records_len_max(limits)),
+            changes: 0,
+            stored_facts: None,
+            next_at: self.cx.now(),
+            urgent_at: self.cx.now(),
+            failures: 0,
+            is_last: false,
+            configured_tags: self.members.table.texts(LOCAL_SLOT).2.iter().copied().collect(),
+            configured_key: self.members.sender_key_id(),
+            status: SnapshotStatus::default(),
+        }));
+    }
+
+    fn facts(&self, snapshots: &Snapshots) -> Facts {
+        Facts {
+            changes: snapshots.changes,
+            life: self.members.table.get(LOCAL_SLOT).incarnation.life(),
+            clusters: (self.cx.me.cluster, self.cx.me.also_accepted),
+            key: self.members.sender_key_id(),
+        }
+    }
+
+    /// Returns the time from which on [`Node::poll_snapshot`] has something to hand out, which may have passed. Returns
+    /// `None` if nothing has changed, or while a snapshot is being stored. Any input can change the result, and
+    /// [`Node::poll_timeout`] does not include it.
+    ///
+    /// After a snapshot, the next one waits for 1 to 30 s, depending on the length. It does not if a member waits for it.
+    #[must_use]
+    pub fn snapshot_due(&self) -> Option<Instant> {
+        let snapshots = self.snapshots.as_ref()?;
+        match snapshots.stage {
+            Stage::Idle => {}
+            Stage::Writing(_) => return Some(self.cx.now()),
+            Stage::Storing(_) => return None,
+        }
+        let facts = self.facts(snapshots);
+        if facts.life == 0 {
+            // A node that has never been a member would only replace the snapshot from which it was restored.
+            return None;
+        }
+        let is_new_life = snapshots.stored_facts.is_none_or(|stored| stored.life != facts.life);
+        if self.states.is_snapshot_awaited() || is_new_life && snapshots.failures == 0 {
+            Some(snapshots.urgent_at)
+        } else {
+            (snapshots.stored_facts != Some(facts) || self.states.has_unstored()).then_some(snapshots.next_at)
+        }
+    }
+
+    /// Makes a snapshot due as soon as possible, even if nothing has changed.
+    pub fn request_snapshot(&mut self) {
+        let _ticket = self.states.request_snapshot();
+    }
+
+    /// Makes a snapshot due at once, because the node is being stopped. A snapshot in progress is abandoned: do not
+    /// report its result. Call this after [`Node::hand_over`] and [`Node::leave`] have ended.
+    pub fn request_last_snapshot(&mut self) {
+        let Some(snapshots) = &mut self.snapshots else { return };
+        (snapshots.stage, snapshots.is_last, snapshots.urgent_at) = (Stage::Idle, true, Instant::ZERO);
+        self.request_snapshot();
+    }
+
+    /// Tells the node that the snapshot whose last part it has handed out will survive a power cut. There may be
+    /// datagrams to send afterwards.
+    pub fn snapshot_stored(&mut self, now: Instant) {
+        self.set_now(now);
+        let Some(snapshots) = &mut self.snapshots else { return };
+        let Stage::Storing(written) = snapshots.stage else { return };
+        (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, Some(written.facts));
+        // A slow disk gets time for the work of other programs, even if members wait.
+        let took = now.since(written.began_at);
+        snapshots.urgent_at = now + (took / 2).min(PAUSE_MIN);
+        snapshots.next_at = now + Span::millis(written.len / BYTES_PER_MS).max(took * 4).clamp(PAUSE_MIN, PAUSE_MAX);
+        let status = &mut snapshots.status;
+        (status.stored, status.stored_at) = (status.stored + 1, Some(now));
+        (status.stored_wall_ms, status.bytes) = (Some(written.wall_ms), written.len);
+        let failures = core::mem::take(&mut snapshots.failures);
+        if failures > 0 {
+            self.cx.notify(Notice::StoreRecovered { failures });
+        }
+        self.states.note_stored(&mut self.cx, &self.members);
+        self.serve_state_requests();
+    }
+
+    /// Tells the node that the present snapshot cannot be stored. `os_error` is the error code of the operating system.
+    /// The node reports [`Notice::StoreFailed`], and begins another snapshot after 1 to 8 s.
+    pub fn snapshot_failed(&mut self, now: Instant, os_error: Option<i32>) {
+        self.set_now(now);
+        let Some(snapshots) = &mut self.snapshots else { return };
+        (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, None);
+        snapshots.urgent_at = now + PAUSE_MIN;
+        snapshots.next_at = now + PAUSE_MIN * (1 << snapshots.failures.min(DOUBLINGS_MAX));
+        let failures = snapshots.failures.saturating_add(1);
+        snapshots.failures = failures;
+        (snapshots.status.failures, snapshots.status.os_error) = (snapshots.status.failures + 1, os_error);
+        if REPORTED_POWER.pow(failures.ilog(REPORTED_POWER)) == failures || failures % REPORTED_EVERY == 0 {
+            self.cx.notify(Notice::StoreFailed { os_error, failures });
+        }
+        self.states.note_not_stored();
+    }
+
+    /// Returns what has become of the snapshots so far, or `None` if this node keeps none.
+    #[must_use]
+    pub fn snapshot_status(&self) -> Option<SnapshotStatus> {
+        let snapshots = self.snapshots.as_ref()?;
+        let is_current = snapshots.stored_facts == Some(self.facts(snapshots)) && !self.states.has_unstored();
+        Some(SnapshotStatus { is_current, is_failing: snapshots.failures > 0, ..snapshots.status })
+    }
+
+    /// Tells the node with which tags it will be created at its next start, because its configuration has changed. This
+    /// does not change its present tags. [`Node::restore`] keeps the differences between the two.
+    ///
+    /// # Errors
+    /// If a tag is too long or contains a control character, or if there is no room for all tags.
+    pub fn set_configured_tags<'a>(
+        &mut self,
+        tags: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), TagsError> {
+        let (name, zone, _) = self.members.table.texts(LOCAL_SLOT);
+        let tags = encode_tags(tags, name.len() + zone.len(), self.cx.params.limits.profile_bytes as usize)?;
+        if let Some(snapshots) = self.snapshots.as_mut().filter(|snapshots| snapshots.configured_tags != tags) {
+            (snapshots.configured_tags, snapshots.changes) = (tags, snapshots.changes + 1);
+        }
+        Ok(())
+    }
+
+    /// Reports that a file of the data folder is damaged.
+    pub(crate) fn report_damaged_file(&mut self, file: &'static str) {
+        self.cx.notify(Notice::FileDamaged { file });
+    }
+}

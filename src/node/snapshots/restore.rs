@@ -1,0 +1,226 @@
+//! Takes a snapshot back before the node joins.
+
+use zerocopy::little_endian::U64;
+
+use crate::members::join::recall::{Known, Presence};
+use crate::members::table::encode_tags;
+use crate::members::{LOCAL_SLOT, Tags, TagsError};
+use crate::node::Node;
+use crate::seal::KeyId;
+use crate::snapshot as format;
+use crate::snapshot::{Kind, RawBegin, RawMember, RawOwn, Record, RestoreError};
+use crate::state::disk::snapshot_pages::PageFault;
+use crate::state::messages::fold_notes::RawFoldNotes;
+use crate::types::{BootId, Incarnation, Instant, Name, NodeId, Phase, Span};
+use crate::wire::StatePage;
+
+/// The records that a snapshot has once.
+struct Frame<'a> {
+    begin: RawBegin,
+    own: RawOwn,
+    configured_tags: &'a [u8],
+    tags: &'a [u8],
+    pledges: &'a [u8],
+    wall_ms: u64,
+}
+
+impl<'a> Frame<'a> {
+    fn read(snapshot: &'a [u8]) -> Result<Self, RestoreError> {
+        let (mut begin, mut own, mut wall_ms) = (None, None, 0);
+        let (mut configured_tags, mut tags, mut pledges): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
+        format::read(snapshot, |record| {
+            match record.kind {
+                Kind::Begin => begin = Some(record.fields()?),
+                Kind::Own => own = Some(record.fields()?),
+                Kind::ConfiguredTags => configured_tags = record.body,
+                Kind::Tags => tags = record.body,
+                Kind::Pledges if record.body.len() < size_of::<RawFoldNotes>() => return Err(record.malformed()),
+                Kind::Pledges => pledges = record.body,
+                Kind::End => wall_ms = record.fields::<U64>()?.get(),
+                Kind::Member | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
+            }
+            Ok(())
+        })?;
+        let has_next_life = |own: &RawOwn| own.life.get() < u32::MAX;
+        let (begin, own) =
+            begin.zip(own.filter(has_next_life)).ok_or(RestoreError::Malformed { at: snapshot.len() })?;
+        Ok(Self { begin, own, configured_tags, tags, pledges, wall_ms })
+    }
+}
+
+fn page_of<'a>(record: &Record<'a>) -> Result<StatePage<'a>, RestoreError> {
+    let page = record.body.split_first().and_then(|(count, body)| StatePage::checked(*count, body));
+    page.ok_or(record.malformed())
+}
+
+fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
+    let raw: RawMember = record.fields()?;
+    Ok(Known {
+        id: NodeId::from_u64(raw.id.get()),
+        incarnation: Incarnation::from_u64(raw.incarnation.get()),
+        boot: BootId::from_u64(raw.boot.get()),
+        addr: raw.addr.get().ok_or(record.malformed())?,
+        presence: *Presence::ALL.get(usize::from(raw.presence)).ok_or(record.malformed())?,
+    })
+}
+
+impl Node {
+    /// Takes back a snapshot of an earlier node with this name, and [keeps snapshots](Node::keep_snapshots) from now
+    /// on. Call this before [`Node::join`]. `wall_ms` is the wall clock in milliseconds since 1970: times to live go on
+    /// while a node is down.
+    ///
+    /// The node then looks for its cluster at the stored addresses as well as at its seeds, and founds a cluster if no
+    /// member answers. It fetches only the keys that have changed. Changes of the tags that were made while running are
+    /// applied to the tags of its [`Identity`](crate::Identity), except to those that are configured differently now.
+    ///
+    /// # Errors
+    /// [`RestoreError`] says what to do. The node may hold a part of the snapshot then, so drop it.
+    pub fn restore(&mut self, now: Instant, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
+        if self.cx.phase() != Phase::Idle || self.members.join.highest_held.is_some() {
+            return Err(RestoreError::Started);
+        }
+        self.set_now(now);
+        let frame = Frame::read(snapshot)?;
+        self.check_identity(&frame.begin)?;
+        self.keep_snapshots();
+        self.restore_tags(&frame)?;
+        self.restore_own(&frame.own);
+        self.members.begin_recall(&self.cx);
+        // Pages are taken as from the member whose state a joining node copies. They do not count as received.
+        let counters = self.cx.counters.clone();
+        self.members.set_phase(&mut self.cx, Phase::Joining);
+        self.states.begin_restore(&mut self.cx, frame.pledges, frame.own.was_handed_over != 0);
+        let restored = self.restore_records(&frame, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
+        self.remove_expired();
+        self.states.end_restore(&mut self.cx);
+        self.members.set_phase(&mut self.cx, Phase::Idle);
+        self.cx.counters = counters;
+        self.members.sort_recalled();
+        if let Some(snapshots) = &mut self.snapshots {
+            let status = &mut snapshots.status;
+            (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
+            status.restored_keys = self.states.store.len();
+        }
+        restored
+    }
+
+    /// Checks name and cluster. While a label is being changed, one label in common is enough.
+    fn check_identity(&self, begin: &RawBegin) -> Result<(), RestoreError> {
+        let me = &self.cx.me;
+        let name = begin.name.get(..usize::from(begin.name_len)).and_then(|name| core::str::from_utf8(name).ok());
+        let stored = name.and_then(Name::new).ok_or(RestoreError::Malformed { at: 0 })?;
+        let mut ours = [Some(me.cluster), me.also_accepted].into_iter().flatten();
+        if !ours.any(|key| begin.clusters.contains(&key.as_u64().into())) {
+            Err(RestoreError::OtherCluster)
+        } else if stored != me.name {
+            Err(RestoreError::OtherName { stored })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Applies the stored changes of the tags to the configured ones.
+    fn restore_tags(&mut self, frame: &Frame<'_>) -> Result<(), RestoreError> {
+        let (name, zone, configured) = self.members.table.texts(LOCAL_SLOT);
+        let value = |tags, key: &str| Tags::new(tags).find(|(other, _)| *other == key).map(|(_, value)| value);
+        let is_unchanged = |key: &str| value(configured, key) == value(frame.configured_tags, key);
+        let kept = Tags::new(frame.tags).filter(|(key, _)| is_unchanged(key));
+        let changed = Tags::new(configured).filter(|(key, _)| !is_unchanged(key));
+        let max = self.cx.params.limits.profile_bytes as usize;
+        if frame.tags == frame.configured_tags {
+            return Ok(());
+        }
+        let tags = encode_tags(kept.chain(changed), name.len() + zone.len(), max).map_err(RestoreError::Tags)?;
+        let (got, left) = (name.len() + zone.len() + tags.len(), self.members.table.room_for_next_profile(LOCAL_SLOT));
+        if got > left {
+            return Err(RestoreError::Tags(TagsError::TableFull { got, left }));
+        }
+        self.members.table.set_own_tags(&tags);
+        self.members.note_changed(LOCAL_SLOT);
+        self.count_voters();
+        Ok(())
+    }
+
+    fn restore_own(&mut self, own: &RawOwn) {
+        self.members.join.highest_held = Some(Incarnation::new(own.life.get(), 0));
+        for short in own.instances.iter().take(usize::from(own.instance_count)) {
+            self.members.join.predecessors.note(&self.cx, short.get());
+        }
+        // If the configuration names another key than at the last start, it is newer than the snapshot.
+        if self.members.sender_key_id() == KeyId::new(own.configured_key) {
+            self.members.resume_key(KeyId::new(own.key));
+        }
+    }
+
+    /// Applies the members and the replicated state, as they were when the snapshot was written.
+    fn restore_records(&mut self, frame: &Frame<'_>, snapshot: &[u8]) -> Result<(), RestoreError> {
+        format::read(snapshot, |record| {
+            match record.kind {
+                Kind::Member => {
+                    let known = member_of(&record)?;
+                    if known.id != self.cx.me.id {
+                        self.members.recall(known);
+                        if known.presence.is_awaited() {
+                            self.members.note_absence(&self.cx, known.id, self.cx.now(), None);
+                        }
+                    }
+                }
+                Kind::Page => match self.states.restore_page(&mut self.cx, &self.members, &page_of(&record)?) {
+                    Ok(()) => {}
+                    Err(PageFault::Damaged) => return Err(record.malformed()),
+                    Err(fault) => return Err(self.too_large(&frame.begin, fault).unwrap_or(record.malformed())),
+                },
+                Kind::Log => self.states.restore_log(&record.fields()?),
+                Kind::Removal => self.states.restore_removal(&mut self.cx, &record.fields()?),
+                Kind::Begin
+                | Kind::Clock
+                | Kind::Own
+                | Kind::ConfiguredTags
+                | Kind::Tags
+                | Kind::Pledges
+                | Kind::End => {}
+            }
+            Ok(())
+        })
+    }
+
+    /// Makes the entries older by the time for which the node was down. They expire only when all of them are held,
+    /// because an entry takes those that it has overwritten with it.
+    fn add_downtime(&mut self, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
+        let mut down = Span::ZERO;
+        format::read(snapshot, |record| {
+            if record.kind == Kind::Clock {
+                down = Span::millis(wall_ms.saturating_sub(record.fields::<U64>()?.get()).min(u32::MAX.into()));
+            } else if record.kind == Kind::Page {
+                self.states.age_page(&mut self.cx, &page_of(&record)?, down);
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns the error that names the lowered limit, or `None` if no limit is lower than in the snapshot.
+    fn too_large(&self, begin: &RawBegin, fault: PageFault) -> Option<RestoreError> {
+        let limits = &self.cx.params.limits;
+        let [keys, bytes, value, owners] = begin.limits.map(|limit| limit.get());
+        let keys = ("limits.state_keys", limits.state_keys, keys);
+        let bytes = ("limits.state_bytes", limits.state_bytes, bytes);
+        let value = ("limits.state_value", limits.state_value, value);
+        let owners = ("limits.state_owners", limits.state_owners, owners);
+        let causes = match fault {
+            PageFault::TooLong => [value, bytes, keys, owners],
+            PageFault::NoSlot => [keys, owners, bytes, value],
+            PageFault::NoBytes | PageFault::Damaged => [bytes, keys, owners, value],
+        };
+        let (setting, ours, needed) = causes.into_iter().find(|(_, ours, stored)| ours < stored)?;
+        Some(RestoreError::TooLarge { setting, ours, needed })
+    }
+
+    /// Removes the restored entries that have expired.
+    fn remove_expired(&mut self) {
+        // Deadlines are rounded up to whole milliseconds.
+        let now = self.cx.now();
+        self.set_now(Instant::from_nanos(now.as_nanos().next_multiple_of(Span::millis(1).as_nanos()).max(1_000_000)));
+        self.states.on_state_ages_timer(&mut self.cx, &self.members);
+        self.set_now(now);
+    }
+}

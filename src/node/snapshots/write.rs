@@ -1,0 +1,202 @@
+//! Hands a snapshot out in parts, between which the node goes on with its work.
+
+use zerocopy::IntoBytes;
+
+use super::{Facts, Snapshots, Stage};
+use crate::config::{Limits, PROFILE_BYTES_MAX};
+use crate::members::LOCAL_SLOT;
+use crate::members::join::recall::KnownCursor;
+use crate::node::Node;
+use crate::seal::KeyId;
+use crate::snapshot::{Kind, RECORD_HEAD, RawBegin, RawLog, RawMember, RawOwn, put};
+use crate::state::disk::snapshot_pages::PAGE_BYTES;
+use crate::state::messages::fold_notes::RawFoldNotes;
+use crate::state::store::Store;
+use crate::types::{Instant, NAME_MAX};
+use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
+
+/// The upper bound on the length of the records at the beginning and at the end of a snapshot.
+const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512;
+/// A snapshot is behind when it has handed out this many times as much as the node holds.
+const BEHIND_FACTOR: u64 = 2;
+
+/// A part of a snapshot: the first `len` bytes of the buffer that was passed to [`Node::poll_snapshot`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct SnapshotPart {
+    /// The length of the part in bytes.
+    pub len: usize,
+    /// Whether a snapshot begins with this part. If the previous one has not ended, discard it.
+    pub is_first: bool,
+    /// Whether the snapshot ends with this part. Store it, then call [`Node::snapshot_stored`].
+    pub is_last: bool,
+    /// Whether all remaining parts should be taken before the next input. Either the keys change faster than the parts
+    /// are taken, so that the snapshot might never end, or it has ended and only its last bytes are left.
+    pub is_behind: bool,
+}
+
+/// The progress of a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Writing {
+    step: Step,
+    /// The facts at the beginning. If they change later, another snapshot follows.
+    pub facts: Facts,
+    pub began_at: Instant,
+    /// The last time that was written.
+    pub wall_ms: u64,
+    /// The number of bytes of the snapshot that were handed out.
+    pub len: u64,
+    /// The number of bytes of earlier attempts, after which the snapshot had to begin again.
+    discarded: u64,
+    /// The number of bytes of [`Snapshots::records`] that were handed out.
+    taken: usize,
+}
+
+/// The records that come next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Members(KnownCursor),
+    State,
+    Ended,
+}
+
+/// Returns the capacity of [`Snapshots::records`].
+pub(super) const fn records_len_max(limits: &Limits) -> usize {
+    PAGE_BYTES + Store::entry_len_max(limits) + FRAME_LEN_MAX
+}
+
+/// Returns an upper bound on the length of a snapshot during which nothing changes, unless logs have gaps.
+const fn snapshot_len(entries: usize, bytes: usize, logs: usize, members: usize) -> usize {
+    let page = RECORD_HEAD + 1 + size_of::<RawStatePage>();
+    let content = entries * STATE_ENTRY_MAX + bytes;
+    content
+        + (content / PAGE_BYTES + entries / 200) * page
+        + logs * (page + RECORD_HEAD + size_of::<RawLog>())
+        + members * (RECORD_HEAD + size_of::<RawMember>())
+        + FRAME_LEN_MAX
+}
+
+impl Node {
+    /// Writes the next part of a snapshot into `buf`, which may have any length but 0. Returns `None` if no snapshot is
+    /// [due](Node::snapshot_due). `wall_ms` is the wall clock in milliseconds since 1970.
+    ///
+    /// The node may get inputs between two parts, unless one [is behind](SnapshotPart::is_behind). The finished snapshot
+    /// has the keys as they were at its last part. After that part, call [`Node::snapshot_stored`] or [`Node::snapshot_failed`].
+    #[must_use]
+    pub fn poll_snapshot(&mut self, now: Instant, wall_ms: u64, buf: &mut [u8]) -> Option<SnapshotPart> {
+        self.set_now(now);
+        if buf.is_empty() || self.snapshot_due()? > now {
+            return None;
+        }
+        let mut snapshots = self.snapshots.take()?;
+        let mut writing = match snapshots.stage {
+            Stage::Writing(writing) => writing,
+            Stage::Idle | Stage::Storing(_) => self.begin_snapshot(&mut snapshots, now, 0),
+        };
+        let mut len = 0;
+        let is_last = loop {
+            if writing.step != Step::Ended && self.states.is_copy_spoiled() {
+                writing = self.begin_snapshot(&mut snapshots, writing.began_at, writing.discarded + writing.len);
+                len = 0;
+            }
+            let rest = &snapshots.records[writing.taken..];
+            let taken = rest.len().min(buf.len() - len);
+            buf[len..len + taken].copy_from_slice(&rest[..taken]);
+            (len, writing.taken, writing.len) = (len + taken, writing.taken + taken, writing.len + taken as u64);
+            if taken < rest.len() || writing.step == Step::Ended {
+                break taken == rest.len();
+            }
+            snapshots.records.clear();
+            writing.taken = 0;
+            self.write_next_records(&mut snapshots, &mut writing, wall_ms);
+            debug_assert!(snapshots.records.len() <= records_len_max(&self.cx.params.limits), "nothing is allocated");
+        };
+        let store = &self.states.store;
+        let members = self.members.known_count();
+        let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members);
+        let is_outrun = writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
+        let is_behind = !is_last && (is_outrun || writing.step == Step::Ended);
+        snapshots.stage = if is_last { Stage::Storing(writing) } else { Stage::Writing(writing) };
+        self.snapshots = Some(snapshots);
+        Some(SnapshotPart { len, is_first: writing.len == len as u64, is_last, is_behind })
+    }
+
+    /// Returns an upper bound on the length of a snapshot during which nothing changes.
+    #[cfg(feature = "net")]
+    pub(crate) fn snapshot_len_max(&self) -> usize {
+        let limits = &self.cx.params.limits;
+        let members = 2 * (limits.members + limits.book) as usize;
+        snapshot_len(Store::entry_slots(limits), Store::bytes_max(limits), Store::log_slots(limits), members)
+    }
+
+    /// Writes the first record of a snapshot.
+    fn begin_snapshot(&mut self, snapshots: &mut Snapshots, began_at: Instant, discarded: u64) -> Writing {
+        let (me, limits) = (&self.cx.me, &self.cx.params.limits);
+        let (text, mut name) = (me.name.as_str().as_bytes(), [0; NAME_MAX]);
+        name[..text.len()].copy_from_slice(text);
+        let begin = RawBegin {
+            clusters: [me.cluster, me.also_accepted.unwrap_or(me.cluster)].map(|key| key.as_u64().into()),
+            limits: [limits.state_keys, limits.state_bytes, limits.state_value, limits.state_owners].map(Into::into),
+            name_len: text.len() as u8,
+            name,
+        };
+        snapshots.records.clear();
+        put(&mut snapshots.records, Kind::Begin, &[begin.as_bytes()]);
+        self.states.begin_copy();
+        let (step, facts) = (Step::Members(KnownCursor::FIRST), self.facts(snapshots));
+        Writing { step, facts, began_at, wall_ms: 0, len: 0, discarded, taken: 0 }
+    }
+
+    /// Takes the next step of a snapshot, which may write no record.
+    fn write_next_records(&mut self, snapshots: &mut Snapshots, writing: &mut Writing, wall_ms: u64) {
+        let out = &mut snapshots.records;
+        match writing.step {
+            Step::Members(cursor) => {
+                let Some((known, next)) = self.members.next_known(cursor) else {
+                    writing.step = Step::State;
+                    return;
+                };
+                let member = RawMember {
+                    id: known.id.as_u64().into(),
+                    incarnation: known.incarnation.as_u64().into(),
+                    boot: known.boot.as_u64().into(),
+                    addr: RawAddr::new(known.addr),
+                    presence: known.presence as u8,
+                };
+                put(out, Kind::Member, &[member.as_bytes()]);
+                writing.step = Step::Members(next);
+            }
+            Step::State => {
+                if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
+                    put(out, Kind::Clock, &[&wall_ms.to_le_bytes()]);
+                }
+                if !self.states.copy_next(&mut self.cx, &self.members, out) {
+                    self.write_last_records(snapshots, wall_ms);
+                    writing.step = Step::Ended;
+                }
+            }
+            Step::Ended => {}
+        }
+    }
+
+    /// Ends a snapshot whose pages equal the store.
+    fn write_last_records(&mut self, snapshots: &mut Snapshots, wall_ms: u64) {
+        let shorts = self.members.join.predecessors.with(self.cx.me.boot.short());
+        let own = RawOwn {
+            life: self.members.table.get(LOCAL_SLOT).incarnation.life().into(),
+            was_handed_over: u8::from(snapshots.is_last && self.has_handed_over()),
+            configured_key: snapshots.configured_key.map_or(0, KeyId::get),
+            key: self.members.sender_key_id().map_or(0, KeyId::get),
+            instance_count: shorts.len() as u8,
+            instances: core::array::from_fn(|nth| shorts.get(nth).copied().unwrap_or(0).into()),
+        };
+        let notes = RawFoldNotes::of(&self.states, self.cx.now());
+        let out = &mut snapshots.records;
+        put(out, Kind::Own, &[own.as_bytes()]);
+        put(out, Kind::ConfiguredTags, &[&snapshots.configured_tags]);
+        put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
+        put(out, Kind::Pledges, &[notes.as_bytes()]);
+        put(out, Kind::End, &[&wall_ms.to_le_bytes()]);
+        self.states.end_copy();
+    }
+}

@@ -1,0 +1,71 @@
+//! Sends this node's own writes to the other zones. (`rumors/spread/eager_push.rs` does the same for its rumors.)
+//!
+//! In every other zone, two members get these writes: this node's bridges. The bridges spread them in their own zone.
+//! If a bridge does not answer, this node selects another one, and sends it a digest of its own rumors. It also sends
+//! the latest writes, if its share of the link permits that.
+
+use arrayvec::ArrayVec;
+
+use crate::context::{Message, Timer};
+use crate::node::Node;
+use crate::state::Stamp;
+use crate::wire::StateWant;
+
+/// Writes are sent to the bridges (the members that forward them in other zones) at most this many times in a gossip
+/// interval. Writes that are made in between wait, and are sent together.
+const SENDS_IN_INTERVAL: u32 = 16;
+/// A bridge is a member that forwards this node's writes in another zone. If one has not answered, this node sends at
+/// least this many of its last writes to its present bridges to that zone.
+const LAST_WRITES: u64 = 8;
+/// It does so for this many of its logs: that of its name, and the latest two with shared keys.
+const LAST_LOGS: usize = 3;
+
+impl Node {
+    /// Sends this node's new writes to its bridges, the members that forward them in other zones. If writes were sent a
+    /// moment ago, a timer sends the new ones later.
+    pub(super) fn send_writes_to_bridges(&mut self) {
+        let now = self.cx.now();
+        if !self.members.zones.uses_bridges() || !self.cx.is_member() {
+            self.states.own_writes.unsent.clear();
+            return;
+        }
+        if now < self.states.own_writes.send_at {
+            self.cx.arm_earlier(Timer::StatePush, self.states.own_writes.send_at);
+            return;
+        }
+        self.states.own_writes.send_at = now + self.cx.params.gossip_interval / SENDS_IN_INTERVAL;
+        let bridges = self.members.bridges(&self.cx);
+        for want in core::mem::take(&mut self.states.own_writes.unsent) {
+            self.send_writes(&bridges, want);
+        }
+    }
+
+    /// Sends the writes that `want` selects to the given bridges.
+    fn send_writes(&mut self, bridges: &[u32], want: StateWant) {
+        for slot in bridges.iter().copied() {
+            self.cx.push(self.members.outgoing(slot, Message::StateReply { want }));
+            self.members.check_bridge(&mut self.cx, slot);
+        }
+    }
+
+    /// If a bridge (a member that forwards this node's writes in another zone) did not answer, selects the bridges to
+    /// that zone again. Sends them a digest of this node's own rumors. Sends them this node's last writes too, unless
+    /// this node exceeds its share of the link.
+    pub(in crate::node) fn replace_lost_bridges(&mut self) {
+        let mut bridges = self.members.bridges_after_a_loss(&self.cx);
+        if bridges.is_empty() || !self.cx.is_member() {
+            return;
+        }
+        for slot in bridges.iter().copied() {
+            self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
+        }
+        // A bridge behind a slow link is often silent because the link is full, and more copies would add to the load.
+        // If the bridge has died, the other bridge or a comparison delivers the writes.
+        bridges.retain(|slot| self.members.zones.is_idle(self.cx.now(), *slot));
+        let logs: ArrayVec<Stamp, LAST_LOGS> =
+            self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();
+        for Stamp { owner, life, version } in logs {
+            self.send_writes(&bridges, StateWant { owner, life, after: version.saturating_sub(LAST_WRITES) });
+        }
+    }
+}

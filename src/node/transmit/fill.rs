@@ -1,0 +1,82 @@
+//! Fills datagrams between members with updates, rumors and state.
+//!
+//! Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
+//! one of them does not need is available to the others.
+
+use crate::context::Message;
+use crate::members::updates::piggyback::UpdateClass;
+use crate::members::updates::queue::Form;
+use crate::node::Node;
+use crate::wire::Writer;
+
+/// The kinds of content that are added to a datagram.
+#[derive(Clone, Copy, Debug)]
+struct Content {
+    updates: bool,
+    rumors: bool,
+    state: bool,
+}
+
+/// Each datagram has a part that is reserved for rumors and their digests, and a part of the same size for replicated
+/// state. The size of each part is the length of the datagram divided by this number.
+const RESERVED_PART: usize = 4;
+
+const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
+
+impl Node {
+    /// Adds updates, rumors and state for the receiver to a datagram. Updates that are only piggybacked are added to
+    /// messages that are sent immediately, such as probes, since these leave anyway.
+    pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message) {
+        // Two kinds of messages get only updates. New rumors are pushed in many datagrams at once, and everything else
+        // can wait for a gossip round. Feedback about known rumors goes to the member that has just sent them, and that
+        // member has most of the rumors and state that this node could add.
+        let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
+        // Members of other zones get rumors and state only through bridges, the members that exchange data between
+        // zones.
+        let is_near = !self.members.is_far(receiver);
+        let content = Content {
+            rumors: !only_updates && is_near && self.rumors.has_rumors_to_send(),
+            state: !only_updates && is_near && self.states.may_add_state_to(&self.cx, message),
+            updates: !self.members.gossip.is_empty() || self.members.needs_own_claim(&self.cx, receiver),
+        };
+        if content.updates || content.rumors || content.state {
+            self.fill_with(writer, receiver, message, content);
+        }
+    }
+
+    /// Adds the content of the given kinds. Each kind first fills its own share, and then the room that the others
+    /// leave.
+    fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message, content: Content) {
+        let room = writer.remaining();
+        let limits = if content.updates { self.members.sends(&self.cx) } else { [0; 2] };
+        let share_if = |wanted: bool| if wanted { room / RESERVED_PART } else { 0 };
+        if content.updates {
+            let for_updates = room - share_if(content.rumors) - share_if(content.state);
+            for (class, share) in UpdateClass::SHARES {
+                self.members.fill_class(&mut self.cx, writer, class, receiver, for_updates * share / 1_000, limits);
+            }
+        }
+        let more_updates = content.updates && self.members.gossip.has_more();
+        if content.rumors {
+            let for_updates = if more_updates { writer.remaining().saturating_sub(room / RESERVED_PART) } else { 0 };
+            let reserved = for_updates.max(share_if(content.state));
+            self.rumors.fill_rumors(&mut self.cx, &self.members, writer, receiver, reserved);
+        }
+        if content.state {
+            let more_others = more_updates || content.rumors && self.rumors.has_more_rumors();
+            let reserved = if more_others { writer.remaining().saturating_sub(room / RESERVED_PART) } else { 0 };
+            self.states.fill_state(&mut self.cx, &self.members, writer, receiver, reserved);
+            if content.rumors && !more_updates {
+                self.rumors.fill_rumors(&mut self.cx, &self.members, writer, receiver, 0);
+            }
+        }
+        if content.updates {
+            for (class, _) in UpdateClass::SHARES {
+                self.members.fill_class(&mut self.cx, writer, class, receiver, room, limits);
+            }
+            if message.is_immediate() {
+                self.members.fill_form(&mut self.cx, writer, Form::Piggyback, 0, limits);
+            }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The table from each queued message to the function that writes it.
+
+use crate::context::{Message, Outgoing};
+use crate::members::LOCAL_SLOT;
+use crate::members::probes::nonce;
+use crate::node::Node;
+use crate::wire::{Kind, RawAck, RawAverages, RawHello, RawLeave, RawNack, RawPageRequest, RawPing, RawWhois, Writer};
+
+impl Node {
+    /// Writes the main content of a datagram. `unknown` is set if the receiver may not know this node.
+    pub(super) fn write_message(&mut self, outgoing: &Outgoing, unknown: bool, writer: &mut Writer<'_>) {
+        match outgoing.message {
+            Message::Ping { nonce } => self.members.write_ping(&mut self.cx, outgoing, nonce, unknown, writer),
+            Message::PingForUpdates => self.cx.put(writer, Kind::Ping, &RawPing { nonce: nonce::FOR_UPDATES.into() }),
+            Message::PaddedPing { ping } => self.members.write_padded_ping(&mut self.cx, ping, writer),
+            Message::Ack { nonce } => self.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() }),
+            Message::PingRequest { target, nonce, budget } => {
+                self.members.write_ping_request(&mut self.cx, (target, nonce, budget), writer)
+            }
+            Message::Nack { nonce, reason } => self.cx.put(writer, Kind::Nack, &RawNack::new(nonce, reason)),
+            Message::Gossip { .. } => {}
+            Message::Leave { nonce } => {
+                let leave = RawLeave::new(self.members.table.get(LOCAL_SLOT).incarnation, nonce);
+                self.cx.put(writer, Kind::Leave, &leave);
+                self.write_keys_kept(writer);
+            }
+            Message::Hello { nonce } => {
+                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce));
+                self.cx.put(writer, Kind::Hello, &hello);
+            }
+            Message::Challenge { nonce, .. } => {
+                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce));
+                self.cx.put(writer, Kind::Hello, &hello);
+            }
+            Message::Cookie { nonce, asker, status } => self.members.write_cookie(
+                &mut self.cx,
+                || self.states.last_life_of(asker),
+                outgoing,
+                (nonce, asker, status),
+                writer,
+            ),
+            Message::PageRequest { nonce, cookie, cursor, pages } => {
+                self.cx.put(writer, Kind::PageRequest, &RawPageRequest::new(nonce, cookie, cursor, pages))
+            }
+            Message::Pages { nonce, cursor, left } => {
+                self.write_page_with_notes(outgoing, (nonce, cursor, left), writer)
+            }
+            Message::Whois { counter } => self.cx.put(writer, Kind::Whois, &RawWhois { counter: counter.into() }),
+            Message::Introduction => self.members.write_own_profile(&mut self.cx, writer),
+            Message::HeldProfile { slot } => self.members.write_held_profile(&mut self.cx, slot, writer),
+            Message::DeathNotice { subject, at } => {
+                self.members.write_death_notice(&mut self.cx, outgoing, subject, at, writer)
+            }
+            Message::Sums => self.cx.put(writer, Kind::Sums, &self.members.sums()),
+            Message::Listing { first, last } => {
+                self.members.write_listing(&mut self.cx, outgoing, (first, last), writer)
+            }
+            Message::Want => self.members.write_wants(&mut self.cx, writer),
+            Message::ProfileReply => self.members.write_profile_reply(&mut self.cx, outgoing, writer),
+            Message::Rumors => {
+                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                    self.rumors.write_push(&mut self.cx, &self.members, slot, writer);
+                }
+            }
+            Message::OwnDigest => self.rumors.write_own_digest(&mut self.cx, writer),
+            Message::RumorWants { .. } => self.rumors.write_rumor_wants(&mut self.cx, outgoing, writer),
+            Message::RumorSupply { .. } => self.rumors.write_supply(&mut self.cx, outgoing, writer),
+            Message::RumorFeedback { .. } => self.rumors.write_rumor_feedback(&mut self.cx, outgoing, writer),
+            Message::RumorSync => self.rumors.write_rumor_sync(&mut self.cx, writer),
+            Message::RumorPage { nonce, from } => {
+                self.rumors.write_rumor_page(&mut self.cx, &self.members, nonce, from, writer)
+            }
+            Message::UrgentState => {
+                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                    self.states.write_urgent_state(&mut self.cx, &self.members, slot, writer);
+                }
+            }
+            Message::StateSums => {
+                let sums = self.states.state_sums(&mut self.cx);
+                self.cx.put(writer, Kind::StateSums, &sums);
+            }
+            Message::StateListing { first, back } => {
+                self.states.write_state_listing(&mut self.cx, outgoing, (first, back), writer)
+            }
+            Message::StateWant { .. } => self.states.write_state_wants(&mut self.cx, outgoing, writer),
+            Message::StateReply { .. } => self.states.write_state_reply(&mut self.cx, &self.members, outgoing, writer),
+            Message::StatePart { index } => self.states.write_state_part(&mut self.cx, &self.members, index, writer),
+            Message::StateWalk { from, datagrams } => {
+                self.states.write_state_walk(&mut self.cx, (from, datagrams), writer)
+            }
+            Message::StateSpan { nonce, from, part, parts } => {
+                self.states.write_state_span(&mut self.cx, &self.members, outgoing, (nonce, from, part, parts), writer)
+            }
+            Message::Survey { nonce } => self.states.write_survey(&mut self.cx, nonce, writer),
+            Message::Surveyed { nonce, complete } => {
+                let answer = (nonce, complete);
+                self.states.write_surveyed(&mut self.cx, &self.members, answer, self.rumors.root(), writer);
+            }
+            Message::Averages { answer } => {
+                self.averaging.write_averages(&mut self.cx, &self.members, outgoing, answer, writer)
+            }
+            Message::AveragesNotice => self.averaging.write_averages_notice(&mut self.cx, writer),
+            Message::AveragesEnd => self.cx.put(writer, Kind::Averages, &RawAverages::end()),
+            Message::Extension(extension) => self.write_extension(&extension, writer),
+        }
+    }
+}

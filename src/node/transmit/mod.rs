@@ -1,0 +1,193 @@
+//! Writes a message as a datagram: the header, the message, further content that fits, and the checksum.
+
+mod bridges;
+mod fill;
+mod gossip_round;
+mod messages;
+mod push_rumors;
+pub(crate) mod recent;
+
+use super::{Node, Transmit};
+use crate::context::{Message, Outgoing};
+use crate::members::probes::nonce;
+use crate::members::probes::nonce::Nonce;
+use crate::members::zones::table::Zones;
+use crate::seal::Key;
+use crate::types::BootId;
+use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, SHOWS_STATE_VERSION, Writer};
+
+impl Node {
+    /// Writes a message as a datagram. Returns `None` if the message has become useless or empty, or if a rate limit
+    /// forbids it. Content that a rate limit holds back is sent later or requested again.
+    fn write_datagram(&mut self, outgoing: &Outgoing, buf: &mut [u8]) -> Option<Transmit> {
+        let message = outgoing.message;
+        if self.is_useless(message) {
+            return None;
+        }
+        if message != (Message::Gossip { continues: true }) {
+            // A burst is one datagram, or several in succession to the same peer that do not repeat each other's
+            // content. This datagram begins a burst, so forget the content of the last one. Do this even if a budget
+            // does not permit the datagram: the next one may continue the burst.
+            self.members.gossip.begin_burst();
+            self.rumors.begin_rumor_burst();
+            self.states.begin_state_burst();
+        }
+        let (slot, boot) = self.members.resolve(outgoing.receiver);
+        if !self.is_permitted(message, slot) {
+            self.cx.counters.budget_held += 1;
+            self.members.withdraw_padded_ping(outgoing);
+            return None;
+        }
+        let event_loop = match message {
+            Message::Rumors => self.rumors.receiving_loop(),
+            _ => 0,
+        };
+        let unknown = slot.is_none_or(|slot| self.members.may_be_unknown_to(self.cx.now(), slot));
+        let counter = self.cx.next_packet_counter();
+        let header = self.header(message, unknown, boot, counter);
+        let room = self.members.datagram_room(&self.cx, slot, message);
+        let mut writer = Writer::sealed_by(self.members.key_for(message).map(Key::id), buf, room, &header)?;
+        if event_loop > 0 {
+            writer.set_event_loop(event_loop);
+        }
+        self.write_message(outgoing, unknown, &mut writer);
+        // Only the first event loop of the receiver handles updates.
+        if let Some(slot) = slot.filter(|_| message.carries_updates() && event_loop == 0) {
+            self.fill(&mut writer, slot, message);
+        }
+        if let Some(slot) = slot.filter(|_| writer.needed() > room) {
+            self.members.request_longer_datagrams(&mut self.cx, slot, writer.needed());
+        }
+        if writer.is_empty() {
+            return None;
+        }
+        self.cx.me.get_mut(&self.access).counter = counter;
+        let counter_high = (counter >> 32) as u32;
+        let binding = Binding { cluster: self.cx.me.cluster, sender: self.cx.me.boot, receiver: boot, counter_high };
+        let len = match self.members.key_for(message) {
+            Some(key) => writer.seal(&binding, key),
+            None => writer.finish(&binding),
+        };
+        self.note_sent(message, slot, (len, room));
+        Some(Transmit { to: outgoing.to, len })
+    }
+
+    /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their answers
+    /// are always permitted.
+    fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
+        if message.is_immediate() {
+            return true;
+        }
+        let (now, zones) = (self.cx.now(), &self.members.zones);
+        let may_send = if message.can_wait() { Zones::is_idle } else { Zones::has_budget };
+        !slot.is_some_and(|slot| zones.is_far(slot) && !may_send(zones, now, slot)) && self.cx.spend_on_datagram()
+    }
+
+    /// Returns the header of the next datagram, which has the packet counter `counter`. `boot` is the boot id of the
+    /// receiver, if it is known. `unknown` is set if the receiver may not know this node.
+    fn header(&self, message: Message, unknown: bool, boot: Option<BootId>, counter: u64) -> Header {
+        let (membership, state) = self.cx.division.fingerprints((self.members.fingerprint.root(), self.states.root()));
+        let introduces = message.is_for_outsiders() || unknown && !matches!(message, Message::Whois { .. });
+        Header {
+            cluster: self.cx.me.cluster.tag(),
+            sender: self.cx.me.id,
+            boot_tag: self.cx.me.boot.tag(),
+            intro: introduces.then(|| (self.cx.me.boot.high(), (counter >> 32) as u32)),
+            receiver: boot.map(BootId::short),
+            counter: counter as u32,
+            membership: membership as u32,
+            rumors: Header::part(self.rumors.root(), counter as u32),
+            state: Header::part(state, counter as u32).max(u16::from(self.shows_state(message))),
+        }
+    }
+
+    /// Whether the header must not have 0 as its state, which tells a joining node that there is nothing to copy. The
+    /// fingerprint alone may be 0 although there are entries, since it does not include young ones.
+    fn shows_state(&self, message: Message) -> bool {
+        matches!(message, Message::Pages { .. })
+            && self.states.store.len() > 0
+            && self.cx.params.newest_protocol >= SHOWS_STATE_VERSION
+    }
+
+    /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is
+    /// the length that the path to the receiver permits.
+    fn note_sent(&mut self, message: Message, slot: Option<u32>, (len, room): (usize, usize)) {
+        let (now, is_immediate) = (self.cx.now(), message.is_immediate());
+        debug_assert!(len <= room, "no datagram is longer than the path permits");
+        debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
+        debug_assert!(!matches!(message, Message::PaddedPing { .. }) || len == room, "its ack proves a length");
+        if !is_immediate {
+            self.cx.budgets.bytes.take(now, len as u32);
+        }
+        self.cx.counters.datagrams_sent += 1;
+        self.cx.counters.bytes_sent += len as u64;
+        self.stays_whole = message.stays_whole();
+        if let Some(slot) = slot {
+            self.recent_receivers.note(self.cx.me.counter, slot);
+            if self.members.zones.is_any_known() {
+                self.members.zones.note_sent(now, slot, len, !is_immediate);
+            }
+            self.members.note_fill(&mut self.cx, slot, message, (len, room));
+        }
+    }
+
+    /// Whether a message has become useless while it waited. A ping is useless when its probe is over. A datagram that
+    /// continues a burst is useless when the datagrams before it contained everything.
+    fn is_useless(&self, message: Message) -> bool {
+        if let Message::Gossip { continues } = message {
+            let has_more =
+                self.members.gossip.has_more() || self.rumors.has_more_rumors() || self.states.has_more_state(&self.cx);
+            return continues && !has_more;
+        }
+        if let Message::Ping { nonce } | Message::PingRequest { nonce, .. } = message {
+            return match nonce::decode(nonce) {
+                Nonce::Probe(index, step) => self.members.probes.nonce(index, step) != Some(nonce),
+                Nonce::Relay(index) => !self.members.relays.has_nonce(index, nonce),
+                Nonce::SelfPing(_) | Nonce::PaddedPing(_) => false,
+            };
+        }
+        false
+    }
+
+    /// Whether [`Self::next_transmit`] would do nothing. Drivers poll until they get `None`, so this case is frequent.
+    pub(super) fn has_nothing_to_send(&self) -> bool {
+        self.cx.outbox.is_empty()
+            && self.rumors.collects()
+            && !self.members.has_updates_to_push()
+            && !self.states.has_state_to_push()
+    }
+
+    /// Whether [`Node::poll_transmit`] may write a datagram.
+    #[cfg(feature = "net")]
+    pub(crate) fn may_transmit(&self) -> bool {
+        !self.has_nothing_to_send()
+    }
+
+    /// Writes the next datagram: first new rumors, then the messages in the outbox.
+    pub(super) fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
+        if !self.cx.is_congested() {
+            if self.members.has_updates_to_push() || self.states.has_state_to_push() {
+                self.push_updates_and_state();
+            }
+            if let Some(transmit) = self.push_rumors(buf) {
+                return Some(transmit);
+            }
+        }
+        while let Some(outgoing) = &self.cx.next_outgoing() {
+            let transmit = self.write_datagram(outgoing, buf);
+            if transmit.is_some() {
+                return transmit;
+            }
+        }
+        None
+    }
+
+    /// Queues the datagrams for new updates and state that do not wait for a gossip round, and for requested pages.
+    fn push_updates_and_state(&mut self) {
+        self.members.push_new_updates(&mut self.cx);
+        self.states.push_urgent_state_and_pages(&mut self.cx, &self.members);
+        if !self.states.own_writes.unsent.is_empty() {
+            self.send_writes_to_bridges();
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Delivers rumors to the embedder.
+
+pub(crate) mod subscriptions;
+
+use super::Rumors;
+use super::store::NewRumor;
+use crate::config::RumorStart;
+use crate::context::Context;
+use crate::events::{Event, RumorRef};
+use crate::members::Members;
+use crate::types::{Instant, RumorId, Span};
+use subscriptions::Order;
+
+/// Emits the event that delivers a rumor.
+pub(super) fn emit_rumor(cx: &mut Context, rumor: RumorRef) {
+    cx.counters.rumors_delivered += 1;
+    cx.emit(Event::Rumor(rumor));
+}
+
+impl Rumors {
+    /// Delivers a new rumor to the embedder, if it has subscribed to the topic. With [`Order::Origin`], the rumor is
+    /// held as long as an earlier one is missing. A rumor from before this node joined is not delivered, unless
+    /// [`RumorStart::Retained`] is set.
+    pub(super) fn deliver_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        entry: &NewRumor<'_>,
+        age: Span,
+    ) {
+        let (origin, sequence) = (entry.origin, entry.sequence);
+        let complete = self.origins.get(origin).window.complete();
+        let is_too_early = cx.params.rumor_start == RumorStart::Now && self.is_before_join(cx, entry.published_at);
+        match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
+            Some(Order::Origin) if sequence > complete => {
+                self.store.get_mut(index).held = true;
+                let record = self.origins.get_mut(origin);
+                record.held += 1;
+                debug_assert!(record.held <= record.retained, "the payloads of held rumors are retained");
+            }
+            Some(Order::Arrival | Order::Origin) => emit_rumor(cx, self.new_rumor_ref(index, entry, age)),
+            None => {}
+        }
+        if is_too_early {
+            // All earlier rumors of this origin were published before this node joined, too.
+            self.skip_earlier_rumors(cx, origin, sequence);
+            self.note_origin_change(cx, members, origin);
+        }
+        if sequence < complete && self.origins.get(origin).held > 0 {
+            // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
+            self.deliver_held(cx, origin, sequence, complete);
+        }
+        let record = self.origins.get(origin);
+        debug_assert!(record.held == 0 || record.window.has_gap(), "a held rumor waits for a missing one");
+    }
+
+    /// Returns a reference to a rumor that has just been stored at `index`. Builds it from `rumor`, because reading the
+    /// new entry back would wait for memory.
+    fn new_rumor_ref(&self, index: u32, rumor: &NewRumor<'_>, age: Span) -> RumorRef {
+        let (&NewRumor { sequence, topic, class, hops, .. }, origin) = (rumor, self.origins.get(rumor.origin));
+        let id = RumorId { origin: origin.id, boot: origin.boot, sequence };
+        RumorRef { id, topic, class, age, hops, len: rumor.payload.len() as u16, index }
+    }
+
+    /// Delivers the rumors of an origin that had to wait for an earlier one: those after the sequence number `after`
+    /// and up to `to`.
+    pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: u32, after: u64, to: u64) {
+        let now = cx.now();
+        // No rumor is held beyond the window of sequence numbers that this node tracks, so the loop ends there.
+        let last = to.min(after + u64::from(cx.params.limits.rumor_window));
+        for sequence in after + 1..=last {
+            if self.origins.get(origin).held == 0 {
+                return;
+            }
+            let held = self.store.find(origin, sequence);
+            if let Some(index) = held.filter(|index| self.store.get(*index).held) {
+                let entry = self.store.get_mut(index);
+                entry.held = false;
+                let topic = entry.topic;
+                self.origins.get_mut(origin).held -= 1;
+                // The embedder may have unsubscribed meanwhile.
+                if self.subscriptions.order(topic).is_some() {
+                    emit_rumor(cx, self.rumor_ref(now, index));
+                }
+            }
+        }
+    }
+
+    /// Returns a reference to a retained rumor, with its present age.
+    pub(crate) fn rumor_ref(&self, now: Instant, index: u32) -> RumorRef {
+        let entry = self.store.get(index);
+        let origin = self.origins.get(entry.origin);
+        RumorRef {
+            id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
+            topic: entry.topic,
+            class: entry.class,
+            age: entry.age(now),
+            hops: entry.hops,
+            len: entry.len(),
+            index,
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Rumors: the messages that programs publish through their nodes. Each member receives each rumor once, or reports it as
+//! lost.
+//!
+//! A rumor comes from `publish` or `receive`, is retained in `store`, reaches the program through `delivery`, and other
+//! members through `spread`. `repair` fetches missing ones.
+//!
+//! An *origin* is a node that publishes rumors. It is *settled* once no new rumor of it has arrived for as long as an
+//! update needs to reach all members. Only settled origins count in the fingerprint of the rumors (the *root*).
+//!
+//! # Papers
+//! - Epidemic algorithms (Demers et al., PODC 1987): gossip rounds, and when to stop sending a rumor.
+//! - Bimodal multicast (Birman et al., TOCS 1999): digests repair what the first push has missed.
+//! - Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007): payloads travel along a tree, digests along all links.
+//! - Imase, Itoh (IEEE Trans. Computers C-32, 1983): the graph along which rumors are pushed.
+
+mod delivery;
+pub(crate) mod messages;
+mod origins;
+mod publish;
+mod receive;
+mod repair;
+mod spread;
+mod store;
+
+pub use delivery::subscriptions::Order;
+pub use publish::Publication;
+
+use crate::bounded::{Deadlines, Ring, TokenBucket, TransmitQueue};
+use crate::config::{Limits, Params};
+use crate::context::tenth_at_once;
+use crate::members::zones::repair_lottery::RepairLottery;
+use crate::types::{Class, Instant, RumorId};
+use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
+use delivery::subscriptions::Subscriptions;
+use origins::{ForgottenOrigins, FreshOrigins, Origins};
+use publish::own_history::OwnHistory;
+use repair::deferred_losses::DeferredLosses;
+use repair::ends::EndRounds;
+use repair::walk::{RumorWalk, WalkPace};
+use spread::peer_loops::PeerLoops;
+use spread::push_queue::PushQueue;
+use store::RumorStore;
+
+/// The maximum number of rumors that wait for an eager push. The budget for rumors permits about as many short rumors
+/// in a few gossip intervals. Further urgent rumors are sent in gossip rounds instead.
+const PUSH_QUEUE_MAX: usize = 4_096;
+/// The maximum number of entries in `Rumors::settling`. Further checks are scheduled in `Rumors::next_checks`.
+const SETTLING_MAX: usize = 256;
+/// The maximum number of rumors in the shortest burst, which is a single datagram.
+const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawRumor>();
+/// The maximum number of digests in the shortest burst, which is a single datagram.
+const DIGESTS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawDigest>();
+
+/// The rumors that a node holds, and the state of their dissemination.
+#[derive(Debug)]
+pub(crate) struct Rumors {
+    /// The rumors that are sent in gossip rounds, by class. Each is given by its index in `store`.
+    gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
+    /// The fingerprint of the rumors: a sum over the settled origins (see the module comment).
+    root: u64,
+    /// The sum over the settled origins whose rumors other event loops of this node handle.
+    root_of_others: u64,
+    root_changed_at: Instant,
+    walk_pace: WalkPace,
+    /// Whether this node still has to learn how many rumors each origin had published before this node joined.
+    pub starting: bool,
+    /// Whether a datagram has shown, while this node was starting, that another member had received rumors. If so, not
+    /// all members have just joined.
+    others_have_rumors: bool,
+    /// The rumors that are forwarded to certain peers. Urgent ones and those of others leave at once.
+    push_queue: PushQueue,
+    /// Whether a rumor in `push_queue` must not wait for the next gossip round.
+    push_now: bool,
+    /// The peers to whose event loops rumors are sent directly.
+    pub peer_loops: PeerLoops,
+    /// The walk in progress, in which this node requests the digests of all origins from a peer, page by page.
+    walk: Option<RumorWalk>,
+    pub subscriptions: Subscriptions,
+    pub origins: Origins,
+    forgotten: ForgottenOrigins,
+    end_rounds: EndRounds,
+    /// The last time at which the watermark of any origin passed a rumor that was not retained. Such a rumor was published
+    /// by then, but may be later than the `last_published` of its origin.
+    skipped_at: Instant,
+    deferred: DeferredLosses,
+    /// The time at which the origins of the deferred losses are asked again. `None` if there are none.
+    next_inquiries: Option<Instant>,
+    pub store: RumorStore,
+    /// For each origin, the time of the next check whether rumors of it are missing. The keys are the slots of the
+    /// origins.
+    next_checks: Deadlines,
+    /// The last rumor that this node has published.
+    pub published: Option<RumorId>,
+    /// How many rumors this node had published at earlier times.
+    history: OwnHistory,
+    /// The time at which this node first became a member. By default, it does not deliver rumors that were published
+    /// earlier.
+    joined_at: Option<Instant>,
+    /// The origins whose digests are sent in gossip rounds. Each is given by its slot in `origins`.
+    digest_queue: TransmitQueue<1>,
+    /// The origins with new rumors whose digests are not queued yet.
+    fresh_origins: FreshOrigins,
+    /// The slots of the origins that wait to settle, with the time at which each was queued. All wait equally long, so a
+    /// queue is enough. It is cheaper than the heap `next_checks`.
+    settling: Ring<(Instant, u32)>,
+    pub budgets: RumorBudgets,
+    walk_lottery: RepairLottery,
+    request_lottery: RepairLottery,
+    /// The slot of a member that has sent rumors, although this node does not know the round-trip time to it yet. This
+    /// node soon probes it to measure that time.
+    pub unmeasured: Option<u32>,
+}
+
+/// The rate limits for rumors: three quarters of the hard limits. The rest is reserved for membership, however many
+/// rumors are published.
+#[derive(Debug)]
+pub(crate) struct RumorBudgets {
+    /// The limit on datagrams that push rumors at once, and on additional gossip rounds for rumors.
+    pub datagrams: TokenBucket,
+    /// The limit on the bytes of rumors.
+    pub bytes: TokenBucket,
+}
+
+impl Rumors {
+    pub(crate) fn new(params: &Params, now: Instant) -> Self {
+        let limits = &params.limits;
+        let (origins, rumors) = (limits.origins as usize, limits.rumors as usize);
+        Self {
+            subscriptions: Subscriptions::new(limits.topics as usize),
+            origins: Origins::new(origins, limits.rumor_window as usize),
+            forgotten: ForgottenOrigins::new(origins),
+            end_rounds: EndRounds::default(),
+            skipped_at: Instant::EARLIEST,
+            deferred: DeferredLosses::new(origins),
+            next_inquiries: None,
+            store: RumorStore::new(rumors, limits.rumor_bytes as usize),
+            gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
+            digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),
+            fresh_origins: FreshOrigins::new(origins),
+            settling: Ring::new(origins.min(SETTLING_MAX)),
+            push_queue: PushQueue::new(rumors.min(PUSH_QUEUE_MAX)),
+            next_checks: Deadlines::new(origins),
+            push_now: false,
+            peer_loops: PeerLoops::new(),
+            published: None,
+            history: OwnHistory::new(),
+            root: 0,
+            root_of_others: 0,
+            root_changed_at: now,
+            starting: true,
+            others_have_rumors: false,
+            joined_at: None,
+            walk: None,
+            walk_pace: WalkPace::new(now),
+            budgets: RumorBudgets {
+                datagrams: tenth_at_once(params.datagrams_per_second / 4 * 3),
+                bytes: TokenBucket::new(params.bytes_per_second / 4 * 3, params.bytes_per_second / 10),
+            },
+            walk_lottery: RepairLottery::new(),
+            request_lottery: RepairLottery::new(),
+            unmeasured: None,
+        }
+    }
+
+    pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
+        let (origins, rumors) = (limits.origins as usize, limits.rumors as usize);
+        Subscriptions::memory_bytes(limits.topics as usize)
+            + Origins::memory_bytes(origins, limits.rumor_window as usize)
+            + ForgottenOrigins::memory_bytes(origins)
+            + DeferredLosses::memory_bytes(origins)
+            + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
+            + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
+            + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)
+            + FreshOrigins::memory_bytes(origins)
+            + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
+            + OwnHistory::memory_bytes()
+            + Deadlines::memory_bytes(origins)
+            + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })
+    }
+
+    /// Returns the fingerprint for the header of each datagram. It is equal at two nodes that have received the same
+    /// rumors, except for a while after the last change.
+    pub(crate) const fn root(&self) -> u64 {
+        self.root.wrapping_add(self.root_of_others)
+    }
+
+    /// Returns the part of the fingerprint that this event loop adds, if several work for this node.
+    pub(crate) const fn root_of_part(&self) -> u64 {
+        self.root
+    }
+
+    /// Sets the part of the fingerprint that the other event loops of this node add.
+    pub(crate) fn set_root_of_others(&mut self, now: Instant, root: u64) {
+        if self.root_of_others != root {
+            (self.root_of_others, self.root_changed_at) = (root, now);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Remembers which rumors have arrived from origins (nodes that publish rumors) that this node has removed from its
+//! table of origins.
+//!
+//! This node keeps one number for each forgotten instance of an origin, the watermark: all rumors up to it have arrived
+//! or were given up. If a member sends them again later, they are neither delivered again nor reported as lost.
+//!
+//! The watermarks are in a set-associative cache. If a set is full, its oldest entry is replaced.
+
+use core::ops::Range;
+
+use crate::bounded::boxed_slice;
+use crate::types::{Instant, NodeId, RumorId};
+
+/// The size of the cache, as a multiple of the number of origins that this node can store. It is above 1, because an
+/// origin numbers its rumors from 1 again after a restart, and then needs another entry.
+const ENTRIES_PER_ORIGIN: usize = 2;
+/// The number of entries in each set of the set-associative cache.
+const WAYS: usize = 8;
+
+/// An entry of the cache: one run of an origin (a node that publishes rumors) that this node has forgotten. In an
+/// unused entry, `complete` is 0.
+#[derive(Clone, Copy, Debug)]
+#[repr(C, packed(4))]
+pub(super) struct ForgottenOrigin {
+    id: NodeId,
+    /// The lower half of the origin's boot id, which is random for each process.
+    boot: u32,
+    /// The watermark: all rumors up to this sequence number had arrived or were given up.
+    complete: u64,
+    /// The time at which the last rumor was published.
+    published_at: Instant,
+}
+
+/// The last rumor of a forgotten origin.
+#[derive(Clone, Copy, Debug)]
+pub struct End {
+    /// The position in the cache.
+    pub index: usize,
+    /// The id of the rumor.
+    pub last: RumorId,
+    /// The time of its publication.
+    pub published_at: Instant,
+}
+
+const _: () = assert!(size_of::<ForgottenOrigin>() == 28, "an entry has no padding");
+
+impl ForgottenOrigin {
+    const fn is_of(self, id: NodeId, boot: u32) -> bool {
+        self.id.as_u64() == id.as_u64() && self.boot == boot
+    }
+}
+
+/// For each forgotten origin, the sequence number up to which all its rumors have arrived or were given up (watermark).
+#[derive(Debug)]
+pub struct ForgottenOrigins {
+    entries: Box<[ForgottenOrigin]>,
+    /// The latest publication time of the entries that were replaced by others.
+    dropped_until: Option<Instant>,
+}
+
+const fn entries_for(origins: usize) -> usize {
+    (origins * ENTRIES_PER_ORIGIN).next_multiple_of(WAYS)
+}
+
+impl ForgottenOrigins {
+    /// Creates an empty cache. `origins` is the number of origins that this node can store at the same time.
+    #[must_use]
+    pub fn new(origins: usize) -> Self {
+        let unused = ForgottenOrigin { id: NodeId::from_u64(0), boot: 0, complete: 0, published_at: Instant::ZERO };
+        Self { entries: boxed_slice(entries_for(origins), unused), dropped_until: None }
+    }
+
+    /// Returns the number of bytes that [`ForgottenOrigins::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(origins: usize) -> usize {
+        entries_for(origins) * size_of::<ForgottenOrigin>()
+    }
+
+    /// Returns the sequence number up to which all rumors of a forgotten origin have arrived or were given up
+    /// (watermark), or 0 if none is remembered. `boot` is the lower half of the origin's boot id.
+    #[must_use]
+    pub fn watermark(&self, id: NodeId, boot: u32) -> u64 {
+        let set = &self.entries[self.set(id, boot)];
+        set.iter().find(|entry| entry.is_of(id, boot)).map_or(0, |entry| entry.complete)
+    }
+
+    /// Returns the watermark of a forgotten origin if its last rumor was published before a time, and otherwise 0.
+    #[must_use]
+    pub fn watermark_before(&self, id: NodeId, boot: u32, time: Instant) -> u64 {
+        let set = &self.entries[self.set(id, boot)];
+        set.iter()
+            .find(|entry| entry.is_of(id, boot) && { entry.published_at } < time)
+            .map_or(0, |entry| entry.complete)
+    }
+
+    /// Remembers that all rumors of an origin up to the sequence number `complete` have arrived or were given up,
+    /// and when the last one was published.
+    pub fn remember(&mut self, id: NodeId, boot: u32, complete: u64, published_at: Instant) {
+        debug_assert!(self.watermark(id, boot) <= complete, "the watermark of an instance never falls");
+        let range = self.set(id, boot);
+        let set = &mut self.entries[range];
+        let last = set.len() - 1;
+        let at = set.iter().position(|entry| entry.is_of(id, boot)).unwrap_or(last);
+        let replaced = set[at];
+        if replaced.complete > 0 && !replaced.is_of(id, boot) {
+            self.dropped_until = self.dropped_until.max(Some(replaced.published_at));
+        }
+        set.copy_within(..at, 1);
+        set[0] = ForgottenOrigin { id, boot, complete, published_at };
+    }
+
+    /// Returns the time up to which a forgotten origin may have published although the cache has no entry for it. `None`
+    /// if no entry was ever replaced.
+    #[must_use]
+    pub const fn dropped_until(&self) -> Option<Instant> {
+        self.dropped_until
+    }
+
+    /// Returns the last rumors of the origins that have published after a time. Begins at the index `first`, and wraps
+    /// around.
+    pub fn published_after(&self, time: Instant, first: usize) -> impl Iterator<Item = End> + Clone {
+        (first..self.entries.len()).chain(0..first).filter_map(move |index| {
+            let ForgottenOrigin { id, boot, complete, published_at } = self.entries[index];
+            let last = RumorId { origin: id, boot, sequence: complete };
+            (complete > 0 && time < published_at).then_some(End { index, last, published_at })
+        })
+    }
+
+    /// Returns the indices of the cache entries that may hold this instance of an origin.
+    fn set(&self, id: NodeId, boot: u32) -> Range<usize> {
+        let sets = self.entries.len() / WAYS;
+        let first = (id.as_u64() as usize ^ boot as usize) % sets * WAYS;
+        first..first + WAYS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Span;
+
+    #[test]
+    fn a_full_set_forgets_its_oldest() {
+        for origins in [1, 2, 100] {
+            let mut forgotten = ForgottenOrigins::new(origins);
+            // Each boot id belongs to one set of the cache. Find boot ids that all belong to the same set: one more
+            // than the set can hold.
+            let (id, at) = (NodeId::from_u64(7), Instant::ZERO + Span::secs(1));
+            let set = forgotten.set(id, 0);
+            let boots: Vec<u32> = (0..).filter(|boot| forgotten.set(id, *boot) == set).take(WAYS + 1).collect();
+            for boot in &boots {
+                forgotten.remember(id, *boot, u64::from(*boot) + 1, at);
+            }
+            let found = boots.iter().filter(|boot| forgotten.watermark(id, **boot) == u64::from(**boot) + 1).count();
+            assert_eq!((found, forgotten.watermark(id, boots[0])), (WAYS, 0), "{origins} origins");
+            assert_eq!(forgotten.dropped_until(), Some(at));
+            assert_eq!([Instant::ZERO, at].map(|time| forgotten.published_after(time, 3).count()), [WAYS, 0]);
+            let kept = boots[1];
+            let later = forgotten.watermark(id, kept) + 5;
+            forgotten.remember(id, kept, later, at);
+            forgotten.remember(id, 1 << 31, 9, at);
+            assert_eq!(
+                (forgotten.watermark(id, kept), forgotten.watermark(id, 1 << 31)),
+                (later, 9),
+                "an entry that is written again is the newest"
+            );
+            assert_eq!(forgotten.watermark(NodeId::from_u64(8), kept), 0);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Lists the fresh origins: those with new rumors whose digest is not queued yet.
+//!
+//! A new rumor only marks its origin as fresh. Later the node queues the digest, and schedules the check whether the
+//! origin has settled. It does so in the next gossip round, or earlier if a datagram has room for digests or the timer
+//! for rumors fires. So urgent rumors are forwarded first, and many rumors of one origin share this work.
+
+use super::{Origin, Origins};
+use crate::bounded::boxed_slice;
+
+/// The slots of the origins that are [fresh](Origin::is_fresh), in the order in which they became so.
+#[derive(Debug)]
+pub struct FreshOrigins {
+    /// There is room for all slots.
+    slots: Box<[u32]>,
+    len: usize,
+}
+
+impl FreshOrigins {
+    /// Creates an empty list for a table of `origins` origins.
+    #[must_use]
+    pub fn new(origins: usize) -> Self {
+        Self { slots: boxed_slice(origins, 0), len: 0 }
+    }
+
+    /// Returns the number of bytes that [`FreshOrigins::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(origins: usize) -> usize {
+        origins * size_of::<u32>()
+    }
+
+    /// Whether no origin is fresh.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Returns the slots of the fresh origins.
+    #[must_use]
+    pub fn slots(&self) -> &[u32] {
+        &self.slots[..self.len]
+    }
+
+    /// Adds the origin at a slot, unless it is fresh already. A fresh origin does not count in the fingerprint of the
+    /// rumors. So this returns the amount that the origin has added to it until now, which the caller must subtract.
+    #[must_use]
+    pub fn add(&mut self, slot: u32, origin: &mut Origin) -> u64 {
+        if origin.is_fresh {
+            debug_assert_eq!(origin.in_fingerprint, 0, "a fresh origin does not count in the fingerprint");
+            return 0;
+        }
+        origin.is_fresh = true;
+        self.slots[self.len] = slot;
+        self.len += 1;
+        core::mem::take(&mut origin.in_fingerprint)
+    }
+
+    /// Empties the list, and passes the slot of each origin to `schedule`.
+    pub fn clear(&mut self, origins: &mut Origins, mut schedule: impl FnMut(u32)) {
+        for &slot in &self.slots[..core::mem::take(&mut self.len)] {
+            origins.get_mut(slot).is_fresh = false;
+            schedule(slot);
+        }
+    }
+}

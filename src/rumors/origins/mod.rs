@@ -1,0 +1,378 @@
+//! The table of origins: the nodes that publish rumors. Each instance of an origin, which is one run of its process,
+//! has an entry of its own, because it numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
+
+mod forgotten;
+mod fresh;
+mod loss_reports;
+mod requests;
+mod settling;
+mod stream_links;
+mod window;
+
+pub(crate) use forgotten::ForgottenOrigins;
+pub(crate) use fresh::FreshOrigins;
+pub(crate) use loss_reports::LossReports;
+pub(crate) use requests::{Cause, RumorRequests, Waits};
+pub(crate) use settling::settled_sum;
+pub(crate) use stream_links::LINKS_MAX;
+pub(crate) use window::{Marked, SequenceWindow};
+
+use core::num::NonZeroU64;
+
+use zerocopy::FromZeros;
+
+use crate::bounded::{Index, boxed_slice};
+use crate::types::{Instant, NodeId, RumorId};
+use crate::wire::RawDigest;
+use stream_links::StreamLinks;
+
+/// The first gap in the sequence numbers of an origin: rumors are missing, although later ones have arrived or are
+/// known from a digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// The time at which this node noticed the gap.
+    pub since: Instant,
+    /// The last sequence number before the gap. All rumors up to it have arrived or were given up.
+    pub after: u64,
+    /// The highest sequence number of this origin that this node knew when it noticed the gap. It is never 0, so
+    /// an `Option<Gap>` is no larger than a `Gap`.
+    pub highest: NonZeroU64,
+}
+
+/// The state of a node's search for the first rumor that an origin has published after the node joined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Missing rumors wait for the origin to say which of them are from before the join.
+    Awaited,
+    /// The origin has not answered in time. Missing rumors are given up, but their report may still wait.
+    Overdue,
+    /// [`Origin::maybe_before_join`] is final, so later missing rumors can be reported as lost without a question.
+    Known,
+}
+
+/// One instance of an origin.
+// The fields that the fast paths need for a new rumor are in the first two cache lines.
+#[derive(Clone, Debug)]
+#[repr(C, align(64))]
+pub struct Origin {
+    /// The id of the origin.
+    pub id: NodeId,
+    /// The lower half of the origin's boot id, which is random for each process.
+    pub boot: u32,
+    /// The number of this origin's rumors that this node retains for other members.
+    pub retained: u32,
+    /// The sequence numbers of the rumors that have arrived.
+    pub window: SequenceWindow,
+    /// This node cannot supply the rumors up to this sequence number to other members, because they were evicted, are
+    /// older than the retention time, or were never retained. The number is updated whenever this node tells others
+    /// which rumors it has (in a digest).
+    pub supplied_after: u64,
+    /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
+    digest_expires: Instant,
+    /// The time at which the last new rumor arrived at this node.
+    pub last_arrival: Instant,
+    /// The latest publication time of all rumors that have arrived.
+    pub last_published: Instant,
+    /// The amount that this origin adds to the fingerprint by which nodes compare their rumors. It is 0 while the last
+    /// rumors of the origin may still be on their way to some members, and after they have expired.
+    pub in_fingerprint: u64,
+    /// Whether new rumors have arrived for which the origin's digest and its next check are not scheduled yet.
+    pub is_fresh: bool,
+    /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
+    is_used: bool,
+    /// How far `maybe_before_join` can be relied on.
+    pub start: Start,
+    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
+    pub held: u32,
+    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
+    pub links: StreamLinks,
+    /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
+    /// repeat it.
+    digest: RawDigest,
+    /// The first gap in the sequence numbers that have arrived, if there is one.
+    pub gap: Option<Gap>,
+    /// Rumors up to this sequence number may have been published before this node became a member. If they cannot be
+    /// obtained, they are not reported as lost.
+    pub maybe_before_join: u64,
+    /// The requests for missing rumors.
+    pub requests: RumorRequests,
+    /// The members that have reported that they cannot supply the missing rumors.
+    pub loss_reports: LossReports,
+}
+
+const _: () = assert!(size_of::<Origin>() <= 256, "an origin must fit into four cache lines");
+
+impl Origin {
+    /// Whether no rumor is missing, and no gap or request is still recorded.
+    #[must_use]
+    pub const fn lacks_none(&self) -> bool {
+        !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
+    }
+
+    /// Notes that a new rumor of this origin arrives at `now`, and is retained. A stream ends if the previous rumor arrived
+    /// before `pause_cutoff`. See [`StreamLinks::note_rumor`] for `from`.
+    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<(u32, u8)>) {
+        self.retained += 1;
+        if self.last_arrival < pause_cutoff {
+            self.links.end_stream();
+        }
+        self.links.note_rumor(now, from);
+        (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
+    }
+
+    /// Notes a rumor that arrives right after this node has joined. Earlier ones may be from before the join, so they
+    /// are not reported as lost.
+    pub fn note_rumor_while_starting(&mut self, sequence: u64) {
+        self.note_before_join(sequence - 1);
+    }
+
+    /// Notes that the rumors up to a sequence number may be from before the join, and are not to be reported as lost.
+    pub fn note_before_join(&mut self, sequence: u64) {
+        self.maybe_before_join = self.maybe_before_join.max(sequence);
+    }
+
+    /// Notes that a rumor of this origin is no longer retained.
+    pub fn note_eviction(&mut self, sequence: u64) {
+        self.supplied_after = self.supplied_after.max(sequence);
+        self.retained -= 1;
+        debug_assert!(self.held <= self.retained, "the payloads of held rumors are retained");
+    }
+}
+
+/// The table of origins. The slot of an origin does not change while the origin is in the table.
+#[derive(Debug)]
+pub struct Origins {
+    /// The origins by slot. Memory for `capacity` origins is allocated at the start. The operating system provides a
+    /// page of it only when the page is first used.
+    list: Vec<Origin>,
+    capacity: usize,
+    /// The bitmaps of all origins, in the order of their slots. A bitmap says which of the latest rumors have arrived.
+    bits: Box<[u64]>,
+    /// The number of 64-bit words in the bitmap of one origin.
+    words: usize,
+    /// Finds the slot of an origin by its node id and boot id.
+    index: Index,
+    len: u32,
+}
+
+impl Origins {
+    /// Creates an empty table for `origins` origins. Each origin has a bitmap of `window` bits for its latest rumors.
+    #[must_use]
+    pub fn new(origins: usize, window: usize) -> Self {
+        assert!(window > 0 && window % 64 == 0, "a bitmap has whole words");
+        let words = window / 64;
+        Self {
+            list: Vec::with_capacity(origins),
+            capacity: origins,
+            words,
+            bits: boxed_slice(origins * words, 0),
+            index: Index::sparse(origins),
+            len: 0,
+        }
+    }
+
+    /// Returns the number of bytes that [`Origins::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(origins: usize, window: usize) -> usize {
+        origins * (size_of::<Origin>() + window / 64 * size_of::<u64>()) + Index::sparse_memory_bytes(origins)
+    }
+
+    /// Returns the number of origins in the table. Several instances of a node count separately.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Returns the slot of the origin with this node id and this lower half of the boot id.
+    #[must_use]
+    pub fn find(&self, id: NodeId, boot: u32) -> Option<u32> {
+        let is_it = |origin: &Origin| origin.id == id && origin.boot == boot;
+        self.index.find_untagged(key(id, boot), |slot| self.list.get(slot as usize).is_some_and(is_it))
+    }
+
+    /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
+    #[must_use]
+    pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
+        self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
+    }
+
+    /// Does the same as [`Origins::find`], and also returns a mutable reference to the origin.
+    #[must_use]
+    pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(u32, &mut Origin)> {
+        let slot = self.find(id, boot)?;
+        Some((slot, self.get_mut(slot)))
+    }
+
+    /// Returns the origin at a slot, if there is one.
+    #[must_use]
+    pub fn at(&self, slot: u32) -> Option<&Origin> {
+        self.list.get(slot as usize).filter(|origin| origin.is_used)
+    }
+
+    /// Returns the origin at a slot, which must not be free.
+    #[must_use]
+    pub fn get(&self, slot: u32) -> &Origin {
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        &self.list[slot as usize]
+    }
+
+    /// Returns a mutable reference to the origin at a slot, which must not be free.
+    pub fn get_mut(&mut self, slot: u32) -> &mut Origin {
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        let origin = &mut self.list[slot as usize];
+        origin.digest_expires = Instant::EARLIEST;
+        origin
+    }
+
+    /// Returns the digest that [`Origins::keep_digest`] has stored for an origin, if it is still valid.
+    #[must_use]
+    pub fn kept_digest(&self, slot: u32, now: Instant) -> Option<&RawDigest> {
+        let origin = self.get(slot);
+        (now < origin.digest_expires).then_some(&origin.digest)
+    }
+
+    /// Stores the digest of an origin. It is valid before the time `expires`, unless the origin changes.
+    pub fn keep_digest(&mut self, slot: u32, digest: RawDigest, expires: Instant) {
+        let origin = self.get_mut(slot);
+        (origin.digest, origin.digest_expires) = (digest, expires);
+    }
+
+    /// Returns mutable references to the origin at a slot, which must not be free, and to its bitmap.
+    pub fn with_bits(&mut self, slot: u32) -> (&mut Origin, &mut [u64]) {
+        let at = slot as usize;
+        debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
+        let origin = &mut self.list[at];
+        origin.digest_expires = Instant::EARLIEST;
+        (origin, &mut self.bits[at * self.words..][..self.words])
+    }
+
+    /// Returns the bitmap of the origin at a slot: which of its latest rumors have arrived.
+    #[must_use]
+    pub fn bits(&self, slot: u32) -> &[u64] {
+        &self.bits[slot as usize * self.words..][..self.words]
+    }
+
+    /// Adds an origin that is not in the table yet. Its last rumor counts as published, and as received, at the time
+    /// `last_arrival`. Returns its slot, or `None` if there is no free one.
+    #[must_use]
+    pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<u32> {
+        debug_assert!(self.find(id, boot).is_none(), "each instance has one entry");
+        let free = if (self.len as usize) < self.list.len() {
+            self.list.iter().position(|origin| !origin.is_used)?
+        } else {
+            self.list.len()
+        };
+        let origin = Origin {
+            id,
+            boot,
+            window,
+            supplied_after: window.complete(),
+            digest: RawDigest::new_zeroed(),
+            digest_expires: Instant::EARLIEST,
+            is_used: true,
+            is_fresh: false,
+            start: Start::Awaited,
+            retained: 0,
+            held: 0,
+            last_arrival,
+            last_published: last_arrival,
+            in_fingerprint: 0,
+            maybe_before_join: 0,
+            gap: None,
+            requests: RumorRequests::default(),
+            loss_reports: LossReports::default(),
+            links: StreamLinks::default(),
+        };
+        match self.list.get_mut(free) {
+            Some(entry) => *entry = origin,
+            None if free < self.capacity => self.list.push(origin),
+            None => return None,
+        }
+        SequenceWindow::clear(&mut self.bits[free * self.words..][..self.words]);
+        self.index.insert(key(id, boot), free as u32);
+        self.len += 1;
+        debug_assert!(self.len as usize <= self.list.len() && self.list.len() <= self.capacity);
+        Some(free as u32)
+    }
+
+    /// Removes the origin at a slot. None of its rumors may be retained, and [`Origin::in_fingerprint`] must be 0.
+    pub fn remove(&mut self, slot: u32) {
+        let Some(origin) = self.at(slot) else { return };
+        debug_assert!(origin.retained == 0 && origin.held == 0, "retained rumors refer to their origin");
+        debug_assert!(!origin.is_fresh, "no list refers to a forgotten origin");
+        debug_assert_eq!(origin.in_fingerprint, 0, "a forgotten origin does not count in the fingerprint");
+        let removed = key(origin.id, origin.boot);
+        let list = &self.list;
+        let key_of = |slot: u32| key(list[slot as usize].id, list[slot as usize].boot);
+        self.index.remove_slot(removed, slot, key_of);
+        self.list[slot as usize].is_used = false;
+        self.len -= 1;
+    }
+
+    /// Returns the slots of all origins with ids from `first` to `last`, in no particular order.
+    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
+        self.index.near(first, last).filter(move |slot| self.at(*slot).is_some_and(|o| (first..=last).contains(&o.id)))
+    }
+}
+
+/// Returns the key of an origin in the index. The key is the node id, combined with the boot id in its lower half. The
+/// upper half decides where the index searches, so [`Origins::range`] finds all instances of a node together.
+const fn key(id: NodeId, boot: u32) -> NodeId {
+    NodeId::from_u64(id.as_u64() ^ boot as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Rng;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn only_a_long_pause_ends_a_stream() {
+        let (last, now) = (Instant::from_nanos(100), Instant::from_nanos(200));
+        for (cutoff, goes_on) in [(100, true), (101, false)] {
+            let mut origins = Origins::new(1, 64);
+            let slot = origins.add(NodeId::from_u64(1), 1, SequenceWindow::default(), last).expect("there is room");
+            let origin = origins.get_mut(slot);
+            (0..20).for_each(|_| origin.note_rumor(last, last, Instant::ZERO, None));
+            origin.note_rumor(now, now, Instant::from_nanos(cutoff), None);
+            assert_eq!(origin.links.is_stream(), goes_on, "cutoff at {cutoff} ns");
+        }
+    }
+
+    #[test]
+    fn matches_an_ordered_map() {
+        let mut rng = Rng::from_seed(8);
+        let mut origins = Origins::new(30, 128);
+        let mut model: BTreeMap<(NodeId, u32), u32> = BTreeMap::new();
+        for n in 0..20_000 {
+            let (id, boot) = (NodeId::from_u64(u64::from(rng.below(15)) << 60), rng.below(4));
+            match model.get(&(id, boot)) {
+                Some(slot) if rng.below(2) == 0 => {
+                    origins.remove(*slot);
+                    model.remove(&(id, boot));
+                }
+                Some(slot) => {
+                    let (origin, bits) = origins.with_bits(*slot);
+                    origin.window.mark(bits, origin.window.complete() + 2 + n % 9, |_, _| ());
+                }
+                None => {
+                    let added = origins.add(id, boot, SequenceWindow::starting_after(n), Instant::ZERO);
+                    assert_eq!(added.is_some(), model.len() < 30);
+                    if let Some(slot) = added {
+                        assert!(origins.bits(slot).iter().all(|word| *word == 0));
+                        model.insert((id, boot), slot);
+                    }
+                }
+            }
+            assert_eq!(origins.find(id, boot), model.get(&(id, boot)).copied());
+            assert_eq!(origins.len() as usize, model.len());
+            let (a, b) = (NodeId::from_u64(3 << 60), NodeId::from_u64(9 << 60));
+            let mut found: Vec<u32> = origins.range(a, b).collect();
+            let mut expected: Vec<u32> = model.range((a, 0)..=(b, u32::MAX)).map(|(_, slot)| *slot).collect();
+            found.sort_unstable();
+            expected.sort_unstable();
+            assert_eq!(found, expected);
+        }
+    }
+}

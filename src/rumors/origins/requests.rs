@@ -1,0 +1,208 @@
+//! Decides when a node sends the next request for the missing rumors of an origin.
+//!
+//! A request can fail in two ways. If no answer comes, the network or the member may be overloaded, so the wait before
+//! the next request doubles. If the member answers without the first missing rumor (a *refusal*), the network works,
+//! and another member may still have the rumor. That member may evict it soon, so the wait grows much more slowly.
+
+use core::num::NonZeroU32;
+
+use super::loss_reports::REFUSALS_ENOUGH;
+use crate::types::{Instant, Span};
+
+/// The wait doubles after this many refusals, as long as there are too few to give up the missing rumors.
+const REFUSALS_PER_DOUBLING: u8 = 16;
+/// The wait doubles after this many further refusals. By then, it is unlikely that any member has the rumors.
+const LATE_REFUSALS_PER_DOUBLING: u8 = 4;
+/// The wait before the next request doubles at most this many times.
+const DOUBLINGS_MAX: u8 = 9;
+
+/// The times that decide how long a node waits after a request to a member.
+#[derive(Clone, Copy, Debug)]
+pub struct Waits {
+    /// The wait after the first request.
+    pub first: Span,
+    /// The time that an answer of this member takes, or zero if it is not known.
+    pub round_trip: Span,
+    /// The longest wait, however many requests have failed.
+    pub longest: Span,
+}
+
+/// The requests for the missing rumors of one origin. All counts begin again when the first missing rumor changes.
+///
+/// A request has one of two causes. Either the wait is over, and the node chooses a member to ask. Or a digest shows
+/// that its sender has missing rumors (an *offer*), and the node asks that member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RumorRequests {
+    /// The time at which the next request is due.
+    due: Instant,
+    /// The last request covered the missing rumors up to this sequence number. 0 if there was no request, or if all of
+    /// these rumors have arrived.
+    up_to: u64,
+    /// The slot of the member that got the last request. It is never 0, which is the slot of the local node.
+    asked: Option<NonZeroU32>,
+    refusals: u8,
+    /// The number of requests since the last refusal.
+    unanswered: u8,
+    /// The number of requests that no offer has caused. It wraps around.
+    turn: u8,
+    /// Whether an offer has caused the last request.
+    followed_offer: bool,
+}
+
+impl RumorRequests {
+    /// Whether there was no request since the first missing rumor last changed.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.unanswered == 0 && self.refusals == 0
+    }
+
+    /// Returns the number of refusals, or 255 if there were more.
+    #[must_use]
+    pub const fn refusals(&self) -> u8 {
+        self.refusals
+    }
+
+    /// Returns the time at which the next request is due.
+    #[must_use]
+    pub const fn due(&self) -> Instant {
+        self.due
+    }
+
+    /// Returns the number of requests that no offer has caused, modulo 256. It decides which member is asked next.
+    #[must_use]
+    pub const fn turn(&self) -> u8 {
+        self.turn
+    }
+
+    /// Whether a datagram that arrives now from the member at `slot` may be the answer to the last request.
+    #[must_use]
+    pub fn expects_answer(&self, now: Instant, slot: Option<u32>) -> bool {
+        now < self.due && self.asked.is_some_and(|asked| Some(asked.get()) == slot)
+    }
+
+    /// Whether an offer may cause a request now. It may if the next request is due, or if the last one was refused.
+    ///
+    /// An offer can be out of date, and so can the digest in the refusal that follows it. So an offer does not end the
+    /// wait after another offer. Otherwise two members could be asked in turn without any wait.
+    #[must_use]
+    pub fn may_take_offer(&self, now: Instant) -> bool {
+        self.due <= now || self.refusals > 0 && self.unanswered == 0 && !self.followed_offer
+    }
+
+    /// Notes a request to the member at `slot` for the missing rumors up to the sequence number `up_to`.
+    pub fn note_request(&mut self, now: Instant, slot: Option<u32>, up_to: u64, cause: Cause, waits: Waits) {
+        // Refusals of near members keep the wait short. Without the lower bound, many requests would be on their way
+        // to far members at the same time.
+        let at_least = if self.refusals > 0 { waits.round_trip } else { Span::ZERO };
+        (self.due, self.up_to) = (now + self.wait(waits).max(at_least), up_to);
+        self.asked = slot.and_then(NonZeroU32::new);
+        self.unanswered = self.unanswered.saturating_add(1);
+        self.followed_offer = cause == Cause::Offer;
+        self.turn = self.turn.wrapping_add(u8::from(cause == Cause::Timer));
+    }
+
+    /// Notes that the last request was answered without the first missing rumor. An answer can have several digests,
+    /// but counts once.
+    pub fn note_refusal(&mut self, now: Instant, waits: Waits) {
+        if self.unanswered > 0 {
+            self.unanswered = 0;
+            self.due = self.due.min(now + self.wait(waits));
+            self.refusals = self.refusals.saturating_add(1);
+        }
+    }
+
+    /// Notes that the first missing rumor is now the one after the sequence number `after`. The next request is due no
+    /// later than `due_by`.
+    ///
+    /// Returns whether everything that was requested has arrived. The next request is then due at once, so missing
+    /// rumors arrive as fast as members answer, however many there are.
+    pub fn note_new_gap(&mut self, now: Instant, after: u64, due_by: Instant) -> bool {
+        let is_answered = 0 < self.up_to && self.up_to <= after;
+        let (due, up_to) = if is_answered { (now, 0) } else { (self.due.min(due_by), self.up_to) };
+        *self = Self { due, up_to, ..Self::default() };
+        is_answered
+    }
+
+    fn wait(&self, waits: Waits) -> Span {
+        let early = self.refusals.min(REFUSALS_ENOUGH);
+        let for_refusals = early / REFUSALS_PER_DOUBLING + (self.refusals - early) / LATE_REFUSALS_PER_DOUBLING;
+        let doublings = self.unanswered.saturating_add(for_refusals);
+        (waits.first * (1 << doublings.min(DOUBLINGS_MAX))).min(waits.longest)
+    }
+}
+
+/// The reason for a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The wait after the last request is over, and this node has chosen a member.
+    Timer,
+    /// A digest has shown that its sender has missing rumors.
+    Offer,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAITS: Waits = Waits { first: Span::millis(25), round_trip: Span::ZERO, longest: Span::millis(1_000) };
+    const MEMBER: Option<u32> = Some(7);
+
+    /// Sends one request for each element as soon as it is due. The request is refused at once if the element is
+    /// `true`. Returns the wait after each request, in milliseconds.
+    fn waits_after(is_refused: impl IntoIterator<Item = bool>) -> Vec<u64> {
+        let mut requests = RumorRequests::default();
+        let wait_after = |is_refused| {
+            let now = requests.due();
+            requests.note_request(now, MEMBER, 256, Cause::Timer, WAITS);
+            if is_refused {
+                requests.note_refusal(now, WAITS);
+            }
+            requests.due().since(now).as_millis()
+        };
+        is_refused.into_iter().map(wait_after).collect()
+    }
+
+    #[test]
+    fn each_unanswered_request_doubles_the_wait() {
+        assert_eq!(waits_after([false; 8]), [25, 50, 100, 200, 400, 800, 1_000, 1_000]);
+    }
+
+    #[test]
+    fn refusals_double_the_wait_slowly() {
+        let waits = waits_after([true; 300]);
+        assert_eq!([0, 15, 16, 31, 32, 35, 36, 299].map(|n| waits[n]), [25, 25, 50, 50, 100, 100, 200, 1_000]);
+    }
+
+    #[test]
+    fn a_refusal_ends_the_long_waits_of_an_overload() {
+        assert_eq!(waits_after([false, false, false, false, true, false]), [25, 50, 100, 200, 25, 25]);
+    }
+
+    #[test]
+    fn offers_wait_only_for_an_open_request() {
+        let (mut requests, now) = (RumorRequests::default(), Instant::ZERO);
+        assert!(requests.may_take_offer(now), "there was no request");
+        requests.note_request(now, MEMBER, 256, Cause::Timer, WAITS);
+        assert!(!requests.may_take_offer(now), "the answer may still come");
+        assert!(requests.may_take_offer(now + WAITS.first), "the request has timed out");
+        requests.note_refusal(now, WAITS);
+        assert!(requests.may_take_offer(now), "the request was refused");
+        assert!(requests.expects_answer(now, MEMBER), "more datagrams of the answer may come");
+        assert!(!requests.expects_answer(now, Some(8)) && !requests.expects_answer(now, None));
+        requests.note_request(now, Some(8), 256, Cause::Offer, WAITS);
+        requests.note_refusal(now, WAITS);
+        assert!(!requests.may_take_offer(now), "offers that are out of date must not follow each other");
+        assert_eq!((requests.turn(), requests.refusals()), (1, 2));
+    }
+
+    #[test]
+    fn a_search_waits_for_the_answer_of_a_far_member() {
+        let (mut requests, now) = (RumorRequests::default(), Instant::ZERO);
+        let far = Waits { round_trip: Span::millis(300), ..WAITS };
+        requests.note_request(now, MEMBER, 256, Cause::Timer, far);
+        assert_eq!(requests.due(), now + WAITS.first, "a near member may have the rumor sooner");
+        requests.note_refusal(now, far);
+        requests.note_request(now, MEMBER, 256, Cause::Timer, far);
+        assert_eq!(requests.due(), now + far.round_trip);
+    }
+}

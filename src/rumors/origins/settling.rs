@@ -1,0 +1,150 @@
+//! Handles the origins of which no rumor is missing. Such an origin first counts in the fingerprint of the rumors, and
+//! is forgotten some time after it has died or left.
+
+use super::Origin;
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::types::{Instant, NodeId, Phase};
+
+impl Rumors {
+    /// Queues the digests of the fresh origins, and schedules the checks that put them into the fingerprint again.
+    pub(in crate::rumors) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
+        // A node that has left may still write an ack that was queued before, but must not arm a timer.
+        if self.fresh_origins.is_empty() || cx.phase() == Phase::Left {
+            return;
+        }
+        if cx.params.rumor_digests {
+            self.digest_queue.put_all_unsent(self.fresh_origins.slots().iter().copied(), 0);
+        }
+        let (now, due) = (cx.now(), cx.now() + members.settle_time());
+        self.fresh_origins.clear(&mut self.origins, |slot| {
+            if !self.settling.push((now, slot)) {
+                self.next_checks.set_earlier(slot, due);
+            }
+        });
+        cx.arm_earlier(Timer::Rumors, due);
+    }
+
+    /// Returns the time at which [`Self::check_settling`] has work.
+    pub(in crate::rumors) fn next_settling(&self, members: &Members) -> Option<Instant> {
+        self.settling.nth(0).map(|(queued_at, _)| queued_at + members.settle_time())
+    }
+
+    /// Checks at most `count` of the origins that were fresh a settle time ago.
+    pub(in crate::rumors) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
+        let queued_by = cx.now() - members.settle_time();
+        for _ in 0..count {
+            let Some((queued_at, origin)) = self.settling.nth(0).filter(|(at, _)| *at <= queued_by) else { return };
+            self.settling.pop();
+            // Skip an origin that has a gap or a newer rumor: another check is scheduled for it.
+            let is_quiet = |record: &Origin| record.gap.is_none() && record.last_arrival <= queued_at;
+            if self.origins.at(origin).is_some_and(is_quiet) {
+                if let Some(next) = self.check_complete_origin(cx, members, origin) {
+                    self.next_checks.set(origin, next);
+                }
+            }
+        }
+    }
+
+    /// Checks an origin of which no rumor is missing. Returns the time of the next check, or `None` if no check is
+    /// needed until the origin or the membership changes.
+    ///
+    /// Once no new rumor has arrived for a while, the origin is settled. It then counts in the fingerprint for as long
+    /// as it is up or its last rumors can still be supplied. It is forgotten, except for its last sequence number,
+    /// once it is down, its last rumor is twice as old as the retention time, and none of its rumors is retained.
+    pub(in crate::rumors) fn check_complete_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+    ) -> Option<Instant> {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let record = self.origins.get(origin);
+        debug_assert_eq!(record.held, 0, "no rumor waits for an earlier one if none is missing");
+        let settled_at = record.last_arrival + settle;
+        if now < settled_at {
+            return Some(settled_at);
+        }
+        if self.sends_digests_of(cx, members, origin) {
+            let (sum, expires_at) = (settled_sum(record), record.last_published + cx.params.rumor_retention);
+            let is_up = self.is_up(cx, members, record);
+            self.set_in_fingerprint(now, origin, sum);
+            return (!is_up).then_some(expires_at);
+        }
+        let forgotten_at = record.last_published + cx.params.rumor_retention * 2;
+        self.set_in_fingerprint(now, origin, 0);
+        self.remember_end(cx, origin);
+        if now < forgotten_at {
+            return Some(forgotten_at);
+        }
+        self.evict_expired(cx, members);
+        if self.origins.get(origin).retained > 0 || self.deferred.has(origin) {
+            return Some(now + cx.params.rumor_retention);
+        }
+        self.digest_queue.remove(origin);
+        self.origins.remove(origin);
+        cx.counters.origins_forgotten += 1;
+        None
+    }
+
+    /// Evicts the rumors that are older than twice the retention time, unless there are unread events. If the delivery
+    /// of a rumor had to wait for an earlier one, the rumor can be that old when it is delivered. The embedder must
+    /// still be able to read its payload.
+    fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        let retention = cx.params.rumor_retention * 2;
+        let is_old =
+            |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
+        while cx.events.len() == 0 && is_old(self) {
+            self.evict_rumor(cx, members);
+        }
+    }
+
+    /// Subtracts an amount that [`FreshOrigins::add`](super::fresh::FreshOrigins::add) has returned from the fingerprint.
+    pub(in crate::rumors) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
+        if amount != 0 {
+            (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);
+        }
+    }
+
+    /// Sets the amount that an origin adds to the fingerprint of the rumors. 0 if it does not count.
+    pub(in crate::rumors) fn set_in_fingerprint(&mut self, now: Instant, origin: u32, sum: u64) {
+        let record = self.origins.get_mut(origin);
+        if record.in_fingerprint != sum {
+            let change = sum.wrapping_sub(record.in_fingerprint);
+            record.in_fingerprint = sum;
+            self.root = self.root.wrapping_add(change);
+            self.root_changed_at = now;
+        }
+        debug_assert!(self.origins.len() > 1 || self.root == sum, "the fingerprint is the sum over all origins");
+    }
+
+    /// Schedules a check of all instances of an origin, because the member has come up, has gone down or has begun
+    /// another generation. The check decides which instances count in the fingerprint.
+    pub(crate) fn origin_up_or_down(&mut self, cx: &mut Context, id: NodeId) {
+        if self.origins.len() == 0 || id == cx.me.id {
+            return;
+        }
+        let now = cx.now();
+        let mut any = false;
+        for origin in self.origins.range(id, id) {
+            self.next_checks.set_earlier(origin, now);
+            any = true;
+        }
+        if any {
+            cx.arm_earlier(Timer::Rumors, now);
+        }
+    }
+}
+
+/// Returns the amount that an origin adds to the fingerprint of the rumors once no new rumor of it has arrived for a
+/// while. The amount is never 0.
+pub fn settled_sum(record: &Origin) -> u64 {
+    let mut bytes = [0; 20];
+    bytes[..8].copy_from_slice(&record.id.as_u64().to_le_bytes());
+    bytes[8..12].copy_from_slice(&record.boot.to_le_bytes());
+    bytes[12..].copy_from_slice(&record.window.complete().to_le_bytes());
+    xxhash_rust::xxh3::xxh3_64(&bytes).max(1)
+}

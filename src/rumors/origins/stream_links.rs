@@ -1,0 +1,331 @@
+//! Selects the peers to which this node forwards the rumors of a stream. An origin is a stream while it publishes
+//! steadily.
+//!
+//! The selected links form the broadcast tree of Plumtree. At first the rumors of a stream travel along more links than
+//! necessary, so nodes get second copies of them. A node that gets a second copy reports this to the sender (prune).
+//! Their link then becomes *lazy*: the sender pushes no more rumors of this stream along it. The remaining *eager*
+//! links form a tree of the fastest paths.
+//!
+//! Digests travel in gossip rounds, to random members. If a node is cut off from the tree, a digest shows that it
+//! misses a rumor. The node then requests the rumor from another member (graft). From then on, that member pushes the
+//! stream to the node.
+
+use crate::bounded::NONE;
+use crate::types::{Instant, Span};
+
+/// The maximum number of links that a node has for one stream.
+pub const LINKS_MAX: usize = 8;
+/// An origin that publishes this many rumors in close succession counts as a stream.
+const STREAM_AFTER: u8 = 8;
+/// The parent is the peer from which the rumors of a stream usually arrive first. It is replaced when more than this
+/// many rumors in a row arrive first from other peers.
+const PARENT_MISSES_MAX: u8 = 3;
+
+/// The link to a peer to which this node forwards the rumors of a stream. The low bits hold the peer's slot plus one,
+/// and the top bit is [`StreamLink::LAZY`]. 0 means no link. So [`StreamLinks::is_eager`] needs one comparison per link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct StreamLink(u32);
+
+impl StreamLink {
+    /// Set if this node sends the peer no rumors of the stream, because the peer receives them earlier from other nodes.
+    const LAZY: u32 = 1 << 31;
+
+    const fn eager(slot: u32) -> Self {
+        Self(slot + 1)
+    }
+
+    const fn lazy(slot: u32) -> Self {
+        Self((slot + 1) | Self::LAZY)
+    }
+
+    const fn slot(self) -> u32 {
+        (self.0 & !Self::LAZY) - 1
+    }
+
+    const fn is_lazy(self) -> bool {
+        self.0 & Self::LAZY != 0
+    }
+}
+
+/// The peer from which the rumors of an origin usually arrive first.
+#[derive(Clone, Copy, Debug)]
+struct Parent {
+    /// [`NONE`] if no rumor has arrived from a member yet.
+    slot: u32,
+    /// The number of hops that the last rumor from this peer had travelled.
+    hops: u8,
+    /// The number of rumors in a row that arrived first from other peers.
+    misses: u8,
+    /// The time since which this peer has been the parent.
+    since: Instant,
+}
+
+impl Default for Parent {
+    /// Returns no parent. The next rumor from a member replaces it.
+    fn default() -> Self {
+        Self { slot: NONE, hops: 0, misses: PARENT_MISSES_MAX, since: Instant::ZERO }
+    }
+}
+
+/// The links on which this node forwards the rumors of one origin while the origin publishes steadily.
+// The fields that each rumor needs come first, so that they share cache lines.
+#[derive(Clone, Debug, Default)]
+#[repr(C)]
+pub struct StreamLinks {
+    /// The membership version for which `list` was last updated. The version changes whenever a member comes up, goes
+    /// down or gets a new generation (the number of its starts).
+    version: u32,
+    /// The number of rumors that the origin has published in close succession. It stops at [`STREAM_AFTER`].
+    in_succession: u8,
+    /// The number of eager links in `list`.
+    eager: u8,
+    /// Whether `list` may differ from the peers to which this node forwards the rumors of all other origins.
+    has_other_peers: bool,
+    /// The number of links in `list`.
+    len: u8,
+    parent: Parent,
+    /// The links, followed by unused entries, which are 0.
+    list: [StreamLink; LINKS_MAX],
+}
+
+impl StreamLinks {
+    /// Whether the origin publishes steadily.
+    #[must_use]
+    pub const fn is_stream(&self) -> bool {
+        self.in_succession >= STREAM_AFTER
+    }
+
+    /// Forgets the links and the parent, because the origin has paused for too long to count as a steady publisher.
+    pub fn end_stream(&mut self) {
+        *self = Self { version: self.version, ..Self::default() };
+    }
+
+    /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that the
+    /// rumor took to this node.
+    pub fn note_rumor(&mut self, now: Instant, from: Option<(u32, u8)>) {
+        if !self.is_stream() {
+            self.in_succession += 1;
+        }
+        let Some((slot, hops)) = from else { return };
+        if self.parent.slot == slot {
+            (self.parent.hops, self.parent.misses) = (hops, 0);
+        } else if self.parent.misses < PARENT_MISSES_MAX {
+            self.parent.misses += 1;
+        } else {
+            self.parent = Parent { slot, hops, misses: 0, since: now };
+        }
+    }
+
+    /// Whether this node may tell a peer that the peer's copy of a rumor was not the first to arrive. If the origin
+    /// publishes steadily, the peer then stops pushing its rumors to this node. `hops` is the number of hops that the
+    /// peer's copy took to this node.
+    ///
+    /// Two kinds of peers get no such report. One is the parent (the peer from which the rumors usually arrive first),
+    /// so that at least one member always pushes the stream to this node. The other is a peer whose copy took fewer
+    /// hops than the last rumor from the parent, if the parent is new (chosen less than `settled` ago). Otherwise two
+    /// nodes that have just become each other's parents could both give up all other links, and get no more rumors.
+    #[must_use]
+    pub fn may_prune(&self, now: Instant, (from, hops): (u32, u8), settled: Span) -> bool {
+        let parent = self.parent;
+        if parent.slot == NONE || !self.is_stream() {
+            return true;
+        }
+        parent.slot != from && (hops >= parent.hops || now.since(parent.since) >= settled)
+    }
+
+    /// Whether there are links that were last updated for this membership version. The version changes with the set of
+    /// members that are up.
+    #[must_use]
+    pub fn is_up_to_date(&self, version: u32) -> bool {
+        self.version == version && self.len > 0
+    }
+
+    /// Whether the links may lead to other peers than the default ones of the last [`StreamLinks::update`].
+    #[must_use]
+    pub const fn has_other_peers(&self) -> bool {
+        self.has_other_peers
+    }
+
+    /// Whether the stream is pushed to exactly the default peers of the last [`StreamLinks::update`].
+    #[must_use]
+    pub const fn are_all_default_and_eager(&self) -> bool {
+        !self.has_other_peers && self.eager == self.len
+    }
+
+    /// Updates the links when the membership has changed or the stream begins. Links to peers that are down are
+    /// removed. `default_peers` are the peers to which this node forwards the rumors of all other origins. This node
+    /// also pushes the stream to them (eager links), until there are as many links as default peers.
+    pub fn update(&mut self, version: u32, default_peers: &[u32], is_up: impl Fn(u32) -> bool) {
+        self.version = version;
+        let old = core::mem::take(&mut self.list);
+        let len = usize::from(core::mem::take(&mut self.len));
+        for link in old[..len].iter().filter(|link| is_up(link.slot())) {
+            self.add(*link);
+        }
+        for slot in default_peers {
+            if self.links().len() < default_peers.len() && self.link_to(*slot).is_none() {
+                self.add(StreamLink::eager(*slot));
+            }
+        }
+        debug_assert!(
+            self.links().iter().all(|link| is_up(link.slot())),
+            "rumors are forwarded to members that are up"
+        );
+        self.count_eager();
+        self.has_other_peers = !self.links().iter().map(|link| link.slot()).eq(default_peers.iter().copied());
+    }
+
+    fn links(&self) -> &[StreamLink] {
+        &self.list[..usize::from(self.len)]
+    }
+
+    fn link_to(&mut self, slot: u32) -> Option<&mut StreamLink> {
+        self.list[..usize::from(self.len)].iter_mut().find(|link| link.slot() == slot)
+    }
+
+    /// Adds a link. If there is no room for it, the peer can still request each rumor that it misses.
+    fn add(&mut self, link: StreamLink) {
+        if let Some(unused) = self.list.get_mut(usize::from(self.len)) {
+            *unused = link;
+            (self.len, self.has_other_peers) = (self.len + 1, true);
+        }
+    }
+
+    /// Stops pushing the stream to a peer (makes the link lazy), because the peer already had a rumor that this node
+    /// sent.
+    pub fn prune(&mut self, slot: u32) {
+        if let Some(link) = self.link_to(slot) {
+            *link = StreamLink::lazy(slot);
+        }
+        self.count_eager();
+    }
+
+    /// Begins to push the stream to a peer (makes the link eager), because the peer has requested a rumor that it
+    /// missed. Adds the link if there is none. Does nothing if the origin does not publish steadily.
+    pub fn graft(&mut self, slot: u32) {
+        if !self.is_stream() {
+            return;
+        }
+        match self.link_to(slot) {
+            Some(link) => *link = StreamLink::eager(slot),
+            None => self.add(StreamLink::eager(slot)),
+        }
+        self.count_eager();
+    }
+
+    fn count_eager(&mut self) {
+        self.eager = self.eager_peers().count() as u8;
+    }
+
+    /// Returns the slots of the peers to which this node pushes the stream.
+    pub fn eager_peers(&self) -> impl Iterator<Item = u32> + '_ {
+        self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
+    }
+
+    /// Whether this node pushes the stream to no other peers than `sender` and the peer for which `is_origin` holds.
+    #[must_use]
+    pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
+        let leads_back = |slot| sender == Some(slot) || is_origin(slot);
+        if self.branches() {
+            return false;
+        }
+        for link in self.links() {
+            if !link.is_lazy() && !leads_back(link.slot()) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether this node pushes the stream to so many peers that [`StreamLinks::leads_only_back`] cannot hold.
+    #[must_use]
+    pub const fn branches(&self) -> bool {
+        self.eager > 2
+    }
+
+    /// Whether this node pushes the stream to a peer.
+    #[must_use]
+    pub fn is_eager(&self, slot: u32) -> bool {
+        // Without an early exit, the search takes two vector instructions. It runs for each copy of a rumor.
+        self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Instant = Instant::from_nanos(1_000_000_000);
+
+    fn stream(from: u32) -> StreamLinks {
+        let mut links = StreamLinks::default();
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((from, 2))));
+        links.update(1, &[10, 11, 12], |_| true);
+        links
+    }
+
+    #[test]
+    fn prune_and_graft_switch_links() {
+        let mut links = stream(5);
+        assert!(
+            links.is_stream()
+                && links.may_prune(NOW, (6, 2), Span::millis(50))
+                && !links.may_prune(NOW, (5, 2), Span::millis(50))
+        );
+        links.prune(11);
+        links.prune(77);
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 12]);
+        links.graft(11);
+        links.graft(40);
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12, 40]);
+        assert!(links.has_other_peers() && !stream(5).has_other_peers());
+        links.prune(12);
+        assert!((0..50).filter(|slot| links.is_eager(*slot)).eq([10, 11, 40]));
+    }
+
+    #[test]
+    fn an_update_replaces_only_departed_peers() {
+        let mut links = stream(5);
+        links.prune(10);
+        links.update(2, &[10, 13, 14], |slot| slot != 11);
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [12, 13]);
+        assert!(links.is_up_to_date(2) && !links.is_up_to_date(1));
+    }
+
+    #[test]
+    fn ending_a_stream_forgets_its_links() {
+        let mut links = stream(5);
+        links.end_stream();
+        links.note_rumor(NOW, Some((5, 2)));
+        assert!(!links.is_stream() && links.eager_peers().count() == 0);
+    }
+
+    #[test]
+    fn a_faster_peer_replaces_the_parent() {
+        let mut links = stream(5);
+        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((6, 2))));
+        assert!(!links.may_prune(NOW, (5, 2), Span::millis(50)), "late a few times");
+        links.note_rumor(NOW, Some((6, 2)));
+        assert!(links.may_prune(NOW, (5, 2), Span::millis(50)) && !links.may_prune(NOW, (6, 2), Span::millis(50)));
+    }
+
+    #[test]
+    fn shorter_paths_are_pruned_only_later() {
+        let mut links = StreamLinks::default();
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((5, 3))));
+        let settled = Span::millis(50);
+        let cases = [
+            // A peer sends a second copy of a rumor. The first copy came from the parent, after 3 hops. The columns
+            // are: the hops of the second copy, the time for which the parent has been the parent, whether the sender
+            // of the second copy gets a report, and the reason.
+            (2, Span::millis(49), false, "a shorter path, and the parent is new"),
+            (2, settled, true, "the longer path is the faster one"),
+            (3, Span::ZERO, true, "as long"),
+            (4, Span::ZERO, true, "longer"),
+        ];
+        for (hops, after, prunes, because) in cases {
+            assert_eq!(links.may_prune(NOW + after, (6, hops), settled), prunes, "{because}");
+        }
+        assert!(!links.may_prune(NOW + Span::secs(9), (5, 1), settled), "the parent never");
+    }
+}

@@ -1,0 +1,237 @@
+//! Records which rumors of an origin have arrived, in constant memory.
+//!
+//! The *watermark* is the sequence number up to which all rumors have arrived or were given up. For the numbers above
+//! it, a sliding bitmap records which ones have arrived. The watermark never skips a number that is still missing (rule
+//! R8 in `docs/rules.md`).
+
+/// The sequence numbers of one origin that have arrived.
+///
+/// The *watermark* is the number up to which all rumors have arrived or were given up. The caller keeps the bitmap for
+/// the numbers above it, and passes it to each method. Number `n` has the bit `n` modulo the length of the bitmap. The
+/// bits of numbers up to the watermark are clear.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SequenceWindow {
+    /// The watermark.
+    complete: u64,
+    /// The highest sequence number that the origin is known to have used.
+    highest: u64,
+}
+
+/// The result of [`SequenceWindow::mark`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Marked {
+    /// The rumor had not arrived before.
+    New,
+    /// The rumor had arrived before, or was given up.
+    Known,
+}
+
+impl SequenceWindow {
+    /// Creates a window in which all sequence numbers up to `complete` count as arrived.
+    #[must_use]
+    pub const fn starting_after(complete: u64) -> Self {
+        Self { complete, highest: complete }
+    }
+
+    /// Returns the watermark: the sequence number up to which all rumors have arrived or were given up. 0 if the first
+    /// one is missing.
+    #[must_use]
+    pub const fn complete(&self) -> u64 {
+        self.complete
+    }
+
+    /// Returns the highest sequence number that the origin is known to have used.
+    #[must_use]
+    pub const fn highest(&self) -> u64 {
+        self.highest
+    }
+
+    /// Whether a rumor is missing: a sequence number up to the highest known one has not arrived.
+    #[must_use]
+    pub const fn has_gap(&self) -> bool {
+        self.complete < self.highest
+    }
+
+    /// Whether the rumor with this sequence number has arrived or was given up.
+    #[must_use]
+    pub fn has(&self, bits: &[u64], n: u64) -> bool {
+        // Most rumors come in order. Then `n` is above `highest`, and the bitmap need not be read.
+        n <= self.complete || n <= self.highest && n - self.complete <= span(bits) && get(bits, n)
+    }
+
+    /// Notes that the rumor with this sequence number has arrived. If the number lies beyond the bitmap, the bitmap
+    /// moves forward. Missing rumors that the bitmap no longer covers are given up. `lost` is called with the first and
+    /// last number of each run of these rumors.
+    pub fn mark(&mut self, bits: &mut [u64], n: u64, lost: impl FnMut(u64, u64)) -> Marked {
+        if self.has(bits, n) {
+            return Marked::Known;
+        }
+        if n - self.complete > span(bits) {
+            self.give_up(bits, n - span(bits), lost);
+        }
+        self.highest = self.highest.max(n);
+        if n == self.complete + 1 {
+            self.complete = n;
+            self.advance(bits);
+        } else {
+            set(bits, n, true);
+        }
+        debug_assert!(self.has(bits, n) && n <= self.highest);
+        Marked::New
+    }
+
+    /// Whether no rumor is missing, and `n` is the sequence number after the highest one.
+    #[must_use]
+    pub const fn is_next(&self, n: u64) -> bool {
+        !self.has_gap() && n == self.highest + 1
+    }
+
+    /// Does the same as [`SequenceWindow::mark`] for the number for which [`SequenceWindow::is_next`] holds.
+    pub fn mark_next(&mut self) {
+        debug_assert!(!self.has_gap());
+        *self = Self::starting_after(self.highest + 1);
+    }
+
+    /// Notes that the origin has used this sequence number. The rumor with this number need not have arrived.
+    pub fn note_used(&mut self, n: u64) {
+        self.highest = self.highest.max(n);
+    }
+
+    /// Marks a rumor as missing again, because it was removed before it could be delivered. It must have arrived, and
+    /// its number must be above the watermark.
+    pub fn unmark(&mut self, bits: &mut [u64], n: u64) {
+        debug_assert!(n > self.complete && n - self.complete <= span(bits), "the bitmap covers {n}");
+        debug_assert!(get(bits, n), "{n} has arrived");
+        set(bits, n, false);
+    }
+
+    /// Gives up all missing rumors up to the sequence number `to`. `lost` is called with the first and last number of
+    /// each run of missing rumors.
+    pub fn give_up(&mut self, bits: &mut [u64], to: u64, mut lost: impl FnMut(u64, u64)) {
+        if to <= self.complete {
+            return;
+        }
+        let covered_to = to.min(self.complete + span(bits));
+        let mut missing_from = None;
+        for n in self.complete + 1..=covered_to {
+            if get(bits, n) {
+                set(bits, n, false);
+                if let Some(from) = missing_from.take() {
+                    lost(from, n - 1);
+                }
+            } else if missing_from.is_none() {
+                missing_from = Some(n);
+            }
+        }
+        // No rumor beyond the bitmap has arrived, so all rumors between the end of the bitmap and `to` are missing.
+        let missing_from = missing_from.or((to > covered_to).then_some(covered_to + 1));
+        if let Some(from) = missing_from {
+            lost(from, to);
+        }
+        self.complete = to;
+        self.highest = self.highest.max(to);
+        self.advance(bits);
+    }
+
+    /// Raises the watermark for as long as the rumor with the next number has arrived.
+    fn advance(&mut self, bits: &mut [u64]) {
+        while self.complete < self.highest && get(bits, self.complete + 1) {
+            self.complete += 1;
+            set(bits, self.complete, false);
+        }
+        debug_assert!(self.complete <= self.highest, "nothing beyond the highest known number has arrived");
+    }
+
+    /// Returns which of the 64 rumors after `base` have arrived or were given up, as a bitmap. The lowest bit stands
+    /// for the sequence number `base + 1`.
+    #[must_use]
+    pub fn arrived_after(&self, bits: &[u64], base: u64) -> u64 {
+        if self.complete == self.highest && base >= self.complete {
+            return 0;
+        }
+        (0..64).fold(0, |seen, i| seen | u64::from(self.has(bits, base + 1 + i)) << i)
+    }
+
+    /// Clears the bitmap, so that another origin can use it.
+    pub fn clear(bits: &mut [u64]) {
+        bits.fill(0);
+    }
+}
+
+/// Returns how many sequence numbers the bitmap covers.
+const fn span(bits: &[u64]) -> u64 {
+    bits.len() as u64 * 64
+}
+
+fn get(bits: &[u64], n: u64) -> bool {
+    bits[(n / 64) as usize % bits.len()] >> (n % 64) & 1 == 1
+}
+
+fn set(bits: &mut [u64], n: u64, on: bool) {
+    let word = &mut bits[(n / 64) as usize % bits.len()];
+    *word = *word & !(1 << (n % 64)) | u64::from(on) << (n % 64);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Rng;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn matches_a_plain_set() {
+        let mut rng = Rng::from_seed(4);
+        for words in [1, 3] {
+            let (mut window, mut bits) = (SequenceWindow::default(), vec![0_u64; words]);
+            let (mut come, mut given_up) = (BTreeSet::new(), BTreeSet::new());
+            let mut front = 1_u64;
+            for step in 0..40_000_u32 {
+                let jump = if rng.below(500) == 0 { 400 } else { 20 };
+                let n = front.saturating_sub(u64::from(rng.below(60))).max(1) + u64::from(rng.below(jump));
+                if step % 7 == 0 {
+                    window.note_used(n);
+                } else {
+                    let known = come.contains(&n) || given_up.contains(&n);
+                    let marked = window.mark(&mut bits, n, |a, b| {
+                        (a..=b).for_each(|n| assert!(!come.contains(&n) && given_up.insert(n), "{n} twice"));
+                    });
+                    assert_eq!(marked == Marked::Known, known || given_up.contains(&n), "{n}");
+                    if marked == Marked::New {
+                        come.insert(n);
+                    }
+                }
+                if rng.below(100) == 0 {
+                    let to = window.complete() + u64::from(rng.below(100));
+                    window
+                        .give_up(&mut bits, to, |a, b| (a..=b).for_each(|n| assert!(given_up.insert(n), "{n} twice")));
+                    assert!(window.complete() >= to);
+                }
+                front = front.max(window.highest());
+                let complete = window.complete();
+                assert!(complete == 0 || come.contains(&complete) || given_up.contains(&complete));
+                assert!(!come.contains(&(complete + 1)), "the watermark stands before a gap");
+                let seen = window.arrived_after(&bits, complete);
+                for i in 0..64 {
+                    let n = complete + 1 + i;
+                    assert_eq!(seen >> i & 1 == 1, come.contains(&n), "{n} beyond {complete}");
+                }
+            }
+            let all = window.complete();
+            let settled = (1..=all).filter(|n| come.contains(n) != given_up.contains(n)).count() as u64;
+            assert_eq!(settled, all, "each number came or was given up, and never both");
+        }
+    }
+
+    #[test]
+    fn large_jumps_give_up_older_gaps() {
+        let (mut window, mut bits) = (SequenceWindow::default(), vec![0_u64; 2]);
+        let mut lost = Vec::new();
+        for n in [1, 2, 5] {
+            window.mark(&mut bits, n, |a, b| lost.push((a, b)));
+        }
+        window.mark(&mut bits, 1_000_000, |a, b| lost.push((a, b)));
+        assert_eq!(lost, [(3, 4), (6, 1_000_000 - 128)]);
+        assert_eq!((window.complete(), window.highest()), (1_000_000 - 128, 1_000_000));
+        assert!(window.has(&bits, 1_000_000) && !window.has(&bits, 999_999));
+    }
+}

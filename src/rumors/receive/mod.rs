@@ -1,0 +1,392 @@
+//! Processes the rumors that other members send.
+
+mod runs;
+
+use arrayvec::ArrayVec;
+
+use super::Rumors;
+use super::origins::{Marked, Origin, Start};
+use super::publish::payload_max;
+use super::repair::losses::report_lost;
+use super::repair::missing::START_LOOKS_BACK;
+use super::spread::routes::{has_fixed_links, stream_pause_max};
+use super::store::NewRumor;
+use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};
+use crate::members::Members;
+use crate::types::{Class, NodeId, RumorId, Span};
+use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
+
+/// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
+/// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
+const PLAUSIBLE_AHEAD: u64 = 1 << 32;
+
+/// Some rumors of an origin that this node already had when a member sent them.
+struct KnownRumors {
+    /// The slot of the node that has published the rumors (their origin).
+    origin: u32,
+    /// The sequence number before the 64 rumors that `which` can mark.
+    base: u64,
+    /// One bit for each of the 64 rumors after `base`, which is set if this node had the rumor. The lowest bit stands
+    /// for the first of them.
+    which: u64,
+}
+
+/// The feedback for the sender of a datagram: the rumors in it that this node had already.
+type Feedback = ArrayVec<KnownRumors, 16>;
+
+impl Rumors {
+    /// Processes the rumors in a received datagram.
+    pub(crate) fn on_rumors(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        mut rumors: RumorSection<'_>,
+    ) {
+        if !cx.is_member() {
+            return;
+        }
+        debug_assert!(self.next_checks.first().is_none() || cx.is_armed(Timer::Rumors), "no deadline is missed");
+        let travel_time = sender.slot.and_then(|slot| members.travel_time(slot));
+        if travel_time.is_none() {
+            self.unmeasured = sender.slot;
+        }
+        let travel_time = travel_time.unwrap_or_default();
+        cx.counters.rumors_known += self.skip_leading_duplicates(cx, &mut rumors, travel_time);
+        if rumors.is_empty() {
+            cx.counters.duplicates_discarded += 1;
+        } else {
+            self.on_each_rumor(cx, members, sender, &mut rumors, travel_time);
+        }
+    }
+
+    /// Processes the rumors in runs where that is possible, and the others one by one. Queues the feedback for their
+    /// sender.
+    fn on_each_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        rumors: &mut RumorSection<'_>,
+        travel_time: Span,
+    ) {
+        let (mut feedback, new_before) = (Feedback::new_const(), cx.counters.rumors_new);
+        loop {
+            if !self.on_run(cx, members, sender.slot, rumors, travel_time) {
+                // If a rumor needs special handling, the next ones of the same origin usually need it too.
+                let Some(origin) = rumors.first().map(|rumor| rumor.id().origin) else { break };
+                rumors.take_leading(|rumor| {
+                    let is_alike = rumor.id().origin == origin;
+                    if is_alike {
+                        self.on_rumor(cx, members, sender, rumor.get(), travel_time, &mut feedback);
+                    }
+                    is_alike
+                });
+            }
+            if rumors.is_empty() {
+                break;
+            }
+            cx.counters.rumors_known += self.skip_leading_duplicates(cx, rumors, travel_time);
+        }
+        if cx.counters.rumors_new > new_before {
+            cx.arm_gossip_round();
+        }
+        for &KnownRumors { origin, base, which } in &feedback {
+            let message = Message::RumorFeedback { origin, base, which };
+            let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
+            cx.counters.budget_held += u64::from(!queued);
+        }
+    }
+
+    /// Removes the duplicates at the start of a section that need no feedback and no change to a queue, and returns their
+    /// number.
+    ///
+    /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
+    /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
+    fn skip_leading_duplicates(&self, cx: &Context, rumors: &mut RumorSection<'_>, travel_time: Span) -> u64 {
+        if !self.ignores_duplicates() {
+            return 0;
+        }
+        let len_max = payload_max(&cx.params.limits);
+        let too_old_us = cx.params.rumor_retention.saturating_sub(travel_time).as_micros();
+        let mut skipped = 0;
+        rumors.take_leading(|rumor| {
+            let is_ordinary = !rumor.asks() && rumor.payload.len() <= len_max && u64::from(rumor.age_us()) < too_old_us;
+            if !is_ordinary || !self.origins.is_complete_up_to(rumor.id()) {
+                return false;
+            }
+            skipped += 1;
+            true
+        });
+        skipped
+    }
+
+    /// Whether duplicates only have to be counted. This is not so while the node learns where each origin was when it
+    /// joined, or while an urgent rumor waits for gossip rounds.
+    fn ignores_duplicates(&self) -> bool {
+        !self.starting && self.gossip_queue.waiting(Class::Urgent as usize) == 0
+    }
+
+    /// Processes one rumor that is not in a run.
+    fn on_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        rumor: Rumor<'_>,
+        travel_time: Span,
+        feedback: &mut Feedback,
+    ) {
+        if !cx.handles(rumor.id.origin) {
+            return;
+        }
+        let age = Span::micros(u64::from(rumor.age_us)) + travel_time;
+        if age > cx.params.rumor_retention {
+            cx.counters.rumors_too_old += 1;
+            return;
+        }
+        let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
+        let sequence = rumor.id.sequence;
+        match self.admit_rumor(cx, members, origin, &rumor, age) {
+            Some(Marked::Known) => {
+                cx.counters.rumors_known += 1;
+                self.note_duplicate(cx, origin, sequence, rumor.class);
+                if rumor.asks && self.had_when_sent(cx, travel_time, origin, sequence, rumor.class) {
+                    self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
+                }
+            }
+            Some(Marked::New) => self.retain_rumor(cx, members, sender, origin, &rumor, age),
+            None => {}
+        }
+    }
+
+    /// Checks a rumor, and marks it as received. Returns `None` if the rumor is refused.
+    fn admit_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+        rumor: &Rumor<'_>,
+        age: Span,
+    ) -> Option<Marked> {
+        let (id, len, record) = (rumor.id, rumor.payload.len(), self.origins.get(origin));
+        if id.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
+            let is_own = self.is_own(cx, id.origin, id.boot);
+            cx.note_implausible_rumor(is_own);
+            return None;
+        }
+        let may_leave_gap = id.sequence - 1 > record.window.complete();
+        if may_leave_gap
+            && record.start != Start::Known
+            && !self.admits_before_start_is_known(cx, members, origin, (id.sequence, cx.now() - age))
+        {
+            return None;
+        }
+        if len > payload_max(&cx.params.limits) {
+            cx.counters.rumors_too_long += 1;
+            self.note_if_published_before_join(cx, origin, id.sequence, cx.now() - age);
+            self.report_too_long_rumor(cx, members, origin, id.sequence, len);
+            return None;
+        }
+        if self.origins.get(origin).window.has(self.origins.bits(origin), id.sequence) {
+            return Some(Marked::Known);
+        }
+        // The rumor is marked only after the eviction, because the eviction can give up missing rumors. If this rumor
+        // is one of them, it does not count as new any more.
+        self.evict_for(cx, members, len);
+        Some(self.mark_received(cx, members, origin, id.sequence))
+    }
+
+    /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
+    /// missing, so no member is asked for it.
+    fn report_too_long_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64, len: usize) {
+        let now = cx.now();
+        if self.mark_received(cx, members, origin, sequence) == Marked::Known {
+            return;
+        }
+        self.skipped_at = now;
+        let record = self.origins.get_mut(origin);
+        record.last_arrival = now;
+        // This node cannot supply the rumor. A digest can only say after which rumor the available ones begin, so this
+        // node no longer offers earlier rumors either.
+        record.supplied_after = record.supplied_after.max(sequence);
+        report_lost(&mut cx.events, &mut cx.counters, record, (sequence, sequence));
+        let id = record.id;
+        let (held, complete) = (record.held, record.window.complete());
+        if held > 0 && sequence < complete {
+            // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
+            self.deliver_held(cx, origin, sequence, complete);
+        }
+        self.note_origin_change(cx, members, origin);
+        cx.report_too_small(Setting::RumorPayload, members.named(id), len as u64);
+    }
+
+    /// Whether the publisher of a rumor (its origin) is this node itself, in its present instance.
+    pub(super) fn is_own(&self, cx: &Context, origin: NodeId, boot: u32) -> bool {
+        (origin, boot) == (cx.me.id, cx.me.boot.tag())
+    }
+
+    /// Returns the maximum distance between a received sequence number and the highest known one. It is 0 for this
+    /// node's own rumors, because no other node knows of later ones.
+    pub(super) fn plausible_ahead(&self, cx: &Context, record: &Origin) -> u64 {
+        if self.is_own(cx, record.id, record.boot) { 0 } else { PLAUSIBLE_AHEAD }
+    }
+
+    /// Returns the slot of a rumor's origin. Adds the origin if it is new. Returns `None` if there is no room for it,
+    /// or if this node had the rumor before it forgot the origin.
+    fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<u32> {
+        match self.origins.find(id.origin, id.boot) {
+            Some(slot) if !self.starting => Some(slot),
+            known => self.add_or_start_origin(cx, members, known, id),
+        }
+    }
+
+    /// Does the work of [`Self::origin_of`] if the origin is new, or if this node has just joined.
+    fn add_or_start_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        known: Option<u32>,
+        id: RumorId,
+    ) -> Option<u32> {
+        let starting = self.starting;
+        let slot = match known {
+            Some(slot) => slot,
+            None if self.is_own(cx, id.origin, id.boot) => return None,
+            None if id.sequence <= self.forgotten.watermark(id.origin, id.boot) => {
+                cx.counters.rumors_known += 1;
+                return None;
+            }
+            None => {
+                let began = if starting { (id.sequence - 1).saturating_sub(START_LOOKS_BACK) } else { 0 };
+                self.add_origin(cx, members, (id.origin, id.boot), began)?
+            }
+        };
+        if starting {
+            self.origins.get_mut(slot).note_rumor_while_starting(id.sequence);
+        }
+        Some(slot)
+    }
+
+    /// Marks a sequence number as received. If the number lies beyond the window of tracked numbers, the window
+    /// advances. Missing rumors that then lie before the window are reported as lost.
+    fn mark_received(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64) -> Marked {
+        let before = self.origins.get(origin).window.complete();
+        let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
+        if pushed_out > before {
+            self.lose_missing(cx, members, origin, pushed_out);
+        }
+        let (record, bits) = self.origins.with_bits(origin);
+        let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
+        debug_assert!(record.window.complete() >= before, "the watermark never falls");
+        // If a gap was given up, the rumors that were held behind it can be delivered. Those that wait for the present
+        // rumor are delivered after it has been retained.
+        let after = record.window.complete().min(sequence - 1);
+        if record.held > 0 && after > before {
+            self.deliver_held(cx, origin, before, after);
+        }
+        marked
+    }
+
+    /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
+    fn retain_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: &Sender,
+        origin: u32,
+        rumor: &Rumor<'_>,
+        age: Span,
+    ) {
+        let room = self.evict_for(cx, members, rumor.payload.len());
+        let now = cx.now();
+        let draft = NewRumor {
+            sequence: rumor.id.sequence,
+            origin,
+            topic: rumor.topic,
+            published_at: now - age,
+            arrived_at: now,
+            sender: sender.slot,
+            class: rumor.class,
+            hops: rumor.hops.saturating_add(1),
+            payload: rumor.payload,
+        };
+        let index = self.store.push_into(room, &draft);
+        self.note_rumor(cx, members, &draft);
+        self.deliver_rumor(cx, members, index, &draft, age);
+        self.push_now |= self.spread_rumor(cx, members, index, &draft);
+        cx.counters.rumors_new += 1;
+        cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
+    }
+
+    /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
+    /// round follows.
+    fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
+        let (now, origin) = (cx.now(), rumor.origin);
+        let pause_cutoff = now - stream_pause_max(cx);
+        let record = self.origins.get_mut(origin);
+        record.note_rumor(now, rumor.published_at, pause_cutoff, rumor.sender.map(|slot| (slot, rumor.hops)));
+        let lacks_none = record.lacks_none();
+        let amount = self.fresh_origins.add(origin, record);
+        self.subtract_from_fingerprint(now, amount);
+        if !lacks_none {
+            self.note_origin_change(cx, members, origin);
+        }
+    }
+
+    /// Whether this node had a rumor already at the time at which the sender sent this copy of it. Always true for
+    /// rumors that are forwarded to certain peers.
+    ///
+    /// Several members may send this node the same rumor at the same time. All copies but the first are useless, but
+    /// their senders could not know that, so they get no feedback. Rumors for certain peers are an exception: they are
+    /// pushed along fixed links, and a link on which the rumor arrives second is not needed.
+    fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
+        let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now();
+        has_fixed_links(cx, class, self.origins.get(origin).links.is_stream())
+            || !self.store.find(origin, sequence).is_some_and(arrived_later)
+    }
+
+    /// Adds a known rumor to the feedback for its sender. The sender may then stop sending this rumor, or stop pushing
+    /// the rumors of its origin to this node. A sender gets no feedback if it should go on sending the rumors of this
+    /// origin to this node.
+    fn add_feedback(
+        &self,
+        cx: &Context,
+        sender: &Sender,
+        origin: u32,
+        (sequence, hops): (u64, u8),
+        feedback: &mut Feedback,
+    ) {
+        let now = cx.now();
+        let (links, settled) = (&self.origins.get(origin).links, cx.params.gossip_interval);
+        let hops = hops.saturating_add(1);
+        if sender.slot.is_none_or(|slot| !links.may_prune(now, (slot, hops), settled)) {
+            return;
+        }
+        let base = sequence - 1;
+        let covers = |known: &KnownRumors| {
+            known.origin == origin && known.base <= base && base - known.base < u64::from(u64::BITS)
+        };
+        match feedback.iter_mut().rev().find(|known| covers(known)) {
+            Some(known) => known.which |= 1 << (base - known.base),
+            // If there is no room, the sender gets feedback about some of the rumors, which is enough.
+            None => drop(feedback.try_push(KnownRumors { origin, base, which: 1 })),
+        }
+    }
+
+    /// Processes feedback: the sender already had some rumors when this node sent them. If their origin is a stream,
+    /// which means that it publishes steadily, this node stops pushing its rumors to the sender (prune).
+    pub(crate) fn on_rumor_feedback(&mut self, cx: &mut Context, sender: Sender, known: &[RawRumorIds]) {
+        for ids in known.iter().map(RawRumorIds::get) {
+            let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));
+            let Some(origin) = found.flatten() else { continue };
+            let record = self.origins.get_mut(origin);
+            if let Some(slot) = sender.slot.filter(|_| record.links.is_stream()) {
+                record.links.prune(slot);
+            }
+            for sequence in ids.sequences() {
+                self.note_redundant_send(cx, origin, sequence);
+            }
+        }
+    }
+}

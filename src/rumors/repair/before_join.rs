@@ -1,0 +1,320 @@
+//! Finds out whether missing rumors were published before this node joined. Such rumors are not reported as lost.
+//!
+//! The walk of a new member (see `start`) shows only the rumors that one peer knows. The node may learn of older ones at
+//! any later time: a partition heals, or the node has founded a cluster and is then found by its former members. So
+//! before it gives up the first rumors of an origin, it asks how many the origin had published when this node joined.
+//! The origin knows that. Other members answer from the times at which they learned of the rumors. If the answer is late, the
+//! rumors are given up, and their report waits (see `losses`).
+//!
+//! Earlier builds do not answer. For them, the node relies on the ages of the rumors that they can still supply.
+
+use core::num::NonZeroU64;
+
+use super::missing::waits_for;
+use crate::context::{Context, Sender};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::rumors::Rumors;
+use crate::rumors::messages::rumor_start::{RawRumorStart, RawRumorStartRequest, StartRequest};
+use crate::rumors::origins::{Origin, Start};
+use crate::rumors::publish::payload_max;
+use crate::types::{DropReason, Instant, Span};
+use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
+
+/// How long missing rumors wait for the answer of their origin before they may be given up, in settle times.
+const ANSWER_WAIT: u32 = 2;
+/// If the origin is known to answer, they wait at least for the retention time divided by this number.
+const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
+/// The protocol version from which on members answer.
+pub(super) const ANSWERS_VERSION: u8 = 4;
+/// The rates of two clocks differ by at most one part in this many. NTP slews each by at most half as much.
+const CLOCK_RATE_PART: u32 = 1_000;
+
+/// Returns by how much the clock of another member may misjudge the time since this node joined. A rumor counts as
+/// earlier than the join only if it is so by more than this, so that no later loss is left out.
+fn clock_error(cx: &Context, joined_at: Instant) -> Span {
+    cx.now().since(joined_at) / CLOCK_RATE_PART
+}
+
+impl Rumors {
+    /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
+    /// after this node joined. Must be called before a gap opens.
+    pub(super) fn note_if_start_is_past(&mut self, origin: u32) {
+        let record = self.origins.get(origin);
+        // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
+        let is_past = || record.retained > 0 && self.joined_at.is_some_and(|at| at < record.last_published);
+        if record.start != Start::Known && !record.window.has_gap() && is_past() {
+            self.origins.get_mut(origin).start = Start::Known;
+        }
+    }
+
+    /// Whether the missing rumors of an origin must not be given up yet, because they may be from before the join, and
+    /// an answer may still come.
+    pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+        let record = self.origins.get(origin);
+        if record.start != Start::Awaited {
+            return false;
+        }
+        let mut wait = members.settle_time() * ANSWER_WAIT;
+        if self.answering_slot(cx, members, record).is_some() {
+            wait = wait.max(cx.params.rumor_retention / CERTAIN_ANSWER_WAIT_PART);
+        }
+        record.gap.is_none_or(|gap| cx.now().since(gap.since) < wait)
+    }
+
+    /// Returns the slot of an origin in the member table, if it is up and its version answers questions.
+    pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<u32> {
+        let answers = |slot: &u32| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
+        members.table.find(record.id).filter(|slot| answers(slot) && self.is_up(cx, members, record))
+    }
+
+    /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
+    /// the rumor must be left for a later request, because it would push missing rumors out of the window too early.
+    pub(in crate::rumors) fn admits_before_start_is_known(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+        (sequence, published_at): (u64, Instant),
+    ) -> bool {
+        self.note_if_start_is_past(origin);
+        self.note_if_published_before_join(cx, origin, sequence, published_at);
+        let record = self.origins.get(origin);
+        let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
+        if pushed_out <= record.window.complete().max(record.maybe_before_join) {
+            return true;
+        }
+        if self.awaits_start(cx, members, origin) {
+            self.origins.get_mut(origin).window.note_used(sequence);
+            self.note_origin_change(cx, members, origin);
+            return false;
+        }
+        self.end_wait_for_start(cx, members, origin);
+        true
+    }
+
+    /// Notes that neither a rumor nor an earlier one is to be reported as lost, if it was published before the join.
+    pub(in crate::rumors) fn note_if_published_before_join(
+        &mut self,
+        cx: &Context,
+        origin: u32,
+        sequence: u64,
+        at: Instant,
+    ) {
+        if self.is_before_join(cx, at) {
+            self.origins.get_mut(origin).note_before_join(sequence);
+        }
+    }
+
+    /// Whether a rumor was published before this node joined. The time of a publication is an estimate, so a rumor from
+    /// the last gossip interval before the join counts as later. That does less harm than missing one from after it.
+    pub(in crate::rumors) fn is_before_join(&self, cx: &Context, published_at: Instant) -> bool {
+        let latest = published_at + cx.params.gossip_interval;
+        self.joined_at.is_none_or(|joined_at| latest < joined_at && latest + clock_error(cx, joined_at) < joined_at)
+    }
+
+    /// Asks the member at `slot`, whose digest shows that it lacks the first missing rumor of an origin, which rumors
+    /// are from before the join. Asks the origin too, if it is up.
+    pub(super) fn ask_for_start(&self, cx: &mut Context, members: &Members, origin: u32, slot: u32, digest: &Digest) {
+        let record = self.origins.get(origin);
+        let supplied_after = digest.complete.checked_sub(u64::from(digest.kept)).filter(|_| digest.kept > 0);
+        let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
+        // If there is no room, the next digest causes another request.
+        let _queued = cx.try_push(members.outgoing(slot, request.into()));
+        let of_origin = members.table.find(record.id).filter(|other| *other != slot && *other != LOCAL_SLOT);
+        if let Some(receiver) = of_origin.filter(|_| self.is_up(cx, members, record)) {
+            let request = StartRequest { origin, receiver, supplied_after: None };
+            let _queued = cx.try_push(members.outgoing(receiver, request.into()));
+        }
+    }
+
+    /// Writes the question which rumors of an origin are from before the join. Also requests the first rumor that the
+    /// receiver can supply: its age may answer the question, even if the receiver runs an earlier build.
+    pub(crate) fn write_start_request(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        request: &StartRequest,
+        writer: &mut Writer<'_>,
+    ) {
+        let (Some(record), Some(joined_at)) = (self.origins.at(request.origin), self.joined_at) else { return };
+        if let Some(base) = request.supplied_after {
+            let ids = RumorIds { origin: record.id, boot: record.boot, base: base.get(), which: 1 };
+            cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
+        }
+        let travel_time = members.travel_time(request.receiver).unwrap_or_default();
+        let ago = cx.now().since(joined_at) + clock_error(cx, joined_at) + travel_time;
+        let written = RawRumorStartRequest::new(record.id, record.boot, ago).write(writer);
+        debug_assert!(written, "the datagram is nearly empty");
+    }
+
+    /// Tells a member how many rumors an origin had published when that member joined, as far as this node knows.
+    pub(crate) fn on_start_request(&self, cx: &mut Context, sender: Sender, request: &RawRumorStartRequest) {
+        let (id, boot) = request.origin();
+        if sender.slot.is_none() {
+            return cx.counters.count_drop(DropReason::UnknownSender);
+        }
+        if !cx.handles(id) {
+            return;
+        }
+        let at = cx.now() - request.ago();
+        let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
+        let received = match self.origins.find(id, boot) {
+            Some(origin) if self.origins.get(origin).last_published.max(self.skipped_at) < at => {
+                self.origins.get(origin).window.complete()
+            }
+            Some(origin) => self.last_stored_before(origin, at),
+            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at),
+            None => 0,
+        };
+        if let Err(reason) = cx.answer(sender, request.answer(received.max(remembered)).into()) {
+            cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Returns the sequence number of the last rumor of an origin in the store that was published before the time `at`,
+    /// or 0. The search may end at an earlier rumor if some in between are lost.
+    fn last_stored_before(&self, origin: u32, at: Instant) -> u64 {
+        let (mut low, mut high, mut found) = (1, self.origins.get(origin).window.complete(), 0);
+        while low <= high {
+            let middle = low + (high - low) / 2;
+            match self.store.find(origin, middle).map(|index| self.store.get(index).published_at < at) {
+                Some(true) => (found, low) = (middle, middle + 1),
+                Some(false) => high = middle - 1,
+                None => low = middle + 1,
+            }
+        }
+        found
+    }
+
+    /// Notes which rumors of an origin are from before the join. Only the answer of the origin itself is final.
+    pub(crate) fn on_start_answer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        answer: &RawRumorStart,
+    ) {
+        let (id, boot) = answer.request().origin();
+        let (Some(slot), Some(joined_at)) = (sender.slot, self.joined_at) else { return };
+        let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
+        // If the request has waited on its way, the answer is about a later time than the join.
+        let delay = cx.now().since(joined_at).saturating_sub(answer.request().ago());
+        if delay > members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip) {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        let record = self.origins.get_mut(origin);
+        if record.start != Start::Known || self.deferred.has(origin) {
+            record.note_before_join(answer.sequence());
+        }
+        if (sender.id, sender.boot.tag()) == (id, boot) {
+            record.start = Start::Known;
+            self.report_deferred(cx, origin);
+        }
+    }
+
+    /// Stops waiting for an answer, because missing rumors of an origin are given up now.
+    ///
+    /// If the origin is up and has not answered, it may run an earlier build. The rumors that it lacks are from before the
+    /// join if they have expired, and this node joined less than the retention time ago. They must have expired if
+    /// there are too few later rumors to have evicted them.
+    pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: u32) {
+        let (record, limits) = (self.origins.get(origin), &cx.params.limits);
+        if record.start != Start::Awaited {
+            return;
+        }
+        let is_young = self.joined_at.is_some_and(|at| cx.now().since(at) < cx.params.rumor_retention);
+        let has_expired = |lacking_to: &u64| {
+            let later = record.window.highest().saturating_sub(*lacking_to);
+            let bytes = later.saturating_mul(payload_max(limits) as u64).saturating_add(self.store.bytes_used().into());
+            later + u64::from(self.store.len()) < u64::from(limits.rumors / 2)
+                && bytes < u64::from(limits.rumor_bytes / 2)
+        };
+        let is_silent = self.is_up(cx, members, record);
+        let before_join =
+            record.loss_reports.of_origin().filter(|to| is_silent && is_young && has_expired(to)).unwrap_or(0);
+        let record = self.origins.get_mut(origin);
+        record.note_before_join(before_join);
+        record.start = Start::Overdue;
+    }
+
+    /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
+    /// published before this node joined.
+    pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+        if self.may_predate_join(cx, members, origin) {
+            self.origins.get_mut(origin).note_before_join(up_to);
+        }
+    }
+
+    /// Does the same if the origin is an instance that this node has replaced.
+    pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+        if was_replaced(cx, members, self.origins.get(origin)) {
+            self.origins.get_mut(origin).note_before_join(up_to);
+        }
+    }
+
+    /// Does the same for the end of another instance with this node's name, unless a rumor of it has arrived that is
+    /// later than the join. The age of the end is no evidence: a member that never had the rumor can only guess it.
+    pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: u32, end: u64) {
+        let record = self.origins.get_mut(origin);
+        let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;
+        if is_predecessor(cx, record) && (has_none || self.joined_at.is_some_and(|at| record.last_published < at)) {
+            record.note_before_join(end);
+        }
+    }
+
+    /// Whether all rumors of an origin may have been published before this node joined.
+    ///
+    /// Once an origin has died or left, members stop sending digests of it when its last rumor is older than the
+    /// retention time. They do not all stop at the same moment. So a node may first learn of such an origin after it
+    /// has joined, from a member that still sends digests of it.
+    ///
+    /// The answer is no in these cases:
+    /// - A rumor has arrived that the origin published after this node joined.
+    /// - The origin may have been a member together with this node: see [`may_have_been_member`].
+    /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
+    ///   yet.
+    /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
+    ///   digests of origins that left before the join.
+    fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let digests_end = cx.params.rumor_retention + settle;
+        let record = self.origins.get(origin);
+        let Some(gap) = record.gap else { return false };
+        let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
+        // `add_origin` has set the time of the last arrival to this distant past.
+        let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
+        let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
+        let missing_for_long = now.since(gap.since) >= settle;
+        was_replaced(cx, members, record)
+            || all_are_old
+                && (is_predecessor(cx, record)
+                    || joined_lately && missing_for_long && !may_have_been_member(members, record))
+    }
+}
+
+/// Whether an origin is another instance with this node's name. Such an instance has ended before this one joined,
+/// however late the node hears of it, unless the name is used twice.
+fn is_predecessor(cx: &Context, record: &Origin) -> bool {
+    record.id == cx.me.id && record.boot != cx.me.boot.tag()
+}
+
+/// Whether the member tables show that this node has taken the place of an origin, or of a later instance of its name. A
+/// member that was paused passes on ages that are too low, so they cannot overrule this.
+fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
+    let join = &members.join;
+    is_predecessor(cx, record) && !join.predecessors.is_empty() && join.reported_conflict.is_none()
+}
+
+/// Whether the member table holds this instance of an origin, or may have held it.
+///
+/// If too many instances have left the table to remember them all, every instance of a known member is assumed to have
+/// been in it. It is better to report rumors from before the join as lost than to lose later ones silently.
+fn may_have_been_member(members: &Members, record: &Origin) -> bool {
+    let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
+    let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();
+    slot.is_some_and(|slot| members.table.get(slot).boot.tag() == record.boot)
+        || members.past_instances.contains(record.boot)
+        || members.past_instances.is_full() && is_known()
+}

@@ -1,0 +1,164 @@
+//! Writes digests. A digest shows which rumors of an origin have arrived at this node, and which of them it can supply.
+
+use super::missing::is_instance_up;
+use crate::bounded::Offer;
+use crate::context::Context;
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::rumors::origins::{Origin, Origins};
+use crate::rumors::store::RumorStore;
+use crate::types::Instant;
+use crate::wire::{Digest, Kind, RawDigest, Writer};
+
+impl Rumors {
+    /// Adds digests to a datagram until at most `reserved` bytes of it remain free. Those that were sent least often come
+    /// first.
+    pub(in crate::rumors) fn write_digests(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        reserved: usize,
+    ) {
+        let (now, sends_max) = (cx.now(), self.rumor_sends(cx, members));
+        let Self { digest_queue, origins, store, .. } = self;
+        let sent = writer.push_records(Kind::RumorDigests, |records| {
+            digest_queue.send_least_sent(0, sends_max, |origin| {
+                if records.remaining() <= reserved {
+                    return Offer::Full;
+                }
+                let fits = match origins.kept_digest(origin, now) {
+                    Some(digest) => records.push(digest, &[]),
+                    None => match renew_digest(cx, members, origins, store, origin) {
+                        Some(digest) => records.push(&digest, &[]),
+                        None => return Offer::Obsolete,
+                    },
+                };
+                if fits { Offer::Sent } else { Offer::Full }
+            });
+        });
+        cx.counters.sent_many(Kind::RumorDigests, u64::from(sent));
+    }
+
+    /// Sends the digest of an origin in the next gossip rounds, although none of its rumors is new.
+    pub(super) fn repeat_digest(&mut self, cx: &mut Context, origin: u32) {
+        self.digest_queue.put(origin, 0, 0);
+        cx.arm_gossip_round();
+    }
+
+    /// Writes the digest of this node's own rumors, if it has published any.
+    pub(crate) fn write_own_digest(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
+        if let Some(origin) = self.origins.find(cx.me.id, cx.me.boot.tag()) {
+            let digest = RawDigest::new(&self.digest_of(cx, origin));
+            cx.put(writer, Kind::RumorDigests, &digest);
+        }
+    }
+
+    /// Whether this node sends digests of an origin. It does so while the origin is up, or while the last rumor of the
+    /// origin is younger than the retention time. Later, some members may have forgotten which of the rumors they have
+    /// received, and would request them again.
+    pub(in crate::rumors) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+        is_in_digests(cx, members, self.origins.get(origin))
+    }
+
+    /// Returns the digest of an origin.
+    fn digest_of(&mut self, cx: &Context, origin: u32) -> Digest {
+        update_supplied_after(cx, self.origins.get_mut(origin), origin, &self.store);
+        digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
+    }
+
+    /// Returns the digest of an origin for a page of a walk. Unlike other digests, it always shows the highest sequence
+    /// number that this node knows. A new member uses the page to learn which rumors were published before it joined.
+    /// It would report any omitted rumor as lost.
+    pub(super) fn digest_for_page(&mut self, cx: &Context, origin: u32) -> Digest {
+        let digest = self.digest_of(cx, origin);
+        Digest { ahead: saturated(self.origins.get(origin).window.highest() - digest.complete), ..digest }
+    }
+
+    /// Returns a digest that shows exactly which rumor of an origin is the first that this node can supply. If it can
+    /// supply more rumors than the 16 bits of the field `kept` can count, the digest leaves out the latest ones.
+    pub(super) fn digest_of_first(&mut self, cx: &Context, origin: u32) -> Digest {
+        let record = self.origins.get_mut(origin);
+        update_supplied_after(cx, record, origin, &self.store);
+        let last = record.supplied_after.saturating_add(u64::from(u16::MAX) - 1).min(record.window.complete());
+        digest_up_to(&self.origins, origin, last)
+    }
+}
+
+/// Does the work of [`Rumors::sends_digests_of`].
+fn is_in_digests(cx: &Context, members: &Members, record: &Origin) -> bool {
+    cx.now() < record.last_published + cx.params.rumor_retention || is_instance_up(cx, members, record.id, record.boot)
+}
+
+/// Computes the digest of an origin, and keeps it for later datagrams. Returns `None` if this node no longer sends
+/// digests of the origin.
+fn renew_digest(
+    cx: &Context,
+    members: &Members,
+    origins: &mut Origins,
+    store: &RumorStore,
+    origin: u32,
+) -> Option<RawDigest> {
+    let record = origins.get_mut(origin);
+    if !is_in_digests(cx, members, record) {
+        return None;
+    }
+    // The digest expires when the first rumor that can be supplied gets too old. It also expires when the last rumor
+    // gets too old, because this node may then stop sending digests of the origin.
+    let first_published = update_supplied_after(cx, record, origin, store).unwrap_or(record.last_published);
+    let expires = first_published.min(record.last_published) + cx.params.rumor_retention;
+    let complete = record.window.complete();
+    let digest = RawDigest::new(&digest_up_to(origins, origin, complete));
+    origins.keep_digest(origin, digest, expires);
+    Some(digest)
+}
+
+/// Raises `supplied_after` past the rumors of an origin that this node can no longer supply: they are not retained, or
+/// older than the retention time. The number never falls, so all calls together look at each rumor about once. `origin`
+/// is the slot of `record`.
+///
+/// Returns the publication time of the first rumor that can be supplied, if there is one.
+fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: &RumorStore) -> Option<Instant> {
+    // Sequence numbers can jump ahead by billions, for which the loop below would take too long. So the loop looks only
+    // at the last `reach` numbers. Rumors from before such a jump are then no longer supplied.
+    let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
+    record.supplied_after = record.supplied_after.max(record.window.complete().saturating_sub(reach));
+    while record.supplied_after < record.window.complete() {
+        let first = store.find(origin, record.supplied_after + 1).map(|index| store.get(index));
+        if let Some(first) = first.filter(|first| first.age(cx.now()) <= cx.params.rumor_retention) {
+            return Some(first.published_at);
+        }
+        record.supplied_after += 1;
+    }
+    None
+}
+
+/// Returns a digest which says that this node misses no rumor of an origin up to `complete`. Each of them must have
+/// arrived or have been given up.
+fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
+    let record = origins.get(origin);
+    debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
+    let (ahead, seen) = if complete == record.window.highest() { (0, 0) } else { beyond(origins, origin, complete) };
+    let kept = saturated(complete.saturating_sub(record.supplied_after));
+    Digest { origin: record.id, boot: record.boot, complete, ahead, kept, seen }
+}
+
+/// Returns the fields `ahead` and `seen` of a digest, which describe the rumors after `complete`.
+///
+/// The digest shows the highest sequence number that this node knows from the digests of others, so that all members
+/// learn of it. There is one exception. If the rumor with this number may be from before this node joined, the digest
+/// only shows rumors that have arrived. Otherwise members that joined later would take the missing ones for new, and
+/// report them as lost.
+fn beyond(origins: &Origins, origin: u32, complete: u64) -> (u16, u64) {
+    let record = origins.get(origin);
+    let seen = record.window.arrived_after(origins.bits(origin), complete);
+    let ahead = match record.window.highest() {
+        highest if highest <= record.maybe_before_join => u64::from(u64::BITS - seen.leading_zeros()),
+        highest => highest - complete,
+    };
+    (saturated(ahead), seen)
+}
+
+fn saturated(n: u64) -> u16 {
+    u16::try_from(n).unwrap_or(u16::MAX)
+}

@@ -1,0 +1,107 @@
+//! Reports rumors as lost, or defers the report until their origin has said which of them are from before the join.
+//!
+//! Missing rumors cannot wait long for that answer (see `before_join`): they hold up later ones, which expire or are
+//! evicted. The answer can take any time, because datagrams are lost, or one of the two nodes is paused. So the rumors
+//! are given up in time, and only the report waits. That wait is counted in questions, which a pause does not use up.
+
+use super::before_join::ANSWERS_VERSION;
+use crate::context::{Context, Events, Timer};
+use crate::events::Event;
+use crate::measure::Counters;
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::rumors::messages::rumor_start::StartRequest;
+use crate::rumors::origins::{Origin, Start};
+
+/// The losses are reported after this many questions that the origin has not answered, one in each settle time.
+const QUESTIONS_MAX: u8 = u8::MAX;
+/// The losses are reported after this many successive rounds in which the origin could not be asked.
+const ABSENCES_MAX: u8 = 8;
+/// The maximum number of origins that one round deals with.
+const INQUIRIES_AT_ONCE: usize = 64;
+
+/// Reports that the rumors `from..=to` of an origin are lost. Leaves out those that may have been published before this
+/// node became a member.
+pub(in crate::rumors) fn report_lost(
+    events: &mut Events,
+    counters: &mut Counters,
+    record: &Origin,
+    (from, to): (u64, u64),
+) {
+    let from = from.max(record.maybe_before_join + 1);
+    if from <= to {
+        counters.rumors_lost += to - from + 1;
+        events.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from, to }, counters);
+    }
+}
+
+/// Returns a random member that answers questions about other origins.
+fn random_witness(cx: &mut Context, members: &Members) -> Option<u32> {
+    let mut drawn = [0; 1];
+    let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION && members.is_reachable(slot);
+    (members.roster.sample_all(&mut cx.rng, &mut drawn, answers) > 0).then_some(drawn[0])
+}
+
+impl Rumors {
+    /// Gives up the missing rumors of an origin up to a sequence number. Reports them as lost, now or later.
+    pub(in crate::rumors) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
+        self.note_if_replaced(cx, members, origin, to);
+        let record = self.origins.get(origin);
+        let defers = record.start != Start::Known && self.may_yet_answer(cx, members, record);
+        let (record, bits) = self.origins.with_bits(origin);
+        let mut window = record.window;
+        window.give_up(bits, to, |from, to| {
+            let from = from.max(record.maybe_before_join + 1);
+            if from <= to && !(defers && self.deferred.add(origin, from, to)) {
+                report_lost(&mut cx.events, &mut cx.counters, record, (from, to));
+            }
+        });
+        record.window = window;
+        self.skipped_at = cx.now();
+        if self.next_inquiries.is_none() && !self.deferred.is_empty() {
+            self.next_inquiries = Some(cx.now());
+            cx.arm_earlier(Timer::Rumors, cx.now());
+        }
+    }
+
+    /// Whether a question about an origin may be answered. If the origin is not up, it may come back, or another member
+    /// may know the age of its rumors.
+    fn may_yet_answer(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
+        self.answering_slot(cx, members, record).is_some() || !self.is_up(cx, members, record)
+    }
+
+    /// Asks the origins of the deferred losses again if that is due, or other members in place of origins that are not up.
+    /// Reports the losses of those that do not answer.
+    pub(super) fn send_due_inquiries(&mut self, cx: &mut Context, members: &Members) {
+        if self.next_inquiries.is_none_or(|due| cx.now() < due) {
+            return;
+        }
+        let mut index = 0;
+        for _ in 0..INQUIRIES_AT_ONCE {
+            let Some(origin) = self.deferred.inquiry(index).map(|inquiry| inquiry.origin) else { break };
+            let slot = self.answering_slot(cx, members, self.origins.get(origin));
+            let Some(inquiry) = self.deferred.inquiry(index) else { break };
+            if inquiry.questions == QUESTIONS_MAX || slot.is_none() && inquiry.absences == ABSENCES_MAX {
+                self.report_deferred(cx, origin);
+                continue;
+            }
+            let is_sent = slot.or_else(|| random_witness(cx, members)).is_some_and(|receiver| {
+                let request = StartRequest { origin, receiver, supplied_after: None };
+                cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()))
+            });
+            if slot.is_some() {
+                (inquiry.questions, inquiry.absences) = (inquiry.questions + u8::from(is_sent), 0);
+            } else {
+                inquiry.absences += 1;
+            }
+            index += 1;
+        }
+        self.next_inquiries = (!self.deferred.is_empty()).then(|| cx.now() + members.settle_time());
+    }
+
+    /// Reports the deferred losses of an origin, except for the rumors that have turned out to be from before the join.
+    pub(super) fn report_deferred(&mut self, cx: &mut Context, origin: u32) {
+        let record = self.origins.get(origin);
+        self.deferred.take(origin, |run| report_lost(&mut cx.events, &mut cx.counters, record, run.into_inner()));
+    }
+}

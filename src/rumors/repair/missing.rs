@@ -1,0 +1,476 @@
+//! Finds the rumors that this node misses. Digests show which rumors other members have. This node requests the missing
+//! ones, and finally gives them up.
+
+use core::num::NonZeroU64;
+
+use crate::config::RumorStart;
+use crate::context::{Context, Message, Outgoing, Sender, Timer};
+use crate::events::Capacity;
+use crate::members::zones::repair_lottery::RepairKind;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::rumors::Rumors;
+use crate::rumors::origins::{
+    Cause, Gap, LossReports, Origin, RumorRequests, SequenceWindow, Start, Waits, settled_sum,
+};
+use crate::types::{Instant, NodeId, Phase, Span};
+use crate::wire::{Digest, RawDigest};
+
+/// A request names the missing rumors of an origin in groups of 64 successive sequence numbers. This is the maximum
+/// number of such groups.
+pub(super) const RUNS_MAX: usize = 4;
+/// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
+const LONGEST_WAIT_INTERVALS: u32 = 64;
+/// If an origin has gone, members that miss the same rumors count as reports of their loss only after the retention
+/// time divided by this number.
+const PATIENCE_PART: u32 = 4;
+/// Origins that are due within a short time are checked for missing rumors together. This time is a gossip interval
+/// divided by this number.
+const CHECKS_IN_AN_INTERVAL: u32 = 16;
+/// The maximum number of origins that are checked for missing rumors in one call. If more are due, the timer fires
+/// again at once.
+const CHECKS_AT_ONCE: usize = 64;
+
+impl Rumors {
+    /// Adds an origin, which is a node that publishes rumors, to the table of origins. Returns its slot. This node
+    /// receives its rumors from the sequence number `begin_after + 1` on. If the origin was in the table before and was
+    /// forgotten, this node continues after the rumors that had arrived by then.
+    ///
+    /// Returns `None` if there is no free slot, and counts and reports that the table is full.
+    pub(in crate::rumors) fn add_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (id, boot): (NodeId, u32),
+        begin_after: u64,
+    ) -> Option<u32> {
+        debug_assert!(cx.division.part.has(id), "the table holds only origins that this event loop handles");
+        let now = cx.now();
+        let window = SequenceWindow::starting_after(match self.forgotten.watermark(id, boot) {
+            0 => begin_after,
+            complete => complete,
+        });
+        // No rumor of this origin has arrived yet, so the time of the last one is set to a distant past.
+        let long_ago = now - cx.params.rumor_retention;
+        let Some(slot) = self.origins.add(id, boot, window, long_ago) else {
+            cx.counters.origins_refused += 1;
+            let (used, max) = (self.origins.len(), cx.params.limits.origins);
+            cx.report_full(members.named(id), Capacity::Origins, (used, max));
+            return None;
+        };
+        if window.complete() > 0 {
+            self.skipped_at = now;
+        }
+        let (used, max) = (self.origins.len(), cx.params.limits.origins);
+        cx.warn_once(Capacity::Origins, used - 1, used, max);
+        self.note_origin_change(cx, members, slot);
+        Some(slot)
+    }
+
+    /// Processes the digests in a received datagram. Each shows which rumors of an origin the sender has.
+    pub(crate) fn on_rumor_digests(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        digests: &[RawDigest],
+    ) {
+        if !cx.is_member() {
+            return;
+        }
+        for digest in digests.iter().map(RawDigest::get) {
+            if cx.handles(digest.origin) {
+                self.on_digest(cx, members, sender, &digest);
+            }
+        }
+    }
+
+    /// Compares a digest with the rumors that have arrived. If the sender has rumors that this node misses, requests
+    /// them, unless another request is still open.
+    fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) {
+        let now = cx.now();
+        let Some(origin) = self.origin_of_digest(cx, members, digest) else { return };
+        let record = self.origins.get(origin);
+        let highest = digest.complete + u64::from(digest.ahead);
+        if highest > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
+            let is_own = self.is_own(cx, digest.origin, digest.boot);
+            cx.note_implausible_rumor(is_own);
+            return;
+        }
+        if highest > record.window.highest() {
+            self.note_if_start_is_past(origin);
+        }
+        let starting = self.starting;
+        let record = self.origins.get_mut(origin);
+        record.window.note_used(highest);
+        if starting {
+            record.maybe_before_join = record.maybe_before_join.max(highest);
+        }
+        // The sender cannot supply the rumor with this sequence number, nor any earlier one.
+        let lacking_to = digest.complete - u64::from(digest.kept).min(digest.complete);
+        let skipped_to = lacking_to.min(record.maybe_before_join);
+        self.skip_earlier_rumors(cx, origin, skipped_to);
+        self.note_if_before_join(cx, members, origin, lacking_to);
+        let record = self.origins.get_mut(origin);
+        let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
+        if lacking_to > record.window.complete() {
+            // Digests also come in gossip rounds. Only those that follow a request, or the origin's, cause a question.
+            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
+            if let Some(slot) = sender.slot.filter(|_| is_chosen && record.start == Start::Awaited && !starting) {
+                self.ask_for_start(cx, members, origin, slot, digest);
+            }
+            // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
+            // that sends this value may still have the missing rumors.
+            if digest.kept < u16::MAX {
+                self.note_loss_report(cx, members, sender, origin, lacking_to);
+            }
+        } else if has_first_missing {
+            record.loss_reports = LossReports::default();
+        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
+            // The sender misses these rumors too. If the origin was cut off, all members do, and only the origin can
+            // name those that are lost. To wait for more would let its later rumors expire as well. If the origin has
+            // gone, members that hold the rumors get some time to become reachable.
+            let record = self.origins.get(origin);
+            let patience = cx.params.rumor_retention / PATIENCE_PART;
+            let counts =
+                self.is_up(cx, members, record) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
+            if let Some(up_to) = record.loss_reports.of_origin().filter(|_| counts) {
+                self.note_loss_report(cx, members, sender, origin, up_to);
+            }
+        }
+        self.note_origin_change(cx, members, origin);
+        let record = self.origins.get(origin);
+        let complete = record.window.complete();
+        let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
+        // A wrong digest may offer rumors beyond the highest number that it names. They are not missing.
+        let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
+        if record.requests.expects_answer(now, sender.slot) {
+            // An answer has a digest for each group of 64 rumors of which the member lacks any. The field `seen` may
+            // show rumors that the member has evicted, so the digest must not cause another request to this member.
+            if !has_first_missing {
+                self.note_refusal(cx, members, origin, sender.slot);
+            }
+        } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.is_member(&sender) {
+            let message = Message::RumorWants { origin };
+            if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
+                // The next digest or the next check of the origin causes another request.
+                return;
+            }
+            cx.counters.rumors_asked += 1;
+            let due = self.note_request(cx, members, origin, sender.slot, Cause::Offer);
+            self.check_origin_by(cx, origin, due);
+        }
+    }
+
+    /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
+    /// node has just joined, `Config::rumor_start` decides which rumor of the origin is the first that it receives.
+    fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<u32> {
+        let known = self.origins.find(digest.origin, digest.boot);
+        let highest = digest.complete + u64::from(digest.ahead);
+        // A forgotten instance of an origin need not be added again if none of its rumors is missing. But if it is up,
+        // it must be added, because it then counts in the fingerprint.
+        let watermark = self.forgotten.watermark(digest.origin, digest.boot);
+        let is_up = || is_instance_up(cx, members, digest.origin, digest.boot);
+        let is_needless = highest == 0 || highest <= watermark && !is_up();
+        if known.is_some() || is_needless || self.is_own(cx, digest.origin, digest.boot) {
+            return known;
+        }
+        let supplied_after = digest.complete - u64::from(digest.kept).min(digest.complete);
+        let begin_after = match (self.starting, cx.params.rumor_start) {
+            (true, RumorStart::Now) => highest.saturating_sub(START_LOOKS_BACK).max(supplied_after),
+            (true, RumorStart::Retained) => supplied_after,
+            (false, _) => 0,
+        };
+        self.add_origin(cx, members, (digest.origin, digest.boot), begin_after)
+    }
+
+    /// Notes that a request for the missing rumors of an origin was sent to the member at `slot`. Returns the time at
+    /// which the next request is due.
+    fn note_request(
+        &mut self,
+        cx: &Context,
+        members: &Members,
+        origin: u32,
+        slot: Option<u32>,
+        cause: Cause,
+    ) -> Instant {
+        let record = self.origins.get_mut(origin);
+        let up_to = record.window.complete() + RUNS_MAX as u64 * u64::from(u64::BITS);
+        record.requests.note_request(cx.now(), slot, up_to, cause, waits_for(cx, members, slot));
+        record.requests.due()
+    }
+
+    /// Notes that the member at `slot`, which got the last request, lacks the first missing rumor of an origin.
+    fn note_refusal(&mut self, cx: &mut Context, members: &Members, origin: u32, slot: Option<u32>) {
+        let requests = &mut self.origins.get_mut(origin).requests;
+        requests.note_refusal(cx.now(), waits_for(cx, members, slot));
+        let due = requests.due();
+        self.check_origin_by(cx, origin, due);
+    }
+
+    /// Notes that a member cannot supply any rumor of an origin up to a sequence number. Once enough members have
+    /// reported this, and enough requests were refused, the missing rumors are given up.
+    ///
+    /// Members that joined after the publication report the same. So two more conditions must hold: the rumors have
+    /// been missing for a while, and the origin itself has reported this, has died or has left. If the conditions never
+    /// hold, the missing rumors are given up after the retention time.
+    fn note_loss_report(&mut self, cx: &mut Context, members: &Members, sender: Sender, origin: u32, up_to: u64) {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let record = self.origins.get(origin);
+        let missing_for_long = record.gap.is_some_and(|gap| now.since(gap.since) >= settle);
+        // If the origin is not in the member table, do not conclude that it has died or left. It may be a member from
+        // the other side of a partition that has just healed.
+        let has_gone = members.table.find(record.id).is_some() && !self.is_up(cx, members, record);
+        let origin_lacks_them = (sender.id, sender.boot.tag()) == (record.id, record.boot) || has_gone;
+        let slot = sender.slot.unwrap_or(u32::MAX);
+        // A node that is leaving does not give up any rumors.
+        if cx.phase() != Phase::Joined || !missing_for_long {
+            return;
+        }
+        let record = self.origins.get_mut(origin);
+        record.loss_reports.add(slot, up_to, origin_lacks_them);
+        let verdict = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals());
+        if let Some(up_to) = verdict.filter(|_| !self.awaits_start(cx, members, origin)) {
+            self.end_wait_for_start(cx, members, origin);
+            self.give_up(cx, members, origin, up_to);
+        }
+    }
+
+    /// Gives up the missing rumors of an origin up to a sequence number, and reports them as lost.
+    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
+        let before = self.origins.get(origin).window.complete();
+        self.lose_missing(cx, members, origin, to);
+        let record = self.origins.get_mut(origin);
+        record.loss_reports = LossReports::default();
+        let (after, held) = (record.window.complete(), record.held);
+        if held > 0 {
+            self.deliver_held(cx, origin, before, after);
+        }
+        self.note_origin_change(cx, members, origin);
+    }
+
+    /// Skips the missing rumors of an origin up to a sequence number. They were published before this node became a
+    /// member, so they are not reported as lost.
+    pub(in crate::rumors) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: u32, to: u64) {
+        let (record, bits) = self.origins.with_bits(origin);
+        let before = record.window.complete();
+        if to <= before {
+            return;
+        }
+        record.window.give_up(bits, to, |_, _| ());
+        record.supplied_after = record.supplied_after.max(to);
+        let (after, held) = (record.window.complete(), record.held);
+        self.skipped_at = cx.now();
+        if held > 0 {
+            self.deliver_held(cx, origin, before, after);
+        }
+    }
+
+    /// Updates everything that depends on the rumors of an origin that have arrived: its share in the fingerprint, its
+    /// first gap, and the time of its next check. Must be called after every change to these rumors.
+    pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let interval = cx.params.gossip_interval;
+        let record = self.origins.get(origin);
+        debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
+        if record.in_fingerprint != 0 && (record.window.has_gap() || record.in_fingerprint != settled_sum(record)) {
+            self.set_in_fingerprint(now, origin, 0);
+        }
+        let record = self.origins.get_mut(origin);
+        let due = if record.window.has_gap() {
+            let (after, mut due) = (record.window.complete(), now + interval);
+            if record.gap.is_none_or(|gap| gap.after != after) {
+                record.gap = NonZeroU64::new(record.window.highest()).map(|highest| Gap { since: now, after, highest });
+                if record.requests.note_new_gap(now, after, due) {
+                    due = now;
+                }
+            }
+            due
+        } else {
+            (record.gap, record.requests, record.loss_reports) =
+                (None, RumorRequests::default(), LossReports::default());
+            now + settle
+        };
+        self.check_origin_by(cx, origin, due);
+    }
+
+    /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one.
+    fn check_origin_by(&mut self, cx: &mut Context, origin: u32, due: Instant) {
+        if self.next_checks.get(origin).is_none_or(|at| due < at) {
+            self.next_checks.set(origin, due);
+            cx.arm_earlier(Timer::Rumors, due);
+        }
+    }
+
+    /// Looks for missing rumors of the origins whose next check is due.
+    pub(crate) fn on_rumors_timer(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        // A check may forget an origin, which must not be listed then.
+        self.schedule_fresh_origins(cx, members);
+        self.check_settling(cx, members, CHECKS_AT_ONCE);
+        let mut drawn = None;
+        for _ in 0..CHECKS_AT_ONCE {
+            let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
+            self.check_origin(cx, members, origin, &mut drawn);
+        }
+        self.send_due_ends(cx, members);
+        self.send_due_inquiries(cx, members);
+        let next_check = self.next_checks.first().map(|(due, _)| due);
+        let dues = [next_check, self.next_settling(members), self.end_rounds.due, self.next_inquiries];
+        if let Some(due) = dues.into_iter().flatten().min() {
+            // Origins that are due shortly after each other are checked together, so that their requests share
+            // datagrams.
+            let together = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;
+            cx.arm(Timer::Rumors, if due <= now { due } else { due.max(together) });
+        }
+    }
+
+    /// Requests the missing rumors of an origin, or gives them up after the retention time. If none is missing, decides
+    /// whether the origin counts in the fingerprint, and whether it can be forgotten.
+    fn check_origin(&mut self, cx: &mut Context, members: &Members, origin: u32, drawn: &mut Option<u32>) {
+        let now = cx.now();
+        let Some(record) = self.origins.at(origin) else { return };
+        debug_assert_eq!(record.gap.is_some(), record.window.has_gap(), "`note_origin_change` follows each change");
+        let next = match record.gap {
+            Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
+                // Only rumors that were known to exist when the gap was noticed are given up. Later ones may still
+                // arrive.
+                self.note_if_before_join(cx, members, origin, gap.highest.get());
+                self.give_up(cx, members, origin, gap.highest.get());
+                return;
+            }
+            Some(_) => Some(self.request_missing(cx, members, origin, drawn)),
+            None => self.check_complete_origin(cx, members, origin),
+        };
+        if let Some(at) = next {
+            debug_assert!(now <= at);
+            self.next_checks.set(origin, at);
+        }
+    }
+
+    /// Requests the missing rumors of an origin from a member, unless an earlier request is still open. Returns the
+    /// time of the next check.
+    ///
+    /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone or has gone,
+    /// every second request goes to the origin or to [another zone](far_holder). All other requests go to a random member among
+    /// those that this node probes itself. This member is drawn once for all origins that are due now (`drawn`), so
+    /// that one datagram requests the rumors of many origins. It also gets the requests for another zone if a slow link
+    /// does not permit them now.
+    fn request_missing(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: u32,
+        drawn: &mut Option<u32>,
+    ) -> Instant {
+        let now = cx.now();
+        let record = self.origins.get(origin);
+        let (id, requests) = (record.id, record.requests);
+        if now < requests.due() {
+            return requests.due();
+        }
+        // A request that is not sent now must not double the wait for the next one. This happens if a budget is used up
+        // or the outbox is full.
+        let try_again_at = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;
+        if !cx.has_budget() {
+            return try_again_at;
+        }
+        let is_its_turn = requests.turn() % 4 == 3;
+        let origin_slot = members
+            .table
+            .find(id)
+            .filter(|slot| is_its_turn && *slot != LOCAL_SLOT && members.table.get(*slot).state.is_up());
+        // If the origin is or was in another zone, all members of this node's zone may miss its rumors.
+        let is_far_turn = requests.turn() % 2 == 1 && members.zones.uses_bridges();
+        let is_up = self.is_up(cx, members, record);
+        let selected = origin_slot.or_else(|| is_far_turn.then(|| far_holder(cx, members, id, is_up)).flatten());
+        let request = RepairKind::RumorRequest(record.window.highest() - record.window.complete());
+        let selected =
+            selected.filter(|slot| self.request_lottery.draw(cx.now(), &mut cx.rng, &members.zones, *slot, request));
+        if selected.is_none() && drawn.is_none() {
+            let mut sampled = [0; 1];
+            let found = members.roster.sample(&mut cx.rng, &mut sampled, |_| true);
+            *drawn = sampled[..found].first().copied();
+        }
+        let slot = selected.or(*drawn);
+        if let Some(slot) = slot {
+            if !cx.try_push(members.outgoing(slot, Message::RumorWants { origin })) {
+                return try_again_at;
+            }
+            cx.counters.rumors_asked += 1;
+        }
+        let due = self.note_request(cx, members, origin, slot, Cause::Timer);
+        // An origin with a gap does not count in the fingerprint, and if it has gone, the gap may stay until its rumors
+        // have expired. So a member that has missed all of them can only learn of them from digests.
+        if !is_up && cx.params.rumor_digests && due.since(now) >= members.settle_time() {
+            self.repeat_digest(cx, origin);
+        }
+        due
+    }
+
+    /// Whether this instance of an origin is up. The origin can be this node itself.
+    pub(in crate::rumors) fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
+        is_instance_up(cx, members, record.id, record.boot)
+    }
+}
+
+/// Returns a random member of another zone that may hold the rumors of the origin `id`: one of the origin's zone if the
+/// origin is up, and otherwise any. Returns `None` if the origin is up and near.
+fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<u32> {
+    if is_up {
+        let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;
+        return members.random_in_zone_of(&mut cx.rng, slot);
+    }
+    let mut drawn = [0; 1];
+    let found =
+        members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot) && members.is_reachable(slot));
+    drawn[..found].first().copied()
+}
+
+/// Whether the member `id` is up, and the lower half of its boot id is `boot`.
+pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
+    if id == cx.me.id {
+        return boot == cx.me.boot.tag() && cx.phase() == Phase::Joined;
+    }
+    let member = members.table.find(id).map(|slot| members.table.get(slot));
+    member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
+}
+
+/// Returns the times that decide the wait after a request to the member at `slot`.
+///
+/// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
+/// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
+/// some rumors.
+pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
+    let interval = cx.params.gossip_interval;
+    let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
+    let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
+    let round_trip = slot.map_or(Span::ZERO, |slot| {
+        // An event loop that handles only rumors sends no pings, and never learns the round-trip time to a zone.
+        let prior = match members.far_timeout(slot) {
+            Span::ZERO if members.is_far(slot) => cx.params.ack_ceiling,
+            of_zone => of_zone,
+        };
+        members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
+    });
+    Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
+}
+
+/// Returns which of the 64 rumors after `base` the sender of a digest can supply, as a bitmap. The lowest bit stands
+/// for the sequence number `base + 1`.
+fn suppliable_after(digest: &Digest, base: u64) -> u64 {
+    let first_supplied = digest.complete - u64::from(digest.kept).min(digest.complete) + 1;
+    (0..64).fold(0, |has, i| {
+        let n = base + 1 + i;
+        let can_supply = match n.checked_sub(digest.complete + 1) {
+            None => n >= first_supplied,
+            Some(bit) => bit < 64 && digest.seen >> bit & 1 == 1,
+        };
+        has | u64::from(can_supply) << i
+    })
+}
+
+/// When a node that has just joined learns of an origin, it also looks for this many earlier rumors. Some of them may
+/// have been published after it joined.
+pub(in crate::rumors) const START_LOOKS_BACK: u64 = 64;

@@ -1,0 +1,11 @@
+//! Finds missing rumors by their digests, requests them, and reports those that are lost.
+
+mod before_join;
+pub(crate) mod deferred_losses;
+mod digests;
+pub(crate) mod ends;
+pub(crate) mod losses;
+pub(crate) mod missing;
+mod start;
+mod supply;
+pub(crate) mod walk;

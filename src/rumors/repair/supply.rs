@@ -1,0 +1,161 @@
+//! Writes requests for missing rumors, and answers the requests of other members. `repair` decides what to request.
+
+use super::missing::RUNS_MAX;
+use crate::context::{Context, Message, Outgoing, Sender};
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
+
+/// A datagram that answers a request also answers the next request only if at least this many of its bytes are still
+/// free.
+const SUPPLY_ROOM: usize = 128;
+const _: () = assert!(SUPPLY_ROOM > SECTION_HEADER + size_of::<RawRumor>(), "a short rumor fits");
+
+impl Rumors {
+    /// Writes a request for the missing rumors of an origin. Adds the next requests in the outbox as long as they are
+    /// for the same receiver and there is room. Writes nothing if no rumor is missing any more.
+    pub(crate) fn write_rumor_wants(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+        let mut next = outgoing.message;
+        while let Message::RumorWants { origin } = next {
+            self.write_wants_of(cx, origin, writer);
+            let fits = writer.room(Kind::RumorWants) >= RUNS_MAX * size_of::<RawRumorIds>();
+            let Some(other) = self.next_to_same_receiver(cx, outgoing).filter(|_| fits) else { return };
+            if !matches!(other, Message::RumorWants { .. }) {
+                return;
+            }
+            next = other;
+            cx.outbox.pop();
+        }
+    }
+
+    /// Returns the next message in the outbox, if it has the same receiver as the datagram that is being written.
+    fn next_to_same_receiver(&self, cx: &Context, outgoing: &Outgoing) -> Option<Message> {
+        let same = |other: &Outgoing| (other.to, other.receiver) == (outgoing.to, outgoing.receiver);
+        cx.outbox.nth(0).filter(same).map(|other| other.message)
+    }
+
+    /// Writes a request for the first missing rumors of one origin. The request has at most [`RUNS_MAX`] groups of 64
+    /// successive sequence numbers.
+    fn write_wants_of(&mut self, cx: &mut Context, origin: u32, writer: &mut Writer<'_>) {
+        let Some(record) = self.origins.at(origin) else { return };
+        let bits = self.origins.bits(origin);
+        let (mut base, highest) = (record.window.complete(), record.window.highest());
+        for _ in 0..RUNS_MAX {
+            if base >= highest {
+                return;
+            }
+            let published = u64::MAX >> (64 - (highest - base).min(64));
+            let which = !record.window.arrived_after(bits, base) & published;
+            let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
+            if which != 0 && writer.push(Kind::RumorWants, &RawRumorIds::new(&ids)) {
+                cx.counters.sent_one(Kind::RumorWants);
+            }
+            base += 64;
+        }
+    }
+
+    /// Queues answers to requests for rumors. If the origin is a stream, which means that it publishes steadily, this
+    /// node pushes its rumors to the sender from now on (graft).
+    pub(crate) fn on_rumor_wants(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        wants: &[RawRumorIds],
+    ) {
+        if !members.is_member(&sender) {
+            // The rumors are longer than the request, and the sender's address may be forged.
+            return;
+        }
+        for ids in wants.iter().map(RawRumorIds::get) {
+            let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));
+            let Some(origin) = found.flatten() else { continue };
+            if let Some(slot) = sender.slot {
+                self.origins.get_mut(origin).links.graft(slot);
+            }
+            let message = Message::RumorSupply { origin, base: ids.base, which: ids.which };
+            let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
+            cx.counters.budget_held += u64::from(!queued);
+        }
+    }
+
+    /// Writes the requested rumors as far as they fit, and queues a message for the rest. If all fit, adds the rumors
+    /// of the next requests in the outbox as long as they are from the same member.
+    pub(crate) fn write_supply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+        let mut next = outgoing.message;
+        while let Message::RumorSupply { origin, base, which } = next {
+            let left = self.write_supply_of(cx, (origin, base, which), writer);
+            if left != 0 {
+                let message = Message::RumorSupply { origin, base, which: left };
+                let queued = cx.push_answer(Outgoing { message, ..*outgoing });
+                cx.counters.budget_held += u64::from(!queued);
+                return;
+            }
+            let Some(other) = self.next_to_same_receiver(cx, outgoing) else { return };
+            if !matches!(other, Message::RumorSupply { .. }) || writer.remaining() < SUPPLY_ROOM {
+                return;
+            }
+            next = other;
+            cx.outbox.pop();
+        }
+    }
+
+    /// Writes the requested rumors of one origin, as many as fit. If some of them are not retained, or are older than
+    /// the retention time, adds a digest that shows which ones this node can supply. Returns a bitmap of the rumors
+    /// that still have to be handled.
+    fn write_supply_of(
+        &mut self,
+        cx: &mut Context,
+        (origin, base, which): (u32, u64, u64),
+        writer: &mut Writer<'_>,
+    ) -> u64 {
+        let now = cx.now();
+        let Some(record) = self.origins.at(origin) else { return 0 };
+        let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
+        let retention = cx.params.rumor_retention;
+        let find = |n| self.store.find(origin, n).filter(|index| self.store.get(*index).age(now) <= retention);
+        let bit_of = |sequence: u64| 1_u64 << (sequence - base - 1);
+        let lacking = ids.sequences().filter(|n| find(*n).is_none()).fold(0, |all, n| all | bit_of(n));
+        let mut left = which;
+        for sequence in ids.sequences() {
+            if let Some(index) = find(sequence) {
+                let size = size_of::<RawRumor>() + usize::from(self.store.get(index).len());
+                if self.wire_rumor(now, index, false).write(writer) {
+                    cx.counters.sent_one(Kind::Rumors);
+                    cx.counters.rumors_supplied += 1;
+                } else if !writer.note_left_out(SECTION_HEADER + size) {
+                    return left;
+                }
+            }
+            left &= !bit_of(sequence);
+        }
+        debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
+        if lacking != 0 {
+            // The digest comes after the rumors. Before them, it might leave no room for the longest one.
+            if !writer.push(Kind::RumorDigests, &RawDigest::new(&self.digest_of_first(cx, origin))) {
+                return lacking;
+            }
+            cx.counters.sent_one(Kind::RumorDigests);
+        }
+        0
+    }
+
+    /// Writes feedback: the rumors of an origin that this node already had when the receiver sent them. Adds the next
+    /// feedback in the outbox as long as it is for the same receiver and there is room.
+    pub(crate) fn write_rumor_feedback(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+        let mut next = outgoing.message;
+        while let Message::RumorFeedback { origin, base, which } = next {
+            if let Some(record) = self.origins.at(origin) {
+                let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
+                cx.put(writer, Kind::RumorFeedback, &RawRumorIds::new(&ids));
+            }
+            let fits = writer.room(Kind::RumorFeedback) >= size_of::<RawRumorIds>();
+            let Some(other) = self.next_to_same_receiver(cx, outgoing).filter(|_| fits) else { return };
+            if !matches!(other, Message::RumorFeedback { .. }) {
+                return;
+            }
+            next = other;
+            cx.outbox.pop();
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! Forwards urgent rumors at once, within the budgets. This node's own rumors of all classes are also sent to other
+//! zones at once.
+
+use core::ops::ControlFlow;
+
+use arrayvec::ArrayVec;
+
+use super::routes::has_fixed_links;
+use crate::config::DEGREE_MAX;
+use crate::context::{Context, Timer};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::rumors::Rumors;
+use crate::rumors::origins::Origin;
+use crate::types::{Instant, NodeId, Part, RumorId};
+use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
+
+/// While the budgets do not permit this node to forward new rumors at once, it tries again this many times in a gossip
+/// interval.
+const PUSHES_IN_AN_INTERVAL: u32 = 16;
+
+/// The maximum number of rumors that are collected for a gossip round. If there are more, they are forwarded earlier.
+const COLLECTED_MAX: usize = 256;
+
+/// A peer to which rumors are pushed. The fields decide which rumors it gets.
+struct PushPeer {
+    slot: u32,
+    id: NodeId,
+    /// Whether the peer is in another zone. Such a peer gets only the rumors that this node itself has published.
+    is_far: bool,
+    /// Whether the peer gets the urgent rumors of ordinary origins. For an origin that publishes steadily (a stream),
+    /// this node selects the peers separately.
+    is_eager: bool,
+    /// The origins whose rumors the receiving event loop of the peer handles. `None` if it gets the rumors of all
+    /// origins.
+    part: Option<Part>,
+    /// Whether the peer is known to need every rumor of the batch.
+    needs_all: bool,
+}
+
+impl Rumors {
+    /// Delays the rest of the rumors that are being forwarded (the batch), because a budget is used up. Rumors that
+    /// arrive meanwhile form the next batch, so they share datagrams.
+    fn delay_batch(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if !cx.is_armed(Timer::RumorPush) {
+            cx.counters.rumors_held_back += 1;
+            cx.arm(Timer::RumorPush, now + cx.params.gossip_interval / PUSHES_IN_AN_INTERVAL);
+        }
+    }
+
+    /// Collects all new rumors in a batch, and selects the peers that get it. These are the peers for eager push, the
+    /// peers to which this node forwards the rumors of steady origins (streams), and `bridges`, which are members of
+    /// other zones. [`Rumors::needs`] decides which of them gets which rumor.
+    pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[u32]) {
+        let eager_peers = members.eager_peers(cx);
+        let version = members.graph.version();
+        let (table, origins, store) = (&members.table, &mut self.origins, &self.store);
+        let is_up = |slot: u32| table.at(slot).is_some_and(|member| member.state.is_up());
+        // Most streams have links to the same peers as all other origins, which get the batch in any case.
+        let mut has_other_peers = false;
+        for index in self.push_queue.waiting() {
+            let links = &mut origins.get_mut(store.get(*index).origin).links;
+            if links.is_stream() {
+                if !links.is_up_to_date(version) {
+                    links.update(version, &eager_peers, is_up);
+                }
+                has_other_peers |= links.has_other_peers();
+            }
+        }
+        self.push_queue.begin_batch(&eager_peers, bridges);
+        if has_other_peers {
+            self.push_queue.add_peers(|index| {
+                let links = &origins.get(store.get(index).origin).links;
+                (links.is_stream() && links.has_other_peers()).then(|| links.eager_peers()).into_iter().flatten()
+            });
+        }
+        self.find_peers_that_need_all(cx, members, &eager_peers);
+        let loops = &self.peer_loops;
+        self.push_queue.address_loops(|slot| table.at(slot).map_or(1, |member| loops.get(member.boot)));
+    }
+
+    /// Marks the peers for eager push that need every rumor of the batch that has just begun. This takes one pass over
+    /// the batch, and saves one for each of these peers.
+    fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[u32]) {
+        let Some((_, batch @ [_, _, ..])) = self.push_queue.next() else { return };
+        let mut peers: ArrayVec<(u32, NodeId), DEGREE_MAX> =
+            eager_peers.iter().map(|slot| (*slot, members.table.get(*slot).id)).collect();
+        for index in batch {
+            let entry = self.store.get(*index);
+            let Origin { id, links, .. } = self.origins.get(entry.origin);
+            let has_default_peers = !links.is_stream() || links.are_all_default_and_eager();
+            if !has_default_peers || !has_fixed_links(cx, entry.class, links.is_stream()) {
+                return;
+            }
+            // The sender and the origin of a rumor have it already.
+            while let Some(at) = peers.iter().position(|(slot, peer)| entry.is_from(*slot) || peer == id) {
+                peers.swap_remove(at);
+            }
+        }
+        for (slot, _) in peers {
+            self.push_queue.note_needs_all(slot);
+        }
+    }
+
+    /// Returns what decides which rumors of the batch a peer gets.
+    fn push_peer(&self, cx: &Context, members: &Members, slot: u32) -> PushPeer {
+        let (member, is_far) = (members.table.get(slot), members.is_far(slot));
+        let part = self.push_queue.event_loop().map(|event_loop| {
+            let loops = self.peer_loops.get(member.boot).max(event_loop + 1);
+            Part::new(member.id, event_loop, loops)
+        });
+        let needs_all = self.push_queue.peer_needs_all() && !is_far;
+        PushPeer { slot, id: member.id, is_far, is_eager: needs_all || cx.eager.slots.contains(&slot), part, needs_all }
+    }
+
+    /// Returns the event loop of the present receiver that gets the rumors that are being forwarded.
+    pub(crate) fn receiving_loop(&self) -> u8 {
+        self.push_queue.event_loop().unwrap_or(0)
+    }
+
+    /// Whether no rumor has to be forwarded yet: there is none, or the next gossip round forwards them all.
+    pub(crate) fn collects(&self) -> bool {
+        let queue = &self.push_queue;
+        queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
+    }
+
+    /// Forwards the rumors that were collected for this gossip round.
+    pub(super) fn push_collected(&mut self) {
+        self.push_now |= !self.push_queue.is_empty();
+    }
+
+    /// Whether any rumor that waits for the next batch is this node's own.
+    pub(crate) fn has_new_own_rumor(&self, cx: &Context) -> bool {
+        self.push_queue.waiting().iter().any(|index| {
+            let origin = self.origins.get(self.store.get(*index).origin);
+            self.is_own(cx, origin.id, origin.boot)
+        })
+    }
+
+    /// Whether a peer needs a rumor of the batch, which contains the new rumors that are being forwarded.
+    fn needs(&self, cx: &Context, index: u32, peer: &PushPeer) -> bool {
+        if peer.needs_all {
+            return true;
+        }
+        let origin = self.origins.get(self.store.get(index).origin);
+        if peer.part.is_some_and(|part| !part.has(origin.id)) {
+            return false;
+        }
+        if peer.is_far {
+            // The peer is a bridge to another zone. It only needs this node's own rumors from this node, because each
+            // origin sends its rumors to that zone itself.
+            return self.is_own(cx, origin.id, origin.boot);
+        }
+        self.is_for_near_peer(cx, index, (peer.slot, peer.id), || peer.is_eager)
+    }
+
+    /// Whether the rumor at `index` is pushed to a member that is not far. `is_eager` returns whether
+    /// the member is a peer for eager push.
+    fn is_for_near_peer(
+        &self,
+        cx: &Context,
+        index: u32,
+        (slot, id): (u32, NodeId),
+        is_eager: impl FnOnce() -> bool,
+    ) -> bool {
+        let entry = self.store.get(index);
+        let origin = self.origins.get(entry.origin);
+        let links = &origin.links;
+        if !has_fixed_links(cx, entry.class, links.is_stream()) {
+            // This rumor is forwarded at once only to other zones. All other members get it in gossip rounds.
+            return false;
+        }
+        let is_target = if links.is_stream() { links.is_eager(slot) } else { is_eager() };
+        is_target && !entry.is_from(slot) && id != origin.id
+    }
+
+    /// Skips the next of the new rumors that are being forwarded (the batch), up to the first one that has to be sent
+    /// to a peer. Skips all of them if the peer is not up.
+    fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: u32) {
+        let Some((_, batch)) = self.push_queue.next() else { return };
+        let up = peer != LOCAL_SLOT && members.table.at(peer).is_some_and(|member| member.state.is_up());
+        let peer = self.push_peer(cx, members, peer);
+        let skipped = batch.iter().take_while(|index| !up || !self.needs(cx, **index, &peer)).count();
+        self.push_queue.advance(skipped);
+    }
+
+    /// Takes one datagram from the budget for rumors. Returns `false` if this budget, or one of the hard limits on all
+    /// traffic, does not permit it.
+    fn spend_on_push(&mut self, cx: &mut Context) -> bool {
+        let now = cx.now();
+        let most = cx.params.max_datagram as u32;
+        let covered = cx.has_budget() && self.budgets.bytes.covers(now, most) && self.budgets.datagrams.covers(now, 1);
+        if covered {
+            self.budgets.datagrams.take(now, 1);
+        }
+        covered
+    }
+
+    /// Writes new rumors that have to be forwarded to the receiver, as many as fit.
+    pub(crate) fn write_push(&mut self, cx: &mut Context, members: &Members, receiver: u32, writer: &mut Writer<'_>) {
+        let now = cx.now();
+        let Some((_, batch)) = self.push_queue.next() else { return };
+        let receiver = self.push_peer(cx, members, receiver);
+        debug_assert!(writer.is_empty(), "the rumors are the first section");
+        let copied = self.copy_written_rumors(cx, &receiver, batch, writer);
+        let (mut rest, mut pushed) = (&batch[usize::from(copied)..], u64::from(copied));
+        while !rest.is_empty() {
+            pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
+                while let [index, later @ ..] = rest {
+                    if self.needs(cx, *index, &receiver) {
+                        // If an origin publishes steadily (a stream), feedback about useless copies turns the links for
+                        // its rumors into a tree. Bridges are not asked for feedback, since each zone gets two copies
+                        // on purpose.
+                        let asks =
+                            self.origins.get(self.store.get(*index).origin).links.is_stream() && !receiver.is_far;
+                        if !self.wire_rumor(now, *index, asks).add_to(records) {
+                            return;
+                        }
+                    }
+                    rest = later;
+                }
+            }));
+            // Skip a rumor that is too long for any datagram to this receiver. Other ones wait for the next datagram.
+            let [index, later @ ..] = rest else { break };
+            if !writer.note_left_out(SECTION_HEADER + size_of::<RawRumor>() + usize::from(self.store.get(*index).len()))
+            {
+                break;
+            }
+            rest = later;
+        }
+        let handled = batch.len() - rest.len();
+        cx.counters.sent_many(Kind::Rumors, pushed);
+        cx.counters.rumors_pushed += pushed;
+        // Later peers can use these bytes if no rumor was left out. Copies for another zone never set `asks`.
+        if let Some((count, records)) = writer.last_records() {
+            if usize::from(count) == handled && !receiver.is_far {
+                self.push_queue.keep_written_rumors(now, count, records);
+            }
+        }
+        self.push_queue.advance(handled);
+    }
+
+    /// Copies the first rumors of `batch` as they were written for an earlier peer, if the receiver needs all of them.
+    /// Returns their number.
+    fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
+        let Some((count, written)) = self.push_queue.written_rumors(cx.now()) else { return 0 };
+        let needs_them = || batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver));
+        if receiver.is_far || !(receiver.needs_all || needs_them()) {
+            return 0;
+        }
+        writer.push_records(Kind::Rumors, |records| {
+            let _fits = records.push_written(count, written);
+        })
+    }
+
+    /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
+    pub(in crate::rumors) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
+        let entry = self.store.get(index);
+        let origin = self.origins.get(entry.origin);
+        Rumor {
+            id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
+            topic: entry.topic,
+            class: entry.class,
+            age_us: u32::try_from(now.since(entry.published_at).as_micros()).unwrap_or(u32::MAX),
+            hops: entry.hops,
+            asks,
+            payload: self.store.payload(index),
+        }
+    }
+
+    /// Whether rumors wait and none is being forwarded, so that [`Self::begin_batch`] is due.
+    pub(crate) fn needs_batch(&self) -> bool {
+        !self.push_queue.has_batch() && !self.push_queue.waiting().is_empty()
+    }
+
+    /// Returns the peer that gets the next datagram of the batch, and pays for the datagram. Returns `Continue` if it has
+    /// only skipped a peer or ended the batch, and `Break(None)` if no rumor waits or a budget is used up.
+    pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> ControlFlow<Option<u32>> {
+        if !self.push_queue.has_batch() {
+            self.push_now = false;
+            return ControlFlow::Break(None);
+        }
+        let Some((peer, _)) = self.push_queue.next() else {
+            self.push_queue.end_batch();
+            return ControlFlow::Continue(());
+        };
+        let turn = self.push_queue.turn();
+        self.skip_unneeded(cx, members, peer);
+        if !self.push_queue.has_batch() || self.push_queue.turn() != turn {
+            // This peer needs no more of the rumors that are being forwarded.
+            return ControlFlow::Continue(());
+        }
+        if members.is_far(peer) && !members.zones.has_budget(cx.now(), peer) {
+            // This node's share of the link to the other zone is used up. That zone notices later that it misses these
+            // rumors, and requests them.
+            cx.counters.rumors_held_back += 1;
+            self.push_queue.skip_peer();
+            return ControlFlow::Continue(());
+        }
+        if !self.spend_on_push(cx) {
+            self.delay_batch(cx);
+            return ControlFlow::Break(None);
+        }
+        ControlFlow::Break(Some(peer))
+    }
+
+    /// Returns the present peer of the batch, and the number of rumors that it has yet to get.
+    pub(crate) fn push_progress(&self) -> Option<(u32, usize)> {
+        self.push_queue.next().map(|(peer, batch)| (peer, batch.len()))
+    }
+
+    /// Skips a rumor if an attempt to write a datagram has made no progress since `before`. The rumor is then too long
+    /// for the path. If longer datagrams turn out to reach the peer later, it requests the rumor.
+    pub(crate) fn skip_if_stuck(&mut self, before: Option<(u32, usize)>) {
+        if self.push_progress() == before {
+            debug_assert!(false, "rumors that are too long were skipped");
+            self.push_queue.advance(1);
+        }
+    }
+}

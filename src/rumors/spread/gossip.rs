@@ -1,0 +1,188 @@
+//! Sends rumors and their digests in gossip rounds.
+//!
+//! Urgent rumors are sent here only if the queue of the eager push was full.
+
+use crate::config::Sends;
+use crate::context::Context;
+use crate::members::Members;
+use crate::members::updates::queue::ENDLESS;
+use crate::rumors::Rumors;
+use crate::types::Class;
+use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
+
+impl Rumors {
+    /// Prepares a gossip round.
+    ///
+    /// If no other member is up, the waiting rumors leave the queue. They would keep new rumors out of the store when
+    /// the next member comes, which learns from digests which of them it needs.
+    pub(crate) fn begin_round(&mut self, cx: &mut Context, members: &Members) {
+        self.push_collected();
+        self.schedule_fresh_origins(cx, members);
+        self.note_own_history();
+        if members.roster.up_len() == 0 && cx.params.rumor_digests {
+            self.gossip_queue.begin_burst();
+            for class in Class::ALL {
+                while let Some((index, _)) = self.gossip_queue.least_sent(*class as usize) {
+                    self.gossip_queue.remove(index);
+                }
+            }
+        }
+    }
+
+    /// Whether rumors or digests wait for gossip rounds.
+    pub(crate) fn has_rumors_to_send(&self) -> bool {
+        !self.gossip_queue.is_empty() || !self.digest_queue.is_empty() || !self.fresh_origins.is_empty()
+    }
+
+    /// Whether any waiting rumor or digest is not yet in the datagrams that are being sent to the present peer (the
+    /// burst).
+    pub(crate) fn has_more_rumors(&self) -> bool {
+        let classes = Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some());
+        classes || self.digest_queue.least_sent(0).is_some() || !self.fresh_origins.is_empty()
+    }
+
+    /// Begins a burst: one datagram, or several in succession to the same peer. No rumor or digest is in a burst twice.
+    pub(crate) fn begin_rumor_burst(&mut self) {
+        self.gossip_queue.begin_burst();
+        self.digest_queue.begin_burst();
+    }
+
+    /// Returns the approximate size in bytes of the rumors and digests that wait for gossip rounds.
+    pub(crate) fn rumor_bytes_to_send(&self) -> usize {
+        self.waiting_rumor_bytes() + self.digest_queue.waiting(0) as usize * size_of::<RawDigest>()
+    }
+
+    /// Returns the approximate size in bytes of the rumors that wait for gossip rounds.
+    pub(crate) fn waiting_rumor_bytes(&self) -> usize {
+        let payload = self.store.bytes_used().div_ceil(self.store.len().max(1)) as usize;
+        let waiting: u32 = Class::ALL.iter().map(|class| self.gossip_queue.waiting(*class as usize)).sum();
+        waiting as usize * (size_of::<RawRumor>() + payload)
+    }
+
+    /// Adds rumors and digests to a datagram until at most `reserved` bytes of it remain free. Urgent rumors come
+    /// first. Digests come next, because they show the receiver which rumors it misses.
+    pub(crate) fn fill_rumors(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        receiver: u32,
+        reserved: usize,
+    ) {
+        self.schedule_fresh_origins(cx, members);
+        for class in [Class::Urgent, Class::Normal, Class::Bulk] {
+            if self.gossip_queue.waiting(class as usize) > 0 {
+                self.write_class(cx, members, writer, receiver, class, reserved);
+            }
+            if class == Class::Urgent {
+                self.write_digests(cx, members, writer, reserved);
+            }
+        }
+    }
+
+    /// Adds the rumors of one class, those that were sent least often first.
+    fn write_class(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        receiver: u32,
+        class: Class,
+        reserved: usize,
+    ) {
+        let now = cx.now();
+        let asks = class != Class::Urgent && cx.params.rumor_rule.feedback;
+        while writer.remaining() > reserved {
+            let Some((index, times)) = self.gossip_queue.least_sent(class as usize) else { return };
+            let entry = self.store.get(index);
+            let origin = self.origins.get(entry.origin).id;
+            if entry.is_from(receiver) || members.table.get(receiver).id == origin {
+                // The receiver has this rumor already.
+                self.gossip_queue.add_to_burst(index);
+                self.gossip_queue.put(index, class as usize, times);
+                continue;
+            }
+            let size = (size_of::<RawRumor>() + usize::from(entry.len())) as u32;
+            if !self.budgets.bytes.covers(now, size) {
+                return;
+            }
+            if !self.wire_rumor(now, index, asks).write(writer) {
+                if !writer.note_left_out(SECTION_HEADER + size as usize) {
+                    return;
+                }
+                // The rumor is too long for any datagram that reaches this receiver. It may fit into a datagram to
+                // another receiver.
+                self.gossip_queue.add_to_burst(index);
+                self.gossip_queue.put(index, class as usize, times);
+                continue;
+            }
+            let paid = self.budgets.bytes.spend(now, size);
+            debug_assert!(paid, "it was covered");
+            cx.counters.sent_one(Kind::Rumors);
+            cx.counters.rumors_told += 1;
+            self.note_sent(cx, members, index, class, times + 1);
+        }
+    }
+
+    /// Notes that a rumor was sent in a gossip round. `times` is the number of its transmissions so far, this one
+    /// included.
+    fn note_sent(&mut self, cx: &mut Context, members: &Members, index: u32, class: Class, times: u32) {
+        let limit = match class {
+            // Send the rumor as often as the eager push would have: to `fanout` peers. Members that get no copy learn
+            // from digests that they miss it.
+            Class::Urgent => cx.params.fanout as u32,
+            Class::Normal | Class::Bulk => self.rumor_sends(cx, members),
+        };
+        let record = &mut self.store.get_mut(index).send_record;
+        let rng = &mut cx.rng;
+        let rule = cx.params.rumor_rule;
+        let round = cx.counters.rounds as u8;
+        let stops = class != Class::Urgent && rule.told(record, round, |n| rng.below(n));
+        self.gossip_queue.add_to_burst(index);
+        if stops || times >= limit {
+            self.gossip_queue.remove(index);
+        } else {
+            self.gossip_queue.put(index, class as usize, times);
+        }
+    }
+
+    /// Notes that another member has sent this node a rumor that it had already. If this is an urgent rumor that waits
+    /// for gossip rounds, the copy counts as one of this node's own transmissions.
+    pub(in crate::rumors) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, sequence: u64, class: Class) {
+        if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
+            self.count_as_sent(cx, origin, sequence);
+        }
+    }
+
+    fn count_as_sent(&mut self, cx: &Context, origin: u32, sequence: u64) {
+        let class = Class::Urgent as usize;
+        let Some(index) = self.store.find(origin, sequence) else { return };
+        match self.gossip_queue.status(index) {
+            Some((_, times)) if times + 1 >= cx.params.fanout as u32 => self.gossip_queue.remove(index),
+            Some((_, times)) => self.gossip_queue.put(index, class, times + 1),
+            None => {}
+        }
+    }
+
+    /// Returns the maximum number of times that a rumor or a digest is sent in gossip rounds.
+    pub(in crate::rumors) fn rumor_sends(&self, cx: &Context, members: &Members) -> u32 {
+        let derived = members.timing.sends;
+        let sends = match cx.params.sends {
+            Sends::Derived => derived,
+            Sends::Times(n) => n,
+            Sends::Endless => ENDLESS,
+        };
+        sends.min(crate::bounded::TRANSMISSIONS_MAX)
+    }
+
+    /// Notes that a receiver already had a rumor when this node sent it. The rumor may then leave the queue of the
+    /// gossip rounds.
+    pub(in crate::rumors) fn note_redundant_send(&mut self, cx: &mut Context, origin: u32, sequence: u64) {
+        let found = self.store.find(origin, sequence);
+        let Some(index) = found.filter(|index| self.gossip_queue.status(*index).is_some()) else { return };
+        let (rule, rng) = (cx.params.rumor_rule, &mut cx.rng);
+        if rule.was_useless(&mut self.store.get_mut(index).send_record, |n| rng.below(n)) {
+            self.gossip_queue.remove(index);
+        }
+    }
+}

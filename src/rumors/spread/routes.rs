@@ -1,0 +1,149 @@
+//! Starts the dissemination of new rumors: chooses their route, queues them, and schedules a gossip round.
+
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::rumors::origins::Origin;
+use crate::rumors::store::NewRumor;
+use crate::types::{Class, Span};
+
+/// The first gossip round after an urgent rumor comes within a gossip interval divided by this number.
+const EARLY_ROUND_PART: u32 = 4;
+
+/// Whether the rumors of an origin are forwarded to certain peers, and not to random ones in gossip rounds.
+///
+/// If an origin publishes steadily (a stream), its normal rumors are forwarded like urgent ones, so that few copies are
+/// sent. But the origin collects them for a gossip interval. This is not done if the configuration has a rule for
+/// rumors in gossip rounds that depends on feedback.
+pub(in crate::rumors) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
+    if class == Class::Urgent {
+        return true;
+    }
+    class == Class::Normal && is_stream && !cx.params.rumor_rule.feedback
+}
+
+/// How this node forwards a new rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::rumors) enum Route {
+    /// Not at all: this node is a leaf of the tree along which the rumors of a stream travel.
+    EndsHere,
+    /// To certain peers. See [`has_fixed_links`].
+    FixedLinks,
+    /// To random peers, in gossip rounds.
+    GossipRounds,
+}
+
+impl Route {
+    /// Returns the route of a new rumor of `origin`. `sender` is the slot of the member that sent it.
+    pub(in crate::rumors) fn of(
+        cx: &Context,
+        members: &Members,
+        origin: &Origin,
+        class: Class,
+        sender: Option<u32>,
+    ) -> Self {
+        let links = &origin.links;
+        let is_origin = |slot: u32| members.table.get(slot).id == origin.id;
+        if !has_fixed_links(cx, class, links.is_stream()) {
+            Self::GossipRounds
+        } else if links.is_stream()
+            && links.is_up_to_date(members.graph.version())
+            && links.leads_only_back(sender, is_origin)
+        {
+            Self::EndsHere
+        } else {
+            Self::FixedLinks
+        }
+    }
+}
+
+impl Rumors {
+    /// Starts the dissemination of a rumor that is new to this node. Queues it for certain peers if it is urgent or
+    /// belongs to a stream, and otherwise for random ones in gossip rounds. Returns whether it is queued for certain
+    /// peers.
+    pub(in crate::rumors) fn spread_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        rumor: &NewRumor<'_>,
+    ) -> bool {
+        let route = Route::of(cx, members, self.origins.get(rumor.origin), rumor.class, rumor.sender);
+        self.spread_on(cx, route, index, rumor.class)
+    }
+
+    /// Marks the next rumor of an origin without gaps as received, updates the origin, and does the same as
+    /// [`Self::spread_rumor`]. `index` is the index at which the caller stores the rumor.
+    pub(in crate::rumors) fn spread_next_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        rumor: &NewRumor<'_>,
+    ) -> bool {
+        let origin = self.origins.get_mut(rumor.origin);
+        debug_assert!(origin.window.is_next(rumor.sequence) && origin.lacks_none(), "no rumor of it is missing");
+        origin.window.mark_next();
+        let from = rumor.sender.map(|slot| (slot, rumor.hops));
+        origin.note_rumor(cx.now(), rumor.published_at, cx.now() - stream_pause_max(cx), from);
+        let route = Route::of(cx, members, origin, rumor.class, rumor.sender);
+        let amount = self.fresh_origins.add(rumor.origin, origin);
+        self.subtract_from_fingerprint(cx.now(), amount);
+        self.spread_on(cx, route, index, rumor.class)
+    }
+
+    /// Queues a new rumor for its route, and [hurries](Self::hurry) if it is urgent. Returns `false` if it waits for gossip
+    /// rounds.
+    fn spread_on(&mut self, cx: &mut Context, route: Route, index: u32, class: Class) -> bool {
+        let is_pushed = self.queue_rumor(index, class, route);
+        if class == Class::Urgent {
+            self.hurry(cx);
+        }
+        is_pushed
+    }
+
+    /// Queues a new rumor for its route. Returns `false` if it waits for gossip rounds.
+    pub(in crate::rumors) fn queue_rumor(&mut self, index: u32, class: Class, route: Route) -> bool {
+        debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
+        let is_pushed = match route {
+            Route::EndsHere => true,
+            Route::FixedLinks => self.push_queue.push(index),
+            Route::GossipRounds => false,
+        };
+        if !is_pushed {
+            self.gossip_queue.put(index, class as usize, 0);
+        }
+        is_pushed
+    }
+
+    /// Requests an immediate push of an urgent rumor. Also schedules an early gossip round if none is scheduled.
+    pub(in crate::rumors) fn hurry(&mut self, cx: &mut Context) {
+        self.push_now = true;
+        if !cx.is_armed(Timer::Gossip) {
+            arm_early_round(cx);
+        }
+    }
+}
+
+/// The maximum time between two successive rumors of a stream, in gossip intervals. A stream is an origin that
+/// publishes steadily.
+const STREAM_PAUSE_INTERVALS: u32 = 10;
+
+/// Returns the maximum time between two successive rumors of a stream.
+pub(in crate::rumors) fn stream_pause_max(cx: &Context) -> Span {
+    cx.params.gossip_interval * STREAM_PAUSE_INTERVALS
+}
+
+/// Schedules the first gossip round after an urgent rumor.
+///
+/// A member that the push has missed learns of the rumor only from a digest. It should not have to wait for a whole
+/// gossip interval. The round comes at a random time, so that not all nodes send at once, unless all rounds of this
+/// node have a fixed phase.
+fn arm_early_round(cx: &mut Context) {
+    let mut at = cx.next_round();
+    if cx.params.gossip_phase.is_none() {
+        let within = (cx.params.gossip_interval / EARLY_ROUND_PART).as_micros() as u32;
+        at = cx.now() + Span::micros(u64::from(cx.rng.below(within.max(1))));
+    }
+    cx.arm(Timer::Gossip, at);
+}

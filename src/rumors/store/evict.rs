@@ -1,0 +1,75 @@
+//! Evicts the oldest rumors from the store when new ones need room.
+
+use super::Room;
+use crate::context::Context;
+use crate::members::Members;
+use crate::rumors::Rumors;
+
+impl Rumors {
+    /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
+    pub(in crate::rumors) fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
+        match self.room_after_quick_eviction(len) {
+            Some(room) => room,
+            None => self.evict_slowly(cx, members, len),
+        }
+    }
+
+    /// Does the work of [`Self::evict_for`] if several rumors must be evicted, or one that is still in use.
+    fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
+        loop {
+            match self.store.room_for(len) {
+                Some(room) => return room,
+                None => self.evict_rumor(cx, members),
+            }
+        }
+    }
+
+    /// Returns the room for a payload of `len` bytes, if there is room after at most one eviction. Evicts only a rumor that
+    /// is neither held nor queued, which needs no other changes.
+    pub(in crate::rumors) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
+        if let Some(room) = self.store.room_for(len) {
+            return Some(room);
+        }
+        let (index, entry) = self.store.oldest()?;
+        let is_queued = !self.gossip_queue.is_empty() && self.gossip_queue.status(index).is_some()
+            || !self.push_queue.is_empty() && self.push_queue.oldest() == Some(index);
+        if entry.held || is_queued {
+            return None;
+        }
+        self.origins.get_mut(entry.origin).note_eviction(entry.sequence);
+        self.store.pop();
+        self.store.room_for(len)
+    }
+
+    /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as
+    /// lost, together with all missing ones before it. The held rumor must not be delivered before the missing ones,
+    /// and after its removal it cannot be delivered any more.
+    pub(in crate::rumors) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
+        let Some((index, entry)) = self.store.oldest() else { return };
+        let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
+        if held {
+            self.give_up_held(cx, members, index);
+        }
+        if self.gossip_queue.status(index).is_some() {
+            self.gossip_queue.remove(index);
+            cx.counters.rumors_evicted_early += 1;
+        }
+        if self.push_queue.oldest() == Some(index) {
+            self.push_queue.remove_oldest();
+            cx.counters.rumors_evicted_early += 1;
+        }
+        self.origins.get_mut(origin).note_eviction(sequence);
+        self.store.pop();
+    }
+
+    /// Reports a held rumor as lost, together with all missing ones before it.
+    fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
+        let entry = self.store.get_mut(index);
+        entry.held = false;
+        let (origin, sequence) = (entry.origin, entry.sequence);
+        let (record, bits) = self.origins.with_bits(origin);
+        record.held -= 1;
+        record.window.unmark(bits, sequence);
+        self.give_up(cx, members, origin, sequence);
+    }
+}

@@ -1,0 +1,473 @@
+//! Retains the latest rumors with their payloads. When new rumors need room, the oldest are removed first.
+//!
+//! The payloads lie one after the other in a ring of bytes. No payload has to be moved, and free bytes need not be
+//! searched for, because only the oldest payload is ever removed.
+//!
+//! An index finds a rumor by its origin and sequence number:
+//! - Each retained rumor gets a running number.
+//! - Origin and sequence number select a cell of a hash table. The cell holds the running number of the newest rumor
+//!   that selects this cell. The entry of each rumor holds the number of the next older one with the same cell.
+//! - A search follows these numbers from newer rumors to older ones. It ends at the first number whose rumor is no
+//!   longer retained. The number alone shows this, because rumors are removed in the order of their numbers. So cells
+//!   never have to be cleared.
+
+mod evict;
+mod send_record;
+
+use crate::bounded::{NONE, boxed_slice};
+use crate::types::{Class, Instant, Span, Topic};
+use send_record::SendRecord;
+
+/// A retained rumor, without its payload. The entry is exactly one cache line, because it is read each time the rumor is
+/// received or sent.
+#[derive(Clone, Copy, Debug)]
+#[repr(align(64))]
+pub struct RetainedRumor {
+    /// The sequence number that the origin gave the rumor.
+    pub sequence: u64,
+    /// The topic of the rumor.
+    pub topic: Topic,
+    /// The estimated time of the publication, by the clock of this node.
+    pub published_at: Instant,
+    /// The time of the arrival at this node. For this node's own rumors, the time of the publication.
+    pub arrived_at: Instant,
+    /// The slot of the rumor's origin in the table of origins.
+    pub origin: u32,
+    /// The slot of the member from which this node received the rumor first. [`NONE`] if this node is the origin, or if
+    /// the sender is not in the member table.
+    sender: u32,
+    /// The offset of the payload in the ring of bytes.
+    offset: u32,
+    /// The store numbers all rumors in the order in which it gets them. This field is the number of the next older
+    /// rumor in the same hash cell.
+    next_older: u32,
+    /// The length of the payload in bytes.
+    len: u16,
+    /// The priority of the rumor.
+    pub class: Class,
+    /// The number of hops that the rumor took to this node: 1 if it came straight from its origin, 0 if this node is
+    /// the origin.
+    pub hops: u8,
+    /// Whether the rumor is not delivered yet, because an earlier rumor of the same origin is missing.
+    pub held: bool,
+    /// The transmissions in gossip rounds, which decide when this node stops sending the rumor.
+    pub send_record: SendRecord,
+}
+
+const _: () = assert!(size_of::<RetainedRumor>() <= 64);
+
+impl RetainedRumor {
+    fn new(draft: &NewRumor<'_>, offset: u32, next_older: u32) -> Self {
+        Self {
+            sequence: draft.sequence,
+            topic: draft.topic,
+            published_at: draft.published_at,
+            arrived_at: draft.arrived_at,
+            origin: draft.origin,
+            sender: draft.sender.unwrap_or(NONE),
+            offset,
+            next_older,
+            len: draft.payload.len() as u16,
+            class: draft.class,
+            hops: draft.hops,
+            held: false,
+            send_record: SendRecord::default(),
+        }
+    }
+
+    /// Returns the length of the payload in bytes.
+    #[must_use]
+    pub const fn len(&self) -> u16 {
+        self.len
+    }
+
+    /// Returns the time since the publication.
+    #[must_use]
+    pub fn age(&self, now: Instant) -> Span {
+        now.since(self.published_at)
+    }
+
+    /// Whether this node received the rumor first from the member at this slot.
+    #[must_use]
+    pub const fn is_from(&self, slot: u32) -> bool {
+        self.sender == slot
+    }
+}
+
+/// A rumor that is to be stored. The fields have the same meaning as in [`RetainedRumor`].
+#[derive(Clone, Copy, Debug)]
+pub struct NewRumor<'a> {
+    pub sequence: u64,
+    pub origin: u32,
+    pub topic: Topic,
+    pub published_at: Instant,
+    pub arrived_at: Instant,
+    /// The slot of the member from which this node received the rumor. `None` if this node is the origin, or if the
+    /// sender is not in the member table.
+    pub sender: Option<u32>,
+    pub class: Class,
+    pub hops: u8,
+    pub payload: &'a [u8],
+}
+
+/// The room for the next rumors in the store.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Room {
+    /// The index that the next rumor gets.
+    pub index: u32,
+    /// The offset in the ring of bytes at which the next payload fits.
+    offset: u32,
+}
+
+/// The minimum number of hash cells for each rumor that the store can hold.
+const CELLS_PER_RUMOR: usize = 2;
+
+/// The number of entries that are made usable together. They fill about one page of memory.
+const ENTRIES_AT_ONCE: usize = 64;
+
+/// The retained rumors, in the order of their arrival.
+#[derive(Debug)]
+pub struct RumorStore {
+    /// A ring of entries. Memory for `capacity` rumors is allocated at the start. The operating system provides a page
+    /// of it only when the page is first used.
+    entries: Vec<RetainedRumor>,
+    capacity: usize,
+    /// The index of the oldest rumor in `entries`.
+    oldest: usize,
+    len: usize,
+    /// A ring of bytes, which holds the payloads.
+    bytes: Box<[u8]>,
+    /// The offset in `bytes` after the newest payload.
+    head: usize,
+    /// The number that the next stored rumor gets. The store numbers all rumors in the order in which it gets them.
+    /// After `u32::MAX`, it begins again at 0.
+    next_number: u32,
+    /// A hash table that finds a rumor by its origin and sequence number. Each cell holds the number that the store
+    /// gave to the newest rumor in this cell.
+    cells: Box<[u32]>,
+}
+
+const fn cells_for(rumors: usize) -> usize {
+    (rumors * CELLS_PER_RUMOR).next_power_of_two()
+}
+
+/// Returns the hash cell that a rumor selects. The number of `cells` is a power of two.
+const fn cell_of(origin: u32, sequence: u64, cells: usize) -> usize {
+    (origin.wrapping_mul(0x9e37_79b1) as usize).wrapping_add(sequence as usize) & (cells - 1)
+}
+
+impl RumorStore {
+    /// Creates an empty store for at most `rumors` rumors with at most `bytes` bytes of payload in total.
+    #[must_use]
+    pub fn new(rumors: usize, bytes: usize) -> Self {
+        assert!(rumors > 0 && u32::try_from(bytes).is_ok(), "the offset of a payload has 32 bits");
+        Self {
+            entries: Vec::with_capacity(rumors),
+            capacity: rumors,
+            oldest: 0,
+            len: 0,
+            bytes: boxed_slice(bytes, 0),
+            head: 0,
+            // Begin to number the rumors far from 0. An empty hash cell holds 0, which must not look like the number of
+            // a retained rumor.
+            next_number: 1 << 31,
+            cells: boxed_slice(cells_for(rumors), 0),
+        }
+    }
+
+    /// Returns the number of bytes that [`RumorStore::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(rumors: usize, bytes: usize) -> usize {
+        rumors * size_of::<RetainedRumor>() + bytes + cells_for(rumors) * size_of::<u32>()
+    }
+
+    /// Returns the number of retained rumors.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.len as u32
+    }
+
+    /// Returns the number of payload bytes in use, from the start of the oldest payload to the end of the newest.
+    /// Unused bytes in between are included.
+    #[must_use]
+    pub fn bytes_used(&self) -> u32 {
+        let Some(oldest) = self.entries.get(self.oldest).filter(|_| self.len > 0) else { return 0 };
+        let tail = oldest.offset as usize;
+        (if self.head > tail { self.head - tail } else { self.bytes.len() - tail + self.head }) as u32
+    }
+
+    /// Returns the rumor at an index. The index must hold a rumor.
+    #[must_use]
+    pub fn get(&self, index: u32) -> &RetainedRumor {
+        debug_assert!(self.holds(index));
+        &self.entries[index as usize]
+    }
+
+    /// Returns a mutable reference to the rumor at an index. The index must hold a rumor.
+    pub fn get_mut(&mut self, index: u32) -> &mut RetainedRumor {
+        debug_assert!(self.holds(index));
+        &mut self.entries[index as usize]
+    }
+
+    /// Returns the payload of the rumor at an index. The index must hold a rumor.
+    #[must_use]
+    pub fn payload(&self, index: u32) -> &[u8] {
+        debug_assert!(self.holds(index), "the bytes of a removed rumor may belong to another one");
+        let entry = &self.entries[index as usize];
+        &self.bytes[entry.offset as usize..][..usize::from(entry.len)]
+    }
+
+    /// Returns the index at which a rumor is retained, or `None` if it is not. `origin` is the slot of its origin.
+    #[must_use]
+    pub fn find(&self, origin: u32, sequence: u64) -> Option<u32> {
+        let mut number = self.cells[cell_of(origin, sequence, self.cells.len())];
+        let mut last_rank = 0;
+        loop {
+            let rank = self.rank_of(number);
+            // The newest rumor has the rank 1, and older ones have higher ranks, so the rank must grow with each step.
+            // If it does not, this number dates from before the numbers wrapped around, and its rumor is no longer
+            // retained.
+            if rank <= last_rank || rank > self.len {
+                return None;
+            }
+            let index = self.index_of_rank(rank);
+            let entry = &self.entries[index];
+            if entry.sequence == sequence && entry.origin == origin {
+                return Some(index as u32);
+            }
+            (number, last_rank) = (entry.next_older, rank);
+        }
+    }
+
+    /// Returns the rank of the rumor that the store has given this number. The newest rumor has the rank 1, the one
+    /// before it the rank 2, and so on.
+    const fn rank_of(&self, number: u32) -> usize {
+        self.next_number.wrapping_sub(number) as usize
+    }
+
+    /// Returns the index of the retained rumor with this rank.
+    const fn index_of_rank(&self, rank: usize) -> usize {
+        self.wrapped(self.oldest + self.len - rank)
+    }
+
+    /// Returns `position` modulo the capacity of the ring. The position must be less than twice the capacity. So a
+    /// subtraction is enough, which is much faster than a division.
+    const fn wrapped(&self, position: usize) -> usize {
+        if position >= self.capacity { position - self.capacity } else { position }
+    }
+
+    /// Whether there is a retained rumor at this index.
+    #[must_use]
+    pub fn holds(&self, index: u32) -> bool {
+        let index = index as usize;
+        let nth = if index >= self.oldest { index - self.oldest } else { index + self.capacity - self.oldest };
+        nth < self.len
+    }
+
+    /// Returns the oldest rumor, which is removed next, and its index.
+    #[must_use]
+    pub fn oldest(&self) -> Option<(u32, &RetainedRumor)> {
+        (self.len > 0).then(|| (self.oldest as u32, &self.entries[self.oldest]))
+    }
+
+    /// Returns the room for a payload of `len` bytes, or `None` if a rumor must be removed first.
+    #[must_use]
+    pub fn room_for(&self, len: usize) -> Option<Room> {
+        self.room_for_run(1, len.max(1))
+    }
+
+    /// Returns the maximum number of rumors and of bytes in the next run, if enough rumors are removed first. A run does
+    /// not continue past the end of either ring.
+    #[must_use]
+    pub const fn run_max(&self) -> (usize, usize) {
+        let head = if self.len == 0 { 0 } else { self.head };
+        (self.capacity - self.wrapped(self.oldest + self.len), self.bytes.len() - head)
+    }
+
+    /// Returns the number of bytes that a payload takes in the ring. An empty one takes one byte.
+    #[must_use]
+    pub fn bytes_for(payload: &[u8]) -> usize {
+        payload.len().max(1)
+    }
+
+    /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed first.
+    #[must_use]
+    pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
+        if self.len + count <= self.capacity {
+            self.room_at(bytes)
+                .map(|offset| Room { index: self.wrapped(self.oldest + self.len) as u32, offset: offset as u32 })
+        } else {
+            None
+        }
+    }
+
+    /// Removes the oldest rumors until there are free entries for `count` more, or until `removes` returns `false` for
+    /// the index and the entry of a rumor.
+    pub fn pop_for(&mut self, count: usize, mut removes: impl FnMut(u32, &RetainedRumor) -> bool) {
+        let (oldest, excess) = (self.oldest, (self.len + count).saturating_sub(self.capacity));
+        let entries = &self.entries[oldest..self.entries.len().min(oldest + excess.min(self.len))];
+        let removed = entries.iter().zip(oldest as u32..).take_while(|(entry, index)| removes(*index, entry)).count();
+        (self.oldest, self.len) = (self.wrapped(oldest + removed), self.len - removed);
+    }
+
+    /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
+    /// oldest begins, because a full ring would then look like an empty one.
+    fn room_at(&self, len: usize) -> Option<usize> {
+        if self.len == 0 {
+            return (len <= self.bytes.len()).then_some(0);
+        }
+        let tail = self.entries[self.oldest].offset as usize;
+        if self.head > tail {
+            if self.bytes.len() - self.head >= len {
+                return Some(self.head);
+            }
+            return (tail > len).then_some(0);
+        }
+        (tail - self.head > len).then_some(self.head)
+    }
+
+    /// Removes the oldest rumor, if there is one.
+    pub fn pop(&mut self) {
+        if self.len > 0 {
+            self.oldest = self.wrapped(self.oldest + 1);
+            self.len -= 1;
+        }
+    }
+
+    /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
+    /// Returns its index.
+    pub fn push_into(&mut self, room: Room, draft: &NewRumor<'_>) -> u32 {
+        debug_assert!(self.find(draft.origin, draft.sequence).is_none(), "each rumor is retained once");
+        let (index, offset, number) = (room.index as usize, room.offset as usize, self.next_number);
+        debug_assert!(self.len < self.capacity && index == self.wrapped(self.oldest + self.len), "the entry is free");
+        if self.entries.len() <= index {
+            self.use_entries(index + 1);
+        }
+        let cell = &mut self.cells[cell_of(draft.origin, draft.sequence, self.cells.len())];
+        self.entries[index] = RetainedRumor::new(draft, offset as u32, core::mem::replace(cell, number));
+        self.bytes[offset..][..draft.payload.len()].copy_from_slice(draft.payload);
+        self.note_pushed(1, offset + Self::bytes_for(draft.payload));
+        index as u32
+    }
+
+    /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
+    /// first one. The others get the following indexes. No payload may be empty.
+    pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>>) -> u32 {
+        let (first, count) = (room.index as usize, run.len());
+        debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");
+        if self.entries.len() < first + count {
+            self.use_entries(first + count);
+        }
+        let (cells, mut offset, mut number) = (&mut *self.cells, room.offset as usize, self.next_number);
+        for (entry, draft) in self.entries[first..first + count].iter_mut().zip(run) {
+            debug_assert!(!draft.payload.is_empty(), "an empty payload would take a byte");
+            let cell = &mut cells[cell_of(draft.origin, draft.sequence, cells.len())];
+            *entry = RetainedRumor::new(&draft, offset as u32, core::mem::replace(cell, number));
+            self.bytes[offset..offset + draft.payload.len()].copy_from_slice(draft.payload);
+            (offset, number) = (offset + draft.payload.len(), number.wrapping_add(1));
+        }
+        self.note_pushed(count, offset);
+        first as u32
+    }
+
+    /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
+    fn note_pushed(&mut self, count: usize, head: usize) {
+        (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
+        debug_assert!(
+            self.len == count || self.head != self.entries[self.oldest].offset as usize,
+            "a full ring would look like an empty one"
+        );
+    }
+
+    /// Makes at least the first `len` entries usable. Their memory was allocated at the start.
+    fn use_entries(&mut self, len: usize) {
+        let blank = NewRumor {
+            sequence: 0,
+            origin: NONE,
+            topic: Topic::from_u64(0),
+            published_at: Instant::ZERO,
+            arrived_at: Instant::ZERO,
+            sender: None,
+            class: Class::Bulk,
+            hops: 0,
+            payload: &[],
+        };
+        self.entries.resize(len.next_multiple_of(ENTRIES_AT_ONCE).min(self.capacity), RetainedRumor::new(&blank, 0, 0));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Rng;
+    use std::collections::VecDeque;
+
+    /// Adds and removes rumors at random, and compares the store with a plain queue. The rumors come from `origins`
+    /// origins, whose sequence numbers grow by `step`. Returns how often a payload did not fit although the store had
+    /// room for another entry.
+    fn agrees_with_a_queue(mut store: RumorStore, rumors: usize, origins: u32, step: u64, longest: u32) -> u32 {
+        let mut rng = Rng::from_seed(6);
+        let mut model: VecDeque<(u32, u64, u32, Vec<u8>)> = VecDeque::new();
+        let mut full_of_bytes = 0;
+        for n in 1..10_000_u64 {
+            let payload: Vec<u8> = (0..rng.below(longest)).map(|i| (n as u8).wrapping_add(i as u8)).collect();
+            while store.room_for(payload.len()).is_none() {
+                full_of_bytes += u32::from((store.len() as usize) < rumors);
+                store.pop();
+                model.pop_front();
+            }
+            let (origin, sequence) = (rng.below(origins), n * step);
+            let draft = NewRumor {
+                sequence,
+                origin,
+                topic: Topic::new("t"),
+                published_at: Instant::ZERO,
+                arrived_at: Instant::ZERO,
+                sender: Some(3),
+                class: Class::Normal,
+                hops: 0,
+                payload: &payload,
+            };
+            let index = store.push_into(store.room_for(payload.len()).expect("there is room"), &draft);
+            model.push_back((origin, sequence, index, payload));
+            assert_eq!(store.len() as usize, model.len());
+            assert!(store.bytes_used() as usize >= model.iter().map(|(.., p)| p.len()).sum());
+            for (origin, sequence, index, payload) in &model {
+                assert_eq!(store.find(*origin, *sequence), Some(*index), "{origin} {sequence}");
+                let entry = store.get(*index);
+                assert_eq!((entry.origin, entry.sequence, store.payload(*index)), (*origin, *sequence, &payload[..]));
+            }
+            assert!((0..origins).all(|origin| store.find(origin, model[0].1 - step).is_none()));
+            let held = (0..rumors as u32).filter(|index| store.holds(*index));
+            assert_eq!(held.count(), model.len(), "no removed rumor is left at its index");
+        }
+        full_of_bytes
+    }
+
+    #[test]
+    fn the_newest_rumors_are_retained() {
+        let full_of_bytes = agrees_with_a_queue(RumorStore::new(20, 300), 20, 3, 1, 60);
+        assert!(full_of_bytes > 100, "both bounds were met");
+        agrees_with_a_queue(RumorStore::new(64, 1 << 16), 64, 5, 1, 8);
+    }
+
+    #[test]
+    fn colliding_rumors_are_all_found() {
+        agrees_with_a_queue(RumorStore::new(32, 1 << 16), 32, 1, 64, 8);
+    }
+
+    #[test]
+    fn wrapped_counters_hide_no_rumors() {
+        let mut store = RumorStore::new(32, 1 << 16);
+        store.next_number = u32::MAX - 5_000;
+        // The store numbers its rumors. In this test the numbers wrap around, so one rumor gets the number 0, which
+        // empty hash cells hold too.
+        agrees_with_a_queue(store, 32, 3, 7, 8);
+    }
+
+    #[test]
+    fn one_payload_may_fill_the_store() {
+        let store = RumorStore::new(4, 100);
+        assert!(store.room_for(100).is_some() && store.room_for(101).is_none());
+    }
+}

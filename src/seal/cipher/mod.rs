@@ -1,0 +1,105 @@
+//! The ciphers that can seal datagrams. `docs/wire.md` specifies how they are used.
+
+#[cfg(feature = "seal")]
+pub(super) mod aegis;
+#[cfg(feature = "aes")]
+pub(super) mod aes;
+
+use crate::types::closed_enum;
+#[cfg(feature = "seal")]
+use aegis::Aegis;
+#[cfg(feature = "aes")]
+use aes::Aes;
+
+/// The length of the tag that proves that a datagram is authentic, in bytes.
+pub const TAG_LEN: usize = 16;
+/// The number of random bytes of a cluster key.
+#[cfg(feature = "seal")]
+pub const KEY_LEN: usize = 32;
+
+closed_enum! {
+    /// The cipher for which a [`Key`](super::key::Key) is made.
+    #[non_exhaustive]
+    Cipher {
+        /// AEGIS-128L (RFC 10032), the default.
+        Aegis128L = "aegis-128l",
+        /// AES-256-GCM (NIST SP 800-38D), for those who must use approved ciphers. For a short datagram, it takes
+        /// about six times as long. A key for it can only be made with the feature `aes`.
+        Aes256Gcm = "aes-256-gcm",
+    }
+}
+
+/// The values that make a datagram different from all others that are sealed with the same key.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "aes"), expect(dead_code, reason = "the nonces of other ciphers are shorter"))]
+pub struct Nonce {
+    /// The boot id of the sender, a random number.
+    pub boot: u64,
+    /// The whole packet counter of the sender, which never repeats under one boot id.
+    pub counter: u64,
+    /// The node id of the sender.
+    pub sender: u64,
+}
+
+/// The key of a cipher. Without the feature `seal` no key can exist, so this type has no values.
+#[cfg_attr(feature = "aes", expect(clippy::large_enum_variant, reason = "a node has at most four keys"))]
+pub enum Secret {
+    #[cfg(feature = "seal")]
+    Aegis(Aegis),
+    #[cfg(feature = "aes")]
+    Aes(Aes),
+}
+
+#[cfg_attr(not(feature = "seal"), expect(unused_variables, reason = "there is no key"))]
+impl Secret {
+    /// Encrypts `text` in place. Returns the tag that authenticates it together with `context`, which is not encrypted.
+    /// No two calls with one key may have the same nonce.
+    pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
+        match *self {
+            #[cfg(feature = "seal")]
+            Self::Aegis(ref key) => key.seal(nonce, context, text),
+            #[cfg(feature = "aes")]
+            Self::Aes(ref key) => key.seal(nonce, context, text),
+        }
+    }
+
+    /// Checks the tag and decrypts `text` in place. If the tag is wrong, returns `false`, and `text` is erased.
+    #[must_use]
+    pub fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
+        match *self {
+            #[cfg(feature = "seal")]
+            Self::Aegis(ref key) => key.open(nonce, context, text, tag),
+            #[cfg(feature = "aes")]
+            Self::Aes(ref key) => key.open(nonce, context, text, tag),
+        }
+    }
+
+    /// Returns the cipher of the key.
+    pub const fn cipher(&self) -> Cipher {
+        match *self {
+            #[cfg(feature = "seal")]
+            Self::Aegis(_) => Cipher::Aegis128L,
+            #[cfg(feature = "aes")]
+            Self::Aes(_) => Cipher::Aes256Gcm,
+        }
+    }
+}
+
+impl PartialEq for Secret {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            #[cfg(feature = "seal")]
+            (Self::Aegis(one), Self::Aegis(other)) => is_same(one.key(), other.key()),
+            #[cfg(feature = "aes")]
+            (Self::Aes(one), Self::Aes(other)) => is_same(one.key(), other.key()),
+            #[cfg(any(feature = "aes", not(feature = "seal")))]
+            _ => false,
+        }
+    }
+}
+
+/// Compares all bytes of two keys, so that the time taken does not reveal where they first differ.
+#[cfg(feature = "seal")]
+fn is_same<const N: usize>(one: &[u8; N], other: &[u8; N]) -> bool {
+    one.iter().zip(other).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
+}

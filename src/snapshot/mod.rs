@@ -1,0 +1,191 @@
+//! The records of a snapshot. `docs/data-folder.md` specifies them, and every later version must read them.
+//!
+//! ```text
+//!  0  kind u8       1  length of the body u32       5  body
+//! ```
+//! A reader skips an unknown kind from 128 on, and refuses a snapshot with an unknown kind below 128. It ignores bytes
+//! after the fields of a record with a fixed layout.
+
+mod error;
+
+pub use error::RestoreError;
+
+use zerocopy::little_endian::{U16, U32, U64};
+use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
+
+use crate::types::NAME_MAX;
+use crate::wire::{RawAddr, RawSequence};
+
+/// The length of the kind and the length in front of each body.
+pub(crate) const RECORD_HEAD: usize = 5;
+/// The lowest kind that a reader may skip if it does not know it.
+const FIRST_OPTIONAL: u8 = 128;
+
+/// The kinds of records, with their codes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// [`RawBegin`]. It is the first record.
+    Begin = 1,
+    /// [`RawMember`].
+    Member = 2,
+    /// The wall clock to which the ages in the following pages refer, in milliseconds.
+    Clock = 3,
+    /// The count of a state page section, and its body.
+    Page = 4,
+    /// [`RawLog`].
+    Log = 5,
+    /// [`RawRemoval`].
+    Removal = 6,
+    /// [`RawOwn`].
+    Own = 7,
+    /// The tags of the configuration, as in a profile.
+    ConfiguredTags = 8,
+    /// The present tags, as in a profile.
+    Tags = 9,
+    /// The pledges of this node to proposed checkpoints.
+    Pledges = 10,
+    /// The wall clock in milliseconds. It is the last record.
+    End = 11,
+}
+
+impl Kind {
+    const ALL: [Self; 11] = [
+        Self::Begin,
+        Self::Member,
+        Self::Clock,
+        Self::Page,
+        Self::Log,
+        Self::Removal,
+        Self::Own,
+        Self::ConfiguredTags,
+        Self::Tags,
+        Self::Pledges,
+        Self::End,
+    ];
+}
+
+/// Says whose snapshot this is, and with which limits it was written.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawBegin {
+    /// The cluster, and the one that is also accepted. They are equal if there is no second one.
+    pub clusters: [U64; 2],
+    /// The values of `state_keys`, `state_bytes`, `state_value` and `state_owners`.
+    pub limits: [U32; 4],
+    pub name_len: u8,
+    pub name: [u8; NAME_MAX],
+}
+
+/// A member or former member.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawMember {
+    pub id: U64,
+    pub incarnation: U64,
+    pub boot: U64,
+    pub addr: RawAddr,
+    /// The code of its [`Presence`](crate::members::join::recall::Presence).
+    pub presence: u8,
+}
+
+/// The floor and the flags of a log whose pages precede this record.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawLog {
+    pub owner: U64,
+    pub life: U32,
+    pub floor: RawSequence,
+    pub partial: u8,
+    pub lost: u8,
+}
+
+/// An entry of a preceding page that is gone.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawRemoval {
+    pub owner: U64,
+    pub life: U32,
+    pub version: RawSequence,
+    pub key_hash: U64,
+}
+
+/// The facts about the node itself.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawOwn {
+    pub life: U32,
+    pub was_handed_over: u8,
+    /// The id of the key with which the node sealed according to its configuration at the start, or 0.
+    pub configured_key: u8,
+    /// The id of the key with which the node sealed in the end, or 0.
+    pub key: u8,
+    pub instance_count: u8,
+    /// The short boot ids of the last instances of the node, the latest last. Members recognize it by them.
+    pub instances: [U16; 4],
+}
+
+const _: () = {
+    assert!(size_of::<RawBegin>() == 97 && size_of::<RawMember>() == 43 && size_of::<RawLog>() == 20);
+    assert!(size_of::<RawRemoval>() == 26 && size_of::<RawOwn>() == 16);
+};
+
+/// Appends a record whose body consists of these parts.
+pub(crate) fn put(out: &mut Vec<u8>, kind: Kind, parts: &[&[u8]]) {
+    let begin = out.len();
+    out.extend_from_slice(&[kind as u8, 0, 0, 0, 0]);
+    parts.iter().for_each(|part| out.extend_from_slice(part));
+    close(out, begin);
+}
+
+/// Makes the record that begins at `begin` reach to the end of `out`.
+pub(crate) fn close(out: &mut [u8], begin: usize) {
+    let len = (out.len() - begin - RECORD_HEAD) as u32;
+    out[begin + 1..begin + RECORD_HEAD].copy_from_slice(&len.to_le_bytes());
+}
+
+/// A record of a known kind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Record<'a> {
+    pub kind: Kind,
+    pub body: &'a [u8],
+    /// The offset of the record in the snapshot.
+    pub at: usize,
+}
+
+impl Record<'_> {
+    /// Returns the error that says that this record is not valid.
+    pub fn malformed(&self) -> RestoreError {
+        RestoreError::Malformed { at: self.at }
+    }
+
+    /// Returns the fields of a record with a fixed layout.
+    pub fn fields<T: FromBytes>(&self) -> Result<T, RestoreError> {
+        T::read_from_prefix(self.body).map(|(fields, _)| fields).map_err(|_| self.malformed())
+    }
+}
+
+/// Calls `visit` with each record of a known kind, until it fails.
+pub(crate) fn read<'a>(
+    snapshot: &'a [u8],
+    mut visit: impl FnMut(Record<'a>) -> Result<(), RestoreError>,
+) -> Result<(), RestoreError> {
+    let mut rest = snapshot;
+    loop {
+        let at = snapshot.len() - rest.len();
+        let malformed = RestoreError::Malformed { at };
+        let (&[code, len @ ..], after) = rest.split_first_chunk::<RECORD_HEAD>().ok_or(malformed)?;
+        let (body, after) = after.split_at_checked(u32::from_le_bytes(len) as usize).ok_or(malformed)?;
+        rest = after;
+        if (at == 0) != (code == Kind::Begin as u8) || rest.is_empty() != (code == Kind::End as u8) {
+            return Err(malformed);
+        }
+        match Kind::ALL.into_iter().find(|kind| *kind as u8 == code) {
+            Some(kind) => visit(Record { kind, body, at })?,
+            None if code >= FIRST_OPTIONAL => {}
+            None => return Err(RestoreError::NewerFormat { kind: code }),
+        }
+        if rest.is_empty() {
+            return Ok(());
+        }
+    }
+}

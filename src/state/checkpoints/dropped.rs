@@ -1,0 +1,149 @@
+//! Reports the writes that a checkpoint was made without.
+//!
+//! This happens only if a member was away for longer than `down_retention`, a backup was restored, or clusters were
+//! founded apart. Such writes are never written again: a rival checkpoint that has them may still win.
+
+use crate::config::Limits;
+use crate::context::Context;
+use crate::events::{Key, Notice};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::encoding::{Checkpoint, Fate};
+use crate::state::shared::values::is_set;
+use crate::state::store::LogKind;
+use crate::types::NodeId;
+
+/// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
+const BYTES_PER_KEY: usize = 32;
+const BYTES_MIN: usize = 4_096;
+
+/// The reports that the program has not read yet. A checkpoint can drop more writes than the queue of notices holds.
+#[derive(Debug)]
+pub(super) struct Dropped {
+    /// For each report, the id of the writer or 0, the length of the key, and the key.
+    records: Vec<u8>,
+    read: usize,
+    /// The number of reports for which there was no room.
+    unnamed: u64,
+}
+
+impl Dropped {
+    pub(super) fn new(limits: &Limits) -> Self {
+        Self { records: Vec::with_capacity(Self::memory_bytes(limits)), read: 0, unnamed: 0 }
+    }
+
+    pub(super) const fn memory_bytes(limits: &Limits) -> usize {
+        BYTES_MIN + limits.state_keys as usize * BYTES_PER_KEY
+    }
+
+    fn push(&mut self, key: &[u8], writer: Option<NodeId>) {
+        let record = [&writer.map_or(0, NodeId::as_u64).to_le_bytes()[..], &[key.len() as u8], key];
+        if record.iter().map(|part| part.len()).sum::<usize>() <= self.records.capacity() - self.records.len() {
+            record.iter().for_each(|part| self.records.extend_from_slice(part));
+        } else {
+            self.unnamed += 1;
+        }
+    }
+
+    fn pop(&mut self) -> Option<Notice> {
+        let Some(([writer @ .., len], rest)) = self.records[self.read..].split_first_chunk::<9>() else {
+            self.records.clear();
+            self.read = 0;
+            return (self.unnamed > 0).then(|| Notice::MoreWritesDropped { count: core::mem::take(&mut self.unnamed) });
+        };
+        self.read += 9 + usize::from(*len);
+        let writer = Some(u64::from_le_bytes(*writer)).filter(|id| *id != 0).map(NodeId::from_u64);
+        Some(Notice::WriteDropped { key: Key::new(&rest[..usize::from(*len)])?, writer })
+    }
+}
+
+impl States {
+    /// Returns the next report of a dropped write.
+    pub(crate) fn poll_dropped_write(&mut self) -> Option<Notice> {
+        self.folds.dropped.pop()
+    }
+
+    /// Reports the key of the entry in a slot.
+    fn report(&mut self, cx: &mut Context, slot: u32) {
+        let writer = self.writer_of(self.stamp_of(slot).log()).map(|writer| writer.id);
+        self.folds.dropped.push(self.store.key(slot), writer);
+        cx.counters.state_writes_dropped += 1;
+    }
+
+    /// Reports the contributions of a log after a version.
+    pub(super) fn report_after(&mut self, cx: &mut Context, log: u32, version: u64) {
+        let mut next = self.store.first_after(log, version);
+        while let Some(slot) = next {
+            next = self.store.next_in_log(slot);
+            if self.store.get(slot).is_shared() && !self.store.get(slot).is_tombstone() && !self.is_held_back(slot) {
+                self.report(cx, slot);
+            }
+        }
+    }
+
+    /// Reports the writes that a checkpoint is about to replace without containing them.
+    pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
+        let is_child = new.seal.parent == self.folds.checkpoint();
+        // A manifest does not list what earlier checkpoints have folded. But if a member has received all that this node
+        // holds, the cluster has folded it, or that member reports it. A newcomer holds only what members have sent.
+        let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.life() == 0;
+        let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
+        let mut from = 0;
+        while let Some(log) = self.store.first_log_from(from) {
+            from = log + 1;
+            let id = self.store.log(log).id();
+            let line = new.line_of(&self.store, id);
+            let is_own = self.writer_of(id).is_some_and(|writer| writer.boot == cx.me.boot);
+            if id.kind().is_of_writer() && self.is_replaced(new, log) && (line.is_some() || !trusts || is_own) {
+                self.report_after(cx, log, line.map_or(0, |line| line.upto.version));
+            }
+        }
+        if let Some(former) =
+            self.folds.installed.filter(|former| !is_child && !trusts && !self.is_contained_in(former, new))
+        {
+            // Either checkpoint may have a write, or lack an unset, of which this node knows nothing else any more.
+            self.report_after(cx, former.log, 0);
+            self.report_after(cx, new.log, 0);
+            self.folds.replaced_rival = Some((former.id.era(), cx.now()));
+        }
+    }
+
+    /// Whether a checkpoint has folded all that a rival with the same parent has.
+    fn is_contained_in(&self, former: &Checkpoint, new: &Checkpoint) -> bool {
+        let store = &self.store;
+        let is_in_new = |index| {
+            former.line(store, index).is_some_and(|line| {
+                let same = new.line_of(store, line.upto.log());
+                line.fate == Fate::Kept
+                    || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
+            })
+        };
+        former.seal.parent == new.seal.parent && (0..former.seal.lines).all(is_in_new)
+    }
+
+    /// Reports a contribution that the installed checkpoint leaves valid, but that does not have its whole effect:
+    ///
+    /// - It unsets totals that the checkpoint has added up without knowing of it.
+    /// - It adds to a set in a closed log, and may have an element whose removal is forgotten.
+    /// - It comes back, because a checkpoint that had folded its log has lost against a rival.
+    pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: u32) {
+        let Some((installed, held)) = self.folds.installed.zip(self.held_at(slot)) else { return };
+        let (id, record) = (held.stamp.log(), self.store.log(self.store.get(slot).log()));
+        let is_unknown = || held.stamp.version > installed.version_of(&self.store, id);
+        let is_late = match id.kind() {
+            LogKind::Totals => {
+                held.named_stamps().any(|named| self.is_folded(&named))
+                    && held.named_stamps().all(|named| named.log() != installed.id)
+                    && self.contribution_in(installed.id, held.key).is_some()
+                    && is_unknown()
+            }
+            LogKind::Values => is_set(&held) && self.is_closed(id) && is_unknown(),
+            LogKind::Named | LogKind::Checkpoint => return,
+        };
+        let comes_back =
+            self.folds.replaced_rival.is_some_and(|(era, at)| id.era() <= era && record.owner_down_since >= at);
+        if is_late || comes_back {
+            self.report(cx, slot);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Takes a complete checkpoint in place of the logs that it replaces, in one step.
+
+use crate::context::Context;
+use crate::events::Key;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::{Checkpoint, Fate};
+use crate::state::shared::overwriting::is_total;
+use crate::state::shared::values::is_set;
+use crate::state::store::{EntryStage, LogKind};
+
+impl States {
+    /// Installs the checkpoint in a log, if it is one and has just become complete. Slots of other logs may be released.
+    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: u32) {
+        if !self.is_pending(self.store.log(log).id()) {
+            return;
+        }
+        let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
+        let root = self.root();
+        // If this node has checked the proposal, and nothing else has happened, no value changes.
+        let is_expected = self.folds.pledges.find(new.id).is_some_and(|pledge| pledge.is_checked)
+            && new.seal.parent == self.folds.checkpoint();
+        self.report_dropped_writes(cx, members, &new);
+        self.drop_folded_entries(cx, &new, is_expected);
+        self.folds.installed = Some(new);
+        self.release_logs(cx, |states, log| states.is_replaced(&new, log));
+        self.folds.status.checkpoints += 1;
+        (self.folds.status.waits_for, self.folds.leading, self.folds.asked_at) = (None, None, None);
+        self.folds.has_handed_over = false;
+        self.folds.pledges.forget_below(new.id);
+        self.end_era(new.id);
+        self.restart_peer_check(cx);
+        self.review_entries(cx, &new, is_expected);
+        let mut from = 0;
+        while let Some(first) = self.next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log())) {
+            from = first.slot + 1;
+            if let Some(key) = Key::new(first.key).filter(|_| self.others(&first).next().is_some()) {
+                self.drop_spent_sets(cx, members, key.as_bytes());
+            }
+        }
+        self.note_root_change(cx.now(), root);
+        self.note_other_change(cx, members);
+    }
+
+    /// Whether a checkpoint replaces a whole log.
+    pub(super) fn is_replaced(&self, by: &Checkpoint, log: u32) -> bool {
+        let id = self.store.log(log).id();
+        match id.kind() {
+            LogKind::Named => false,
+            LogKind::Checkpoint => by.id.outranks(id),
+            LogKind::Values | LogKind::Totals => {
+                id.era() <= by.id.era() && by.line_of(&self.store, id).is_none_or(|line| line.fate == Fate::Folded)
+            }
+        }
+    }
+
+    /// Drops the totals that a checkpoint has folded out of named logs, and the targets of the unsets that it has folded.
+    /// Reports these changes unless the checkpoint `is_expected`.
+    fn drop_folded_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
+        let mut from = 0;
+        while let Some(log) = self.store.first_log_from(from) {
+            from = log + 1;
+            let id = self.store.log(log).id();
+            let is_named = id.kind() == LogKind::Named;
+            if !(is_named && new.seal.named_lines > 0 || self.is_replaced(new, log)) {
+                continue;
+            }
+            let (upto, mut next) = (new.version_of(&self.store, id), self.store.first_after(log, 0));
+            while let Some(slot) = next {
+                next = self.store.next_in_log(slot);
+                let Some(held) = self.held_at(slot) else { continue };
+                let is_folded = held.stamp.version <= upto;
+                if is_named && !(is_folded && is_total(&held)) {
+                    continue;
+                }
+                if !is_folded && (!is_expected || id.kind().is_of_writer()) {
+                    self.emit_changed(cx, slot, true);
+                }
+                if is_folded && id.kind() != LogKind::Totals {
+                    self.drop_targets(cx, &[slot], None);
+                }
+                if is_named {
+                    self.drop_obsolete(cx, slot);
+                }
+            }
+        }
+    }
+
+    /// Releases the logs that `is_released` selects, with all their entries.
+    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Self, u32) -> bool) {
+        let (root, mut released) = (self.root(), self.take_log_marks());
+        self.store.logs().filter(|log| is_released(self, *log)).for_each(|log| released.insert(log));
+        for slot in 0..self.store.slots_used() {
+            let entry = *self.store.get(slot);
+            match entry.stage() {
+                _ if entry.stage() == EntryStage::Free || !released.contains(entry.log()) => continue,
+                EntryStage::Settling | EntryStage::Settled => self.store.remove(slot),
+                EntryStage::Superseded | EntryStage::Free => self.store.release_ghost(slot),
+            }
+            self.deadlines.cancel(slot);
+        }
+        let mut from = 0;
+        while let Some(log) = self.store.first_log_from(from) {
+            from = log + 1;
+            if released.contains(log) {
+                self.release_log(log);
+            }
+        }
+        self.log_marks = released;
+        self.note_root_change(cx.now(), root);
+    }
+
+    /// Looks at the entries that a new checkpoint concerns: its totals, and the contributions that it has not folded.
+    fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
+        for slot in 0..self.store.slots_used() {
+            let entry = *self.store.get(slot);
+            let Some(held) = entry.is_held().then(|| self.held_at(slot)).flatten() else { continue };
+            let is_unset = held.stamp.log().kind() == LogKind::Totals && held.has_stamps();
+            self.report_if_late(cx, slot);
+            if entry.log() == new.log && !is_expected {
+                self.emit_changed(cx, slot, false);
+            }
+            if is_unset && entry.stage() == EntryStage::Settled {
+                self.schedule_obsolete_checks(cx, slot);
+            }
+        }
+        self.arm_deadlines(cx);
+    }
+}

@@ -1,0 +1,206 @@
+//! Writes a checkpoint that all members have confirmed: the totals, the manifest, and the seal.
+
+use arrayvec::ArrayVec;
+
+use super::digests::is_covered;
+use crate::bounded::Marks;
+use crate::context::{Context, Timer};
+use crate::events::Key;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::{ContributionHead, ContributionWriter, Fate, Line, SEAL_KEY, Seal, manifest_key};
+use crate::state::keys::write::Room;
+use crate::state::shared::overwriting::is_total;
+use crate::state::shared::values::{Held, clamped, extreme};
+use crate::state::store::{LogId, LogKind, Store};
+use crate::types::{Class, MergeRule, Refusal};
+use crate::wire::{KEY_MAX, Nature};
+
+/// The maximum number of lines in an entry of the manifest. Such an entry fits a datagram of the smallest size.
+const LINES_IN_ENTRY_MAX: usize = 48;
+/// A checkpoint that did not fit is proposed again after this many settle times.
+const RETRY_AFTER: u32 = 16;
+const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
+
+impl States {
+    /// Writes the checkpoint, and installs it. If there is no room for it, leaves everything as it was.
+    pub(super) fn make_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
+        if !self.is_unused(id) {
+            // Another process has written under this id, so the next proposal takes another one.
+            return self.note_other_change(cx, members);
+        }
+        let kept = self.totals_to_keep(id.era());
+        let log = self.log_of(cx, members, id.owner, id.life);
+        let written = log.ok_or(Self::no_log_refusal(cx)).and_then(|log| {
+            self.write_totals(cx, members, log, &kept)?;
+            let seal = self.write_manifest(cx, members, log, &kept)?;
+            let nature = Nature { class: Class::Urgent, ..PLAIN };
+            self.append(cx, members, log, (SEAL_KEY, &seal.to_bytes()), (nature, None), Room::ToHold)
+        });
+        self.log_marks = kept;
+        match (log, written) {
+            (Some(log), Ok(())) => self.install_if_complete(cx, members, log),
+            (_, _) => {
+                cx.counters.state_refused += 1;
+                self.release_logs(cx, |_, other| Some(other) == log);
+                self.note_refusal(cx, members);
+                cx.arm(Timer::Fold, cx.now() + members.settle_time() * RETRY_AFTER);
+            }
+        }
+    }
+
+    /// Returns the logs whose totals a checkpoint of this era cannot stand for:
+    ///
+    /// - A checkpoint has one entry for a key. If concurrent writes have given the key several rules, it takes one.
+    /// - An unset must stay as long as its target can count.
+    ///
+    /// The caller puts the marks back into `log_marks`.
+    pub(super) fn totals_to_keep(&mut self, era: u32) -> Marks {
+        let mut kept = self.take_log_marks();
+        let store = &self.store;
+        let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
+        let mut from = 0;
+        while let Some(first) = self.next_key_with(from, is_candidate) {
+            from = first.slot + 1;
+            if self.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
+                continue;
+            }
+            let all = || self.counting(first.key).filter(is_candidate);
+            let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
+            let rule = all().min_by_key(rank).map(|held| held.head.rule);
+            all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
+        }
+        // Each round keeps another log, or is the last.
+        loop {
+            let has_target = |held: Held<'_>, kept: &Marks| {
+                held.named_stamps().any(|target| match target.log().kind() {
+                    LogKind::Checkpoint => false,
+                    LogKind::Totals => {
+                        target.log().era() > era
+                            || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
+                    }
+                    LogKind::Named | LogKind::Values => target.log().era() > era || self.may_count(held.key, &target),
+                })
+            };
+            let mut is_last = true;
+            for log in store.logs() {
+                let id = store.log(log).id();
+                let mut held = store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
+                let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
+                if may_go && held.any(|held| has_target(held, &kept)) {
+                    kept.insert(log);
+                    is_last = false;
+                }
+            }
+            if is_last {
+                return kept;
+            }
+        }
+    }
+
+    /// Writes one entry for each key that has totals in the folded logs.
+    fn write_totals(&mut self, cx: &mut Context, members: &Members, log: u32, kept: &Marks) -> Result<(), Refusal> {
+        let era = self.store.log(log).id().era();
+        let is_folded = |store: &Store, held: &Held<'_>| {
+            is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
+        };
+        // The new entries are not found, because the checkpoint is not installed yet.
+        let mut keys = core::mem::take(&mut self.slot_marks);
+        keys.clear();
+        let mut from = 0;
+        while let Some(first) = self.next_key_with(from, |held| is_folded(&self.store, held)) {
+            keys.insert(first.slot);
+            from = first.slot + 1;
+        }
+        let mut scratch = self.take_scratch();
+        let written = (0..from).filter(|slot| keys.contains(*slot)).try_for_each(|slot| {
+            let Some(key) = Key::new(self.store.key(slot)) else { return Ok(()) };
+            let mut totals = self.counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
+            let Some(first) = totals.next() else { return Ok(()) };
+            let rule = first.head.rule;
+            let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
+            let writer = if rule == MergeRule::Counter {
+                let sum = core::iter::once(first).chain(totals).map(|held| self.counted_amount(&held)).sum();
+                ContributionWriter::with(&head, &mut scratch, &clamped(sum).to_le_bytes())
+            } else {
+                ContributionWriter::with(
+                    &head,
+                    &mut scratch,
+                    totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
+                )
+            };
+            let len = writer.ok_or(Self::no_log_refusal(cx))?.len();
+            let nature = Nature { shared: true, ..PLAIN };
+            self.append(cx, members, log, (key.as_bytes(), &scratch[..len]), (nature, None), Room::ToHold)
+        });
+        (self.scratch, self.slot_marks) = (scratch, keys);
+        written
+    }
+
+    /// Writes the lines about all logs in the order of their ids, and returns the seal that describes them.
+    fn write_manifest(&mut self, cx: &mut Context, members: &Members, log: u32, kept: &Marks) -> Result<Seal, Refusal> {
+        let (parent, era) = (self.folds.installed, self.store.log(log).id().era());
+        let lines_in_entry =
+            ((Store::entry_len_max(&cx.params.limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX);
+        let mut seal =
+            Seal { parent: self.folds.checkpoint(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
+        let mut logs = core::mem::take(&mut self.folds.gains);
+        logs.clear();
+        logs.extend(self.store.logs());
+        logs.sort_unstable_by_key(|log| self.store.log(*log).id());
+        let (mut next_log, mut next_inherited) = (0, 0);
+        let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
+        let written = loop {
+            // The log of a name has no era. So the line about its folded totals stays in all later manifests.
+            let inherited = parent.and_then(|parent| parent.line(&self.store, next_inherited));
+            if inherited.is_some_and(|line| line.upto.log().kind() != LogKind::Named) {
+                next_inherited += 1;
+                continue;
+            }
+            let own = logs.get(next_log).map(|log| self.line_about(*log, era, kept));
+            if own == Some(None) {
+                next_log += 1;
+                continue;
+            }
+            let first = [own.flatten(), inherited]
+                .into_iter()
+                .flatten()
+                .min_by_key(|line| (line.upto.log(), !line.upto.version));
+            if let Some(line) = first {
+                let is_same_log = |other: Option<Line>| other.is_some_and(|other| other.upto.log() == line.upto.log());
+                next_log += usize::from(is_same_log(own.flatten()));
+                next_inherited += u32::from(is_same_log(inherited));
+                seal.named_lines += u32::from(line.upto.log().kind() == LogKind::Named);
+                seal.lines += 1;
+                entry.push(line.to_bytes());
+            }
+            if entry.len() == lines_in_entry || first.is_none() && !entry.is_empty() {
+                let key = manifest_key((seal.lines - 1) / seal.lines_in_entry);
+                if let Err(refusal) =
+                    self.append(cx, members, log, (&key, entry.as_flattened()), (PLAIN, None), Room::ToHold)
+                {
+                    break Err(refusal);
+                }
+                entry.clear();
+            }
+            if first.is_none() {
+                break Ok(seal);
+            }
+        };
+        self.folds.gains = logs;
+        written
+    }
+
+    /// Returns the line of a manifest about a log, if it needs one.
+    fn line_about(&self, log: u32, era: u32, kept: &Marks) -> Option<Line> {
+        let record = self.store.log(log);
+        let (id, mut held) = (record.id(), self.store.entries_after(log, 0).filter_map(|slot| self.held_at(slot)));
+        let (version, is_kept) = match id.kind() {
+            LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
+            LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
+            LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
+            LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
+        };
+        Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
+    }
+}

@@ -1,0 +1,150 @@
+//! Decides whether a fold is needed, and up to which era.
+//!
+//! A fold drops the writes of members that have been away for too long, so it comes as late as possible: when the store
+//! is three quarters full. It takes the oldest eras, which together hold half of what can be gained.
+
+use crate::config::Limits;
+use crate::context::{Context, Timer};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::shared::overwriting::is_total;
+use crate::state::shared::values::{Held, is_set};
+use crate::state::store::{LogKind, Store};
+
+/// A fold must free at least one in this many entries, unless writes are being refused.
+const GAIN_PART: u32 = 16;
+
+/// The changes since the last check whether a fold is needed. A check takes a pass through the store.
+#[derive(Debug, Default)]
+pub(super) struct Need {
+    /// The number of contributions that were stored.
+    stored: u32,
+    /// Whether a member has come or gone, or a checkpoint was installed.
+    has_changed: bool,
+    /// Whether there was no room for an entry.
+    has_refused: bool,
+}
+
+impl States {
+    /// Whether three quarters of any limit are used, or more logs are held than the limit of owners.
+    fn is_short_of_room(&self, limits: &Limits) -> bool {
+        self.is_filling(limits) || self.store.log_count() >= limits.state_owners
+    }
+
+    fn is_filling(&self, limits: &Limits) -> bool {
+        let store = &self.store;
+        let uses = [
+            (store.len() as usize, limits.state_keys as usize),
+            (store.bytes_used(), limits.state_bytes as usize),
+            (store.log_count() as usize, Store::own_logs_max(limits)),
+        ];
+        uses.iter().any(|(used, max)| used * 4 >= max * 3)
+    }
+
+    /// Notes that a contribution was stored.
+    pub(in crate::state) fn note_contribution(&mut self, cx: &mut Context, members: &Members) {
+        self.folds.need.stored = self.folds.need.stored.saturating_add(1);
+        self.schedule_need_check(cx, members);
+    }
+
+    /// Notes that there was no room for an entry.
+    pub(in crate::state) fn note_refusal(&mut self, cx: &mut Context, members: &Members) {
+        self.folds.need.has_refused = true;
+        self.schedule_need_check(cx, members);
+    }
+
+    /// Notes that a fold may gain more than before, although no entry has changed.
+    pub(super) fn note_other_change(&mut self, cx: &mut Context, members: &Members) {
+        self.folds.need.has_changed = true;
+        self.schedule_need_check(cx, members);
+    }
+
+    fn schedule_need_check(&mut self, cx: &mut Context, members: &Members) {
+        let Need { stored, has_changed, has_refused } = self.folds.need;
+        let is_due = has_changed || has_refused || stored.saturating_mul(2) >= self.store.len() / GAIN_PART;
+        let may_gain = self.store.has_shared_keys() && (has_refused || self.is_short_of_room(&cx.params.limits));
+        if is_due && may_gain && !cx.is_armed(Timer::Fold) {
+            cx.arm(Timer::Fold, cx.now() + self.wait_before_leading(cx, members));
+        }
+    }
+
+    /// Returns the era up to which a fold is needed, if one is.
+    pub(super) fn era_to_fold(&mut self, cx: &Context, members: &Members) -> Option<u32> {
+        let has_refused = core::mem::take(&mut self.folds.need).has_refused;
+        let limits = &cx.params.limits;
+        if !has_refused && !self.is_short_of_room(limits) {
+            return None;
+        }
+        self.count_gains(members);
+        let (store, gains) = (&self.store, &self.folds.gains);
+        let gain_up_to = |era: u32| -> u32 {
+            store.logs().filter(|log| store.log(*log).id().era() <= era).map(|log| gains[log as usize]).sum()
+        };
+        let total = gain_up_to(u32::MAX);
+        let has_many_logs = || gains.iter().filter(|gain| **gain > 0).count() >= limits.state_owners as usize;
+        let is_worth_it = total >= store.len() / GAIN_PART && (self.is_filling(limits) || has_many_logs());
+        if total == 0 || !has_refused && !is_worth_it {
+            return None;
+        }
+        let eras = store.logs().map(|log| store.log(log).id());
+        let last = eras.clone().map(|id| id.era()).max().unwrap_or(0);
+        let (mut low, mut high) = (0, last);
+        while low < high && !has_refused {
+            let middle = low + (high - low) / 2;
+            (low, high) = if gain_up_to(middle) >= total.div_ceil(2) { (low, middle) } else { (middle + 1, high) };
+        }
+        // The new checkpoint must win against all that this node knows, also against one that never became complete.
+        let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
+        let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
+        // Unsets that name writes of later eras keep their logs. Without these, the fold might free nothing.
+        let era = high.max(lowest);
+        Some(if self.gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
+    }
+
+    /// Returns the number of entries that a fold up to an era frees, by the gains that were counted last.
+    fn gain_of_fold(&mut self, era: u32) -> u32 {
+        let kept = self.totals_to_keep(era);
+        let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
+        let gain = folded.map(|log| self.folds.gains[log as usize]).sum();
+        self.log_marks = kept;
+        gain
+    }
+
+    /// Counts for each log the entries that a fold would free. The accounts of a writer that is up are left out, since
+    /// it would write them anew.
+    fn count_gains(&mut self, members: &Members) {
+        let kept = self.totals_to_keep(u32::MAX);
+        let mut gains = core::mem::take(&mut self.folds.gains);
+        gains.clear();
+        let store = &self.store;
+        let is_finished =
+            |log: u32| store.log(log).id().era() <= self.writers.ended_era || self.writer_slot(members, log).is_none();
+        for log in store.logs() {
+            let held = || store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
+            let gain = match store.log(log).id().kind() {
+                LogKind::Named => held().filter(is_total).count(),
+                LogKind::Totals if !kept.contains(log) && is_finished(log) => held().count() + 1,
+                LogKind::Totals if !kept.contains(log) => held().filter(|held| held.head.absent).count(),
+                LogKind::Values => usize::from(held().next().is_none() && is_finished(log)),
+                LogKind::Totals | LogKind::Checkpoint => 0,
+            };
+            gains.resize(log as usize, 0);
+            gains.push(if kept.contains(log) { 0 } else { gain as u32 });
+        }
+        // A contribution to a set that has no element left can go once its log is closed.
+        let log_of = |held: &Held<'_>| store.get(held.slot).log();
+        let may_go = |held: &Held<'_>| is_set(held) && !self.is_closed(held.stamp.log()) && is_finished(log_of(held));
+        let mut from = 0;
+        while let Some(first) = self.next_key_with(from, may_go) {
+            from = first.slot + 1;
+            self.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held) as usize] += 1);
+            let mut last = None;
+            for found in
+                self.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
+            {
+                gains[log_of(&found.holder) as usize] -= u32::from(may_go(&found.holder));
+            }
+        }
+        (self.folds.gains, self.log_marks) = (gains, kept);
+    }
+}

@@ -1,0 +1,34 @@
+//! Tells all members that an operator has removed an absent member, so that no fold waits for it any more.
+//!
+//! The claim that it has left does not suffice. Members that know of the absence only from a seed or from their data
+//! folder do not have it in their tables, and pass on no claim about it.
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::keys::write::Room;
+use crate::types::{Class, NodeId, Refusal, Span};
+use crate::wire::Nature;
+
+/// The key of the entry begins with this, and goes on with the id of the member.
+const PREFIX: &[u8; 8] = b"\0removed";
+const TTL: Span = Span::secs(30);
+
+impl States {
+    /// Writes the entry that says that a member was removed.
+    pub(crate) fn announce_removal(&mut self, cx: &mut Context, members: &Members, id: NodeId) -> Result<(), Refusal> {
+        let nature = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };
+        // The store may be full, because a fold waits for this member.
+        let (key, log) = ([*PREFIX, id.as_u64().to_le_bytes()], self.own_log(cx, members)?);
+        self.append(cx, members, log, (key.as_flattened(), &[]), (nature, Some(TTL)), Room::ToHold)
+    }
+
+    /// Ends the absence of a member, if the entry in a slot says that it was removed.
+    pub(in crate::state) fn apply_removal(&mut self, slot: u32) {
+        let id = self.store.key(slot).strip_prefix(PREFIX).and_then(|id| id.try_into().ok()).map(u64::from_le_bytes);
+        if let Some(id) = id.filter(|_| !self.store.get(slot).is_shared()) {
+            // If there is no room, the absence ends after `down_retention`.
+            let _is_noted = self.requests.removed.try_push(NodeId::from_u64(id));
+        }
+    }
+}

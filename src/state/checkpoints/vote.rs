@@ -1,0 +1,119 @@
+//! Answers the leader of a fold, and passes on to a joining node what it needs to know about folds.
+
+use super::digests::members_digest;
+use crate::context::{Context, Sender, Timer};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::messages::fold_notes::{Pledge, RawFoldNotes};
+use crate::state::messages::fold_request::RawFoldRequest;
+use crate::state::messages::fold_vote::RawFoldVote;
+use crate::state::shared::values::Held;
+use crate::state::shared::writer_logs::Role;
+use crate::state::store::LogId;
+
+/// A node computes the digests for a leader at most this many times in a settle time.
+const CHECKS_IN_SETTLE_TIME: u32 = 4;
+
+impl States {
+    /// Handles the request of a leader. Answers only if this node has pledged the proposal.
+    pub(crate) fn on_fold_request(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        request: &RawFoldRequest,
+    ) {
+        let Some(proposal) = request.proposal().filter(|_| cx.is_member() && sender.slot.is_some()) else { return };
+        let is_outdated = self.folds.checkpoint().is_some_and(|installed| installed.era() >= proposal.era());
+        if is_outdated || self.folds.leading.is_some() && cx.me.id < sender.id {
+            return;
+        }
+        (self.folds.leading, self.folds.asked_at, self.folds.status.waits_for) =
+            (None, Some(cx.now()), request.waits_for());
+        // If the leader falls silent, this node looks whether the fold is still needed.
+        cx.arm(Timer::Fold, cx.now() + self.wait_before_leading(cx, members));
+        self.end_era(proposal);
+        if request.members() != members_digest(members) || self.older_member(members).is_some() {
+            return;
+        }
+        if !self.folds.pledges.find(proposal).is_some_and(|pledge| pledge.is_checked) {
+            if !self.has_same_logs(cx, members, proposal, request) {
+                return;
+            }
+            let leader = sender.boot.tag();
+            self.pledge(Pledge { proposal, leader, number: request.number(), cutoff: None, is_checked: true });
+            self.folds.pledge_ticket = self.request_snapshot();
+        }
+        let Some(pledge) = self.folds.pledges.find(proposal) else { return };
+        pledge.is_checked = true;
+        let cutoff = *pledge.cutoff.get_or_insert(cx.now());
+        if !self.is_pledge_stored() {
+            return;
+        }
+        let vote = RawFoldVote::new(proposal, members.absent_before(cx, cutoff));
+        if let Err(reason) = cx.answer(sender, vote.into()) {
+            cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Whether the last pledge is on the disk, or cannot be. A process that starts from the disk must hold what this one has
+    /// confirmed, and must keep its pledge.
+    pub(super) fn is_pledge_stored(&self) -> bool {
+        self.folds.pledge_ticket.is_none_or(|ticket| self.is_stored(ticket))
+            || self.kept.as_ref().is_none_or(|kept| kept.is_failing)
+    }
+
+    /// Whether this node would make the same checkpoint as the leader.
+    fn has_same_logs(&mut self, cx: &Context, members: &Members, proposal: LogId, request: &RawFoldRequest) -> bool {
+        if request.parent() != self.folds.checkpoint() || cx.now() < self.folds.checks_from {
+            return false;
+        }
+        self.folds.checks_from = cx.now() + members.settle_time() / CHECKS_IN_SETTLE_TIME;
+        self.logs_digest(proposal.era()) == Some(request.logs()) && self.totals_digest(proposal) == request.totals()
+    }
+
+    /// Adds a pledge.
+    pub(super) fn pledge(&mut self, pledge: Pledge) {
+        let is_beaten = self.folds.checkpoint().is_some_and(|installed| installed.outranks(pledge.proposal));
+        if !is_beaten && self.folds.pledges.add(pledge) {
+            self.end_era(pledge.proposal);
+        }
+    }
+
+    /// Finishes the logs that a checkpoint covers. Also finishes the log of unsets, unless all of them name
+    /// the checkpoint and it is still proposed. A later unset would repeat their targets, and would seem to be late.
+    pub(super) fn end_era(&mut self, checkpoint: LogId) {
+        self.writers.end_era(checkpoint.era());
+        let Some(id) = self.writers.open_log(Role::Unsets) else { return };
+        let entries =
+            self.store.find_log(id.owner, id.life).into_iter().flat_map(|log| self.store.entries_after(log, 0));
+        let is_covered =
+            |held: &Held<'_>| self.is_pending(checkpoint) && held.named_stamps().any(|named| named.log() == checkpoint);
+        if entries.filter_map(|slot| self.held_at(slot)).any(|held| held.has_stamps() && !is_covered(&held)) {
+            self.writers.finish(id);
+        }
+    }
+
+    /// Returns the proposals that this node's unsets name.
+    pub(in crate::state) fn open_proposals(&self) -> impl Iterator<Item = LogId> + '_ {
+        self.folds.pledges.all().iter().map(|pledge| pledge.proposal).filter(|proposal| self.is_pending(*proposal))
+    }
+
+    /// Returns the highest era in which this node does not write any more.
+    pub(crate) const fn ended_era(&self) -> u32 {
+        self.writers.ended_era
+    }
+
+    /// Whether this node has joined during or after a fold, and may lack the checkpoint or a part of its totals. An unset
+    /// would then come too late for the checkpoint, or remove additions that this node has never held.
+    pub(in crate::state) fn is_behind_fold(&self) -> bool {
+        let installed_era = self.folds.checkpoint().map_or(0, LogId::era);
+        !self.folds.has_caught_up && (self.open_proposals().next().is_some() || self.writers.ended_era > installed_era)
+    }
+
+    /// Takes over the pledges of a seed, or of this node's former process.
+    pub(crate) fn on_fold_notes(&mut self, cx: &Context, notes: &RawFoldNotes) {
+        self.writers.end_era(notes.ended_era());
+        notes.pledges(cx.now()).for_each(|pledge| self.pledge(pledge));
+    }
+}

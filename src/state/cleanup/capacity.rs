@@ -1,0 +1,186 @@
+//! Makes room for new entries, if necessary by forgetting tombstones early.
+//!
+//! A member may write a new key as long as fewer than `limits.state_keys` keys are held, and they take less than
+//! `limits.state_bytes`. Each writer of a shared key adds an entry, so such writes may exceed the limits by three eighths.
+//! A node accepts the writes of others until it holds three times the limits.
+//!
+//! A tombstone is kept for `tombstone_retention`, so that it can be sent like any other change. If room is short, the
+//! tombstones that are at least half as old as the oldest one are forgotten earlier. The version of a forgotten
+//! tombstone becomes the *floor* of its log, which is sent with each page of the log. If a member that was away
+//! receives a higher floor than its own, it fetches all entries of the log after its own floor, and drops the entries
+//! that it holds but does not receive again. An entry has the same age at all members, so members that hold the same
+//! entries forget the same tombstones.
+
+use crate::context::{Context, Setting};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::Contribution;
+use crate::state::keys::write::{Room, ttl_ms};
+use crate::state::shared::values::Held;
+use crate::state::spread::receive_pages::Replaced;
+use crate::state::store::{Full, LogId, Store};
+use crate::types::{NodeId, Refusal, Span};
+use crate::wire::{Draft, Nature};
+
+/// The share of the limits, in eighths, up to which members write further contributions to shared keys.
+const WITH_WRITERS_EIGHTHS: usize = 11;
+/// A value of up to this many bytes may overwrite a shorter one in a full store.
+const LEEWAY: usize = 16;
+
+impl States {
+    /// Makes room for one of this node's own writes, which will replace the entries in the slots `replaced`.
+    ///
+    /// # Errors
+    /// Returns the limit that is reached.
+    pub(in crate::state) fn make_room(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        draft: &Draft<'_>,
+        replaced: &Replaced,
+        room: Room,
+    ) -> Result<(), Refusal> {
+        loop {
+            let within_limits = if room == Room::ToWrite { self.room_to_write(cx, draft, replaced) } else { Ok(()) };
+            let Err(full) = within_limits.and_then(|()| self.room_to_hold(draft, replaced)) else { return Ok(()) };
+            if !self.forget_older_tombstones(cx, members, replaced) {
+                self.note_refusal(cx, members);
+                return Err(self.full_refusal(cx, full));
+            }
+        }
+    }
+
+    /// Makes room for a new log of this node with this contribution.
+    pub(in crate::state) fn make_room_for_log(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (key, value): (&[u8], &[u8]),
+        (nature, ttl): (Nature, Option<Span>),
+    ) -> Result<(), Refusal> {
+        let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        self.make_room(cx, members, &draft, &Replaced::new(), Room::ToWrite)?;
+        self.release_old_logs(cx, members);
+        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits) && !self.overwrites_value(&draft) {
+            self.note_refusal(cx, members);
+            return Err(Self::no_log_refusal(cx));
+        }
+        Ok(())
+    }
+
+    /// Whether an entry overwrites or unsets a value of a shared key. That frees as much room as it takes, so the limits
+    /// do not apply.
+    fn overwrites_value(&self, draft: &Draft<'_>) -> bool {
+        let new = Contribution::read(draft.value).filter(|_| draft.nature.shared);
+        new.is_some_and(|new| {
+            let is_freed = |held: &Held<'_>| {
+                new.head.absent || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
+            };
+            self.counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
+        })
+    }
+
+    /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
+    /// whether there is room.
+    pub(in crate::state) fn make_room_to_hold(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (log, draft): (LogId, &Draft<'_>),
+        replaced: &Replaced,
+    ) -> bool {
+        while self.room_to_hold(draft, replaced).is_err() {
+            if !self.forget_older_tombstones(cx, members, replaced) && !self.make_room_for_checkpoint(cx, log) {
+                self.note_refusal(cx, members);
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Checks whether the store has room for a write that replaces the entries in the slots `replaced`.
+    fn room_to_hold(&self, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
+        self.store.check_room_replacing(replaced.len() as u32, self.stored_len_of(replaced), draft.text_len())
+    }
+
+    /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces
+    /// is always permitted.
+    fn room_to_write(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
+        let (store, limits) = (&self.store, &cx.params.limits);
+        let (freed, bytes) = (self.stored_len_of(replaced), draft.text_len());
+        let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
+        let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
+        let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
+        let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
+        let full = if replaced.is_empty() && (has_all_keys || store.len() as usize >= with_writers(limits.state_keys)) {
+            Full::Entries
+        } else if bytes > freed && store.bytes_used() + bytes - freed > bytes_max {
+            Full::Bytes
+        } else {
+            return Ok(());
+        };
+        if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
+    }
+
+    /// Returns the number of bytes that the entries in the slots `replaced` take.
+    fn stored_len_of(&self, replaced: &Replaced) -> usize {
+        replaced.iter().map(|slot| self.store.stored_len(*slot)).sum()
+    }
+
+    /// Forgets the tombstones that are at least half as old as the oldest one, except for those in `kept`. Returns
+    /// whether there were any. A contribution that only unsets a shared key counts as a tombstone, once nothing depends
+    /// on it any more.
+    fn forget_older_tombstones(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
+        let now = cx.now();
+        let next_old_tombstone = |states: &Self, from: u32, age: Span| {
+            let store = &states.store;
+            let mut at = from;
+            while let Some(slot) = store.first_held_from(at) {
+                let its_age = store.get(slot).born.age(now);
+                if its_age >= age && !kept.contains(&slot) && states.is_removal(now, members, slot) {
+                    return Some((slot, its_age));
+                }
+                at = slot + 1;
+            }
+            None
+        };
+        let (mut oldest, mut at) = (Span::ZERO, 0);
+        while let Some((slot, age)) = next_old_tombstone(self, at, oldest) {
+            (oldest, at) = (age, slot + 1);
+        }
+        let (mut any, mut at) = (false, 0);
+        while let Some((slot, _)) = next_old_tombstone(self, at, oldest / 2) {
+            self.forget_removal(cx, slot);
+            (any, at) = (true, slot + 1);
+        }
+        debug_assert!(
+            kept.iter().all(|slot| self.store.get(*slot).is_held()),
+            "an entry stays until the new one replaces it"
+        );
+        any
+    }
+
+    /// Forgets a tombstone early. Raises the floor of the log to the version of the tombstone. An entry up to the floor
+    /// that is not held here counts as removed, so this node does not accept it again from another member.
+    pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: u32) {
+        let now = cx.now();
+        let entry = *self.store.get(slot);
+        let log = self.store.log_mut(entry.log());
+        log.floor = log.floor.max(entry.version());
+        self.drop_entry(now, slot);
+        cx.counters.state_removals_forgotten += 1;
+    }
+
+    /// Reports that there was no room for keys that the member `sender` has sent.
+    pub(crate) fn report_full_state(&mut self, cx: &mut Context, members: &Members, sender: NodeId) {
+        let (store, limits) = (&self.store, &cx.params.limits);
+        let (setting, ours) = if store.log_count() as usize >= Store::log_slots(limits) {
+            (Setting::StateOwners, limits.state_owners)
+        } else if store.is_full() {
+            (Setting::StateKeys, limits.state_keys)
+        } else {
+            (Setting::StateBytes, limits.state_bytes)
+        };
+        cx.report_too_small(setting, members.named(sender), u64::from(ours) + 1);
+    }
+}

@@ -1,0 +1,202 @@
+//! Settles entries, removes expired ones, and checks that no memory error has changed the others. An entry *settles*
+//! once it is so old that all members should have it. From then on, the fingerprint includes it.
+
+use crate::context::{Context, Timer};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::store::{Entry, EntryStage, LogKind};
+use crate::types::Instant;
+use crate::wire::STATE_BUCKETS;
+
+impl States {
+    /// Settles an entry, which means that the fingerprint includes it from now on, if it is so old that all members
+    /// should have it. Then sets the deadline of its next step, such as its expiry.
+    pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let entry = *self.store.get(slot);
+        let age = entry.born.age(now);
+        let settles = entry.stage() == EntryStage::Settling && age >= settle;
+        if settles {
+            self.store.settle(slot);
+        }
+        let settling = match entry.stage() {
+            EntryStage::Settling if age < settle => Some(entry.born.at_age(settle)),
+            EntryStage::Settling | EntryStage::Settled => None,
+            EntryStage::Free | EntryStage::Superseded => return,
+        };
+        let end = self.ends_at(cx, slot, &entry);
+        let stranded_check = self.is_after_gap(cx, slot).then(|| now + settle);
+        match settling.into_iter().chain(end).chain(stranded_check).min() {
+            Some(due) => {
+                debug_assert!(now <= due, "a step that is due was taken before");
+                self.deadlines.set(now, slot, due);
+            }
+            None => self.deadlines.cancel(slot),
+        }
+        if settles && entry.is_shared() && !entry.is_tombstone() {
+            self.schedule_obsolete_checks(cx, slot);
+        }
+        self.arm_deadlines(cx);
+    }
+
+    /// Returns the time at which an entry is removed: the end of its time to live, or for a tombstone the end of its
+    /// retention time.
+    pub(in crate::state) fn ends_at(&self, cx: &Context, slot: u32, entry: &Entry) -> Option<Instant> {
+        let ttl = self.store.ttl(slot).map(|ttl| entry.born.at_age(ttl));
+        let removal = entry.is_tombstone().then(|| entry.born.at_age(cx.params.tombstone_retention));
+        ttl.into_iter().chain(removal).min()
+    }
+
+    /// Sets the timer to the earliest deadline of any entry, such as its expiry.
+    pub(in crate::state) fn arm_deadlines(&mut self, cx: &mut Context) {
+        match self.deadlines.first() {
+            Some(due) => cx.arm(Timer::StateAges, due),
+            None => cx.disarm(Timer::StateAges),
+        }
+    }
+
+    /// Handles the entries whose deadline has come: adds them to the fingerprint, removes them or checks them. Also
+    /// removes ghosts that are due: superseded entries that still count in the fingerprint.
+    pub(crate) fn on_state_ages_timer(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        let root = self.root();
+        while let Some(slot) = self.deadlines.pop_due(now) {
+            let entry = *self.store.get(slot);
+            match entry.stage() {
+                EntryStage::Superseded => self.store.release_ghost(slot),
+                EntryStage::Settling | EntryStage::Settled
+                    if self.ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
+                {
+                    if entry.is_shared() && !entry.is_tombstone() {
+                        self.remove_replaced_by_expired(cx, members, slot);
+                    }
+                    if self.still_holds(slot, &entry) {
+                        self.end_entry(cx, slot, &entry);
+                    }
+                }
+                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, slot) => {
+                    self.emit_changed(cx, slot, entry.is_tombstone());
+                    self.drop_entry(now, slot);
+                }
+                EntryStage::Settling | EntryStage::Settled => {
+                    if !self.clean_up_contribution(cx, members, slot) {
+                        self.settle_or_schedule(cx, members, slot);
+                    }
+                }
+                EntryStage::Free => {}
+            }
+        }
+        self.note_root_change(now, root);
+        self.arm_deadlines(cx);
+    }
+
+    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their slots.
+    pub(in crate::state) fn still_holds(&self, slot: u32, entry: &Entry) -> bool {
+        self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
+    }
+
+    /// Whether versions before an entry are missing here and will probably not arrive any more: the owner has gone, and
+    /// nothing of the log is being requested. Such an entry cannot be forwarded, because a page must contain all
+    /// entries in its range of versions (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison
+    /// brings the entry back.
+    ///
+    /// In the log of a writer this is so even while the writer is up. The entry is held back but counts in the
+    /// fingerprint, so no comparison would find that this node lacks it.
+    fn is_stranded(&mut self, cx: &Context, slot: u32) -> bool {
+        let log = self.store.log(self.store.get(slot).log());
+        let (owner, life) = (log.owner, log.life);
+        self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, life).is_none()
+    }
+
+    /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
+    /// of this node's present generation.
+    pub(in crate::state) fn is_after_gap(&self, cx: &Context, slot: u32) -> bool {
+        let entry = self.store.get(slot);
+        let log = self.store.log(entry.log());
+        entry.version() > log.complete && !(log.owner == cx.me.id && log.owner_is_up)
+    }
+
+    /// Removes an entry that has expired, or a tombstone whose retention time is over. All members do so at the same
+    /// age of the entry. For a tombstone, and in the log of a writer, also raises the floor to its version. An entry up
+    /// to the floor that is not held here counts as removed, so this node does not accept it again.
+    fn end_entry(&mut self, cx: &mut Context, slot: u32, entry: &Entry) {
+        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named && !self.is_held_back(slot)
+        {
+            let log = self.store.log_mut(entry.log());
+            log.floor = log.floor.max(entry.version());
+        }
+        if !entry.is_tombstone() {
+            self.emit_changed(cx, slot, true);
+        }
+        self.store.remove(slot);
+    }
+
+    /// Checks one entry, and the sums of one bucket (a range of owner ids), for memory errors (rule R20 in
+    /// `docs/rules.md`). This is called from time to time. A damaged entry is dropped, and then fetched again.
+    pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        self.scrub_sums(cx);
+        let store = &self.store;
+        let Some(slot) = store.first_held_from(self.scrub_slot).or_else(|| store.first_held_from(0)) else { return };
+        self.scrub_slot = slot + 1;
+        let log = store.get(slot).log();
+        let record = store.log(log);
+        let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
+        if !self.is_intact(slot) {
+            self.drop_corrupt(cx, members, slot);
+        } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
+            // The owner is not in the member table, and has been down for longer than dead members are remembered. So
+            // its ephemeral entries, which are valid only while it is up, are not needed any more.
+            self.drop_ephemeral_entries(log);
+        } else {
+            self.clean_up_contribution(cx, members, slot);
+        }
+    }
+
+    /// Repairs the sums over the logs in the next range of owner ids (bucket), if a memory error has changed them.
+    fn scrub_sums(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        let bucket = self.scrub_bucket;
+        self.scrub_bucket = (bucket + 1) % STATE_BUCKETS;
+        let root = self.root();
+        if self.store.repair_sums(bucket) {
+            cx.counters.state_sums_mended += 1;
+            self.note_root_change(now, root);
+        }
+    }
+
+    /// Whether an entry still is what its owner wrote.
+    pub(in crate::state) fn is_intact(&self, slot: u32) -> bool {
+        let log = self.store.log(self.store.get(slot).log());
+        self.store.draft(slot).is_whole(log.owner, log.life)
+    }
+
+    /// Removes an entry that a memory error has damaged. If the entry is another member's, the whole log counts as
+    /// missing from now on, so that the entry is fetched again. This node's own log keeps its watermark, which is the
+    /// version of the last write. With a lower one, the next writes would use the same versions again. Instead, its
+    /// pages say that entries may be missing ([`Log::lost`](crate::state::store::Log::lost)).
+    pub(in crate::state) fn drop_corrupt(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+        let now = cx.now();
+        cx.counters.state_corrupt += 1;
+        let log = self.store.get(slot).log();
+        let root = self.root();
+        self.deadlines.cancel(slot);
+        self.store.remove_corrupt(slot);
+        self.note_root_change(now, root);
+        self.forget_gaps(log);
+        // A writer cannot go on with a log of which an account may be missing.
+        self.writers.finish(self.store.log(log).id());
+        let life = members.table.get(LOCAL_SLOT).incarnation.life();
+        let record = self.store.log_mut(log);
+        let is_own = record.owner == cx.me.id && record.life == life;
+        if is_own {
+            record.lost = true;
+        } else if record.id().kind() != LogKind::Named {
+            // A lower watermark would hide the other entries. Without a floor, this node takes the missing one again.
+            record.floor = 0;
+        } else {
+            (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);
+        }
+    }
+}

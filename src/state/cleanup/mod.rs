@@ -1,0 +1,6 @@
+//! Removes entries: expired ones, those of owners that are gone, tombstones in a full store, and all in a reset.
+
+mod capacity;
+mod expiry;
+mod owners;
+mod reset;

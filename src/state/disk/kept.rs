@@ -1,0 +1,136 @@
+//! Knows which part of the replicated state is on disk.
+//!
+//! Snapshots are numbered from 1 in the order in which they end. A snapshot has everything that the node holds when it
+//! ends. So the number of the next one is a *ticket*: once that snapshot or a later one is stored, the present state is.
+
+use arrayvec::ArrayVec;
+
+use super::Ticket;
+use super::stored_surveys::WaitingSurveys;
+use crate::config::Limits;
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::types::NodeId;
+
+/// The maximum number of logs with gaps whose repair leads to another snapshot.
+const GAPPED_MAX: usize = 16;
+
+/// The relation between the store and the snapshots of a node that keeps them.
+#[derive(Debug, Default)]
+pub(in crate::state) struct Kept {
+    /// The number of the last snapshot that has ended.
+    ended: u64,
+    /// The number of the last snapshot that was stored.
+    stored: u64,
+    /// The highest number of a snapshot for which somebody waits.
+    awaited: u64,
+    /// The number of changes of the store when the last snapshot ended.
+    ended_changes: Option<u64>,
+    /// Logs of which the last snapshot has entries after a gap, with their watermarks. A gap can close without a new
+    /// durable entry.
+    gapped: ArrayVec<(NodeId, u32, u64), GAPPED_MAX>,
+    /// Whether the last attempt to store a snapshot has failed.
+    pub is_failing: bool,
+    /// The slot of the last entry that the present snapshot has visited.
+    pub cursor: Option<u32>,
+    /// Whether a snapshot is being restored.
+    pub is_restoring: bool,
+    pub surveys: WaitingSurveys,
+}
+
+impl Kept {
+    /// Notes that the present snapshot has entries after a gap in a log.
+    pub(super) fn note_gap(&mut self, owner: NodeId, life: u32, complete: u64) {
+        self.gapped.retain(|(other, its_life, _)| (*other, *its_life) != (owner, life));
+        let _has_enough = self.gapped.try_push((owner, life, complete));
+    }
+}
+
+impl States {
+    /// Allocates the memory for snapshots.
+    pub(crate) fn keep_snapshots(&mut self, limits: &Limits) {
+        self.store.track(limits);
+        self.kept = Some(Box::default());
+    }
+
+    /// Whether this node keeps snapshots.
+    pub(crate) const fn keeps_snapshots(&self) -> bool {
+        self.kept.is_some()
+    }
+
+    /// Whether the pages that are being applied come from a snapshot.
+    pub(in crate::state) fn is_restoring(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_restoring)
+    }
+
+    /// Makes a snapshot due as soon as possible. Returns its ticket, or `None` if this node keeps no snapshots.
+    pub(crate) fn request_snapshot(&mut self) -> Option<Ticket> {
+        let kept = self.kept.as_mut()?;
+        kept.awaited = kept.ended + 1;
+        Some(Ticket(kept.awaited))
+    }
+
+    /// Like [`Self::request_snapshot`], but the last snapshot is enough if it has all durable entries.
+    pub(in crate::state) fn request_stored_entries(&mut self) -> Option<Ticket> {
+        let kept = self.kept.as_mut()?;
+        if kept.ended_changes != Some(self.store.durable_changes()) || !kept.gapped.is_empty() {
+            return self.request_snapshot();
+        }
+        kept.awaited = kept.awaited.max(kept.ended);
+        Some(Ticket(kept.ended))
+    }
+
+    /// Whether everything that this node held when it got a ticket is on disk.
+    pub(in crate::state) fn is_stored(&self, ticket: Ticket) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.stored >= ticket.0)
+    }
+
+    /// Whether somebody waits for a snapshot.
+    pub(crate) fn is_snapshot_awaited(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.awaited > kept.stored)
+    }
+
+    /// Whether the store differs from the last stored snapshot.
+    pub(crate) fn has_unstored(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| {
+            kept.stored < kept.ended
+                || kept.ended_changes != Some(self.store.durable_changes())
+                || kept.gapped.iter().any(|(owner, life, complete)| self.watermark(*owner, *life) != *complete)
+        })
+    }
+
+    /// Begins to copy the store into a snapshot.
+    pub(crate) fn begin_copy(&mut self) {
+        self.store.begin_copy();
+        if let Some(kept) = &mut self.kept {
+            if !kept.gapped.is_empty() {
+                kept.ended_changes = None;
+            }
+            kept.gapped.clear();
+            kept.cursor = None;
+        }
+    }
+
+    /// Notes that a snapshot has ended, and equals the store.
+    pub(crate) fn end_copy(&mut self) {
+        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
+            (kept.ended, kept.ended_changes, tracker.is_copying) = (kept.ended + 1, Some(tracker.changes), false);
+        }
+    }
+
+    /// Notes that the last snapshot that has ended is on disk.
+    pub(crate) fn note_stored(&mut self, cx: &mut Context, members: &Members) {
+        if let Some(kept) = &mut self.kept {
+            (kept.stored, kept.is_failing) = (kept.ended, false);
+        }
+        self.answer_waiting_surveys(cx, members);
+    }
+
+    /// Notes that the present snapshot cannot be stored.
+    pub(crate) fn note_not_stored(&mut self) {
+        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
+            (kept.is_failing, tracker.is_copying) = (true, false);
+        }
+    }
+}

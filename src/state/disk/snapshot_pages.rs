@@ -1,0 +1,257 @@
+//! Copies the store into the records of a snapshot, and applies these records after a restart.
+//!
+//! The pages of a log follow each other without gaps, and leave out its ephemeral entries. Logs that change during the
+//! snapshot get further pages, and copied entries that are dropped get a removal. Floors and flags have records of their
+//! own, because a receiver asks for a log again if its floor rises between two pages.
+
+use zerocopy::{FromBytes, IntoBytes};
+
+use crate::context::{Context, Sender, Timer};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
+use crate::state::messages::fold_notes::RawFoldNotes;
+use crate::state::store::{Born, CopiedLog, Log, Stamp, Store};
+use crate::state::{MemberRequests, States};
+use crate::types::{Instant, NodeId, Span};
+use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage, TTL_LEN};
+
+/// A page takes no further entry once it has this many bytes.
+pub(crate) const PAGE_BYTES: usize = 8_192;
+/// The maximum number of entries that are visited for one page. The count of a section includes its head.
+const PAGE_ENTRIES: u8 = u8::MAX - 1;
+
+/// The reason why a page of a snapshot was not applied whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PageFault {
+    /// An entry is not what its owner wrote.
+    Damaged,
+    /// An entry is longer than the store permits.
+    TooLong,
+    /// There is no slot for an entry or a log.
+    NoSlot,
+    /// There is no room for a key and its value.
+    NoBytes,
+}
+
+impl States {
+    /// Whether the copy of the store has to begin again.
+    pub(crate) fn is_copy_spoiled(&self) -> bool {
+        self.store.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
+    }
+
+    /// Takes one step to make the copy equal to the store, which appends at most one record to `out`. Returns `false`
+    /// if they are equal. Removals come first, so that no part of the copy needs more room than the store has.
+    pub(crate) fn copy_next(&mut self, cx: &mut Context, members: &Members, out: &mut Vec<u8>) -> bool {
+        let Some(tracker) = &mut self.store.tracker else { return false };
+        if let Some(removal) = tracker.removals.pop() {
+            let Stamp { owner, life, version } = removal.write;
+            let (owner, life, key_hash) = (owner.as_u64().into(), life.into(), removal.key_hash.as_u64().into());
+            let raw = RawRemoval { owner, life, version: RawSequence::new(version), key_hash };
+            put(out, Kind::Removal, &[raw.as_bytes()]);
+            return true;
+        }
+        let Some(log) = tracker.touched.nth(0) else { return false };
+        let mut copied = *tracker.log(log);
+        let step = if self.store.has_log(log) { self.copy_log(cx.now(), log, &mut copied, out) } else { Ok(false) };
+        let Some(tracker) = &mut self.store.tracker else { return false };
+        *tracker.log(log) = copied;
+        match step {
+            Ok(true) => {}
+            Ok(false) => drop(tracker.touched.pop()),
+            Err(corrupt) => {
+                tracker.is_spoiled = true;
+                self.drop_corrupt(cx, members, corrupt);
+            }
+        }
+        true
+    }
+
+    /// Appends the next record of a log. Returns `false` if the copy of the log lacks nothing, and the slot of an entry
+    /// if a memory error has damaged it.
+    fn copy_log(&mut self, now: Instant, log: u32, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, u32> {
+        let Log { owner, life, complete, complete_before_refetch, floor, partial, lost, .. } = *self.store.log(log);
+        // A log that is being fetched again lacks only ephemeral entries.
+        let watermark = complete.max(complete_before_refetch);
+        let next = self.next_to_copy(log, copied.complete);
+        if watermark > copied.complete {
+            copied.complete = self.copy_page(now, (log, next), (copied.complete, watermark), copied, out)?;
+            return Ok(true);
+        }
+        let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
+        tracker.is_spoiled |= watermark < copied.complete;
+        if let Some(slot) = self.next_after_gap(log, next) {
+            let version = self.store.get(slot).version();
+            self.copy_page(now, (log, Some(slot)), (version - 1, version), copied, out)?;
+            if let Some(kept) = &mut self.kept {
+                kept.note_gap(owner, life, complete);
+            }
+            return Ok(true);
+        }
+        let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
+        let wanted = CopiedLog { floor: floor.max(copied.floor), partial, lost, ..*copied };
+        if core::mem::replace(copied, wanted) != wanted {
+            let (owner, life, floor) = (owner.as_u64().into(), life.into(), RawSequence::new(wanted.floor));
+            let raw = RawLog { owner, life, floor, partial: partial.into(), lost: lost.into() };
+            put(out, Kind::Log, &[raw.as_bytes()]);
+        }
+        Ok(false)
+    }
+
+    /// Returns the first entry of a log after a version. A search from the end for each page would take quadratic time.
+    fn next_to_copy(&self, log: u32, after: u64) -> Option<u32> {
+        let is_there = |slot: &u32| {
+            let entry = self.store.get(*slot);
+            entry.is_held() && entry.write_id() == (log, after)
+        };
+        match self.kept.as_ref().and_then(|kept| kept.cursor).filter(is_there) {
+            Some(slot) => self.store.next_in_log(slot),
+            None => self.store.first_after(log, after),
+        }
+    }
+
+    /// Returns the first durable entry from `next` on that the copy lacks.
+    fn next_after_gap(&self, log: u32, next: Option<u32>) -> Option<u32> {
+        let (store, tracker) = (&self.store, self.store.tracker.as_ref()?);
+        let mut slots = core::iter::successors(next, |slot| store.next_in_log(*slot));
+        debug_assert!(next.is_none_or(|slot| store.get(slot).log() == log));
+        slots.find(|slot| !store.get(*slot).is_ephemeral() && !tracker.is_copied(*slot))
+    }
+
+    /// Appends a page with the durable entries of a log after the version `base`, of which `next` is the first one.
+    /// Returns the version with which the page ends, which is at most `last`.
+    fn copy_page(
+        &mut self,
+        now: Instant,
+        (log, mut next): (u32, Option<u32>),
+        (base, last): (u64, u64),
+        copied: &mut CopiedLog,
+        out: &mut Vec<u8>,
+    ) -> Result<u64, u32> {
+        const HEAD: usize = size_of::<RawStatePage>();
+        let &Log { owner, life, .. } = self.store.log(log);
+        let mut head = StateHead { owner, life, base, upto: last, floor: 0, partial: false, lost: false };
+        let begin = out.len();
+        put(out, Kind::Page, &[&[0; 1 + HEAD]]);
+        let (mut before, mut count, mut checks, mut visited, mut cursor) = (base, 1, 0_u64, 0, None);
+        while let Some(slot) = next {
+            if !self.is_intact(slot) {
+                return Err(slot);
+            }
+            let mut entry = self.wire_entry(now, slot);
+            if entry.draft.version > last {
+                break;
+            }
+            if let Some(end) = cursor.filter(|_| visited == PAGE_ENTRIES || out.len() - begin >= PAGE_BYTES) {
+                head.upto = self.store.get(end).version();
+                break;
+            }
+            if entry.draft.nature.durable {
+                // An entry whose expiry is overdue must be restored too, since it takes others with it.
+                entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
+                out.extend_from_slice(&entry.page_front(&StateHead { base: before, ..head })[HEAD..]);
+                out.extend_from_slice(entry.draft.key);
+                out.extend_from_slice(entry.draft.value);
+                (before, count, checks) = (entry.draft.version, count + 1, checks.wrapping_add(entry.draft.check));
+                if let Some(tracker) = &mut self.store.tracker {
+                    tracker.set_copied(slot, true);
+                }
+            } else {
+                copied.has_skipped = true;
+            }
+            (visited, cursor, next) = (visited + 1, Some(slot), self.store.next_in_log(slot));
+        }
+        out[begin + RECORD_HEAD] = count;
+        out[begin + RECORD_HEAD + 1..][..HEAD].copy_from_slice(head.with_checks(checks).as_bytes());
+        close(out, begin);
+        copied.has_page = true;
+        if let Some(kept) = &mut self.kept {
+            kept.cursor = cursor;
+        }
+        Ok(head.upto)
+    }
+
+    /// Prepares for the pages of a snapshot.
+    pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8], was_handed_over: bool) {
+        if let Some(kept) = &mut self.kept {
+            kept.is_restoring = true;
+        }
+        // No member can be asked for the versions in a gap.
+        self.fetching.no_room_until = cx.now() + Span::nanos(1);
+        (self.folds.is_restored, self.folds.has_handed_over) = (true, was_handed_over);
+        if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
+            self.on_fold_notes(cx, notes);
+        }
+    }
+
+    /// Applies a page of a snapshot like one that a member has sent.
+    pub(crate) fn restore_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        page: &StatePage<'_>,
+    ) -> Result<(), PageFault> {
+        // An entry without a time to live may use that room too.
+        let len_max = TTL_LEN + Store::entry_len_max(&cx.params.limits);
+        if page.drafts().any(|draft| draft.text_len() > len_max) {
+            return Err(PageFault::TooLong);
+        }
+        let before = (cx.counters.state_corrupt, cx.counters.state_refused);
+        let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
+        self.on_state_page(cx, members, sender, page);
+        if cx.counters.state_corrupt > before.0 {
+            Err(PageFault::Damaged)
+        } else if cx.counters.state_refused == before.1 {
+            Ok(())
+        } else if self.store.is_full() || self.store.find_log(page.head().owner, page.head().life).is_none() {
+            Err(PageFault::NoSlot)
+        } else {
+            Err(PageFault::NoBytes)
+        }
+    }
+
+    /// Applies the floor and the flags of a log.
+    pub(crate) fn restore_log(&mut self, raw: &RawLog) {
+        if let Some(log) = self.store.find_log(NodeId::from_u64(raw.owner.get()), raw.life.get()) {
+            let record = self.store.log_mut(log);
+            record.floor = record.floor.max(raw.floor.get());
+            (record.partial, record.lost) = (raw.partial != 0, raw.lost != 0);
+        }
+    }
+
+    /// Drops an entry that was gone before the snapshot ended.
+    pub(crate) fn restore_removal(&mut self, cx: &mut Context, raw: &RawRemoval) {
+        let write =
+            Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.life.get(), version: raw.version.get() };
+        if let Some(slot) = self.store.find_write(NodeId::from_u64(raw.key_hash.get()), write) {
+            self.emit_changed(cx, slot, true);
+            self.drop_entry(cx.now(), slot);
+        }
+    }
+
+    /// Makes the restored entries of a page older by the time `down`, and makes their next steps due.
+    pub(crate) fn age_page(&mut self, cx: &mut Context, page: &StatePage<'_>, down: Span) {
+        let StateHead { owner, life, .. } = page.head();
+        for entry in page.unchecked_entries() {
+            let Some(age_ms) = entry.age_ms else { continue };
+            let write = Stamp { owner, life, version: entry.draft.version };
+            let Some(slot) = self.store.find_write(entry.draft.key_hash(owner), write) else { continue };
+            let age = Span::millis(u64::from(age_ms).saturating_add(down.as_millis()));
+            self.store.get_mut(slot).born = Born::ago(cx.now(), age);
+            // An entry after a gap keeps its deadline, until which a member may supply the missing versions.
+            if !self.is_after_gap(cx, slot) || self.is_expired(cx, &entry.draft, age) {
+                self.deadlines.set(cx.now(), slot, cx.now());
+            }
+        }
+    }
+
+    /// Ends the restoring of a snapshot.
+    pub(crate) fn end_restore(&mut self, cx: &mut Context) {
+        cx.disarm(Timer::Gossip);
+        self.requests = MemberRequests::default();
+        self.fetching.no_room_until = cx.now();
+        self.is_restored = self.store.len() > 0;
+        if let Some(kept) = &mut self.kept {
+            kept.is_restoring = false;
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Reads the entries that describe a checkpoint: its manifest and its seal.
+//!
+//! The *manifest* lists the logs that the maker of the checkpoint held, in the order of their ids. It is divided among
+//! entries with the same number of lines. The *seal* is the last entry of the checkpoint.
+//!
+//! ```text
+//! line   0  stamp of the last write that the maker held, 18 bytes    18  fate u8
+//! seal   0  id of the parent, or zeros, 12 bytes    12  lines u32    16  lines of named logs u32    20  lines in an entry u32
+//! ```
+
+use crate::state::store::{LogId, Stamp, Store};
+
+/// The key of the seal.
+pub const SEAL_KEY: &[u8] = b"\0seal";
+
+/// The fate of a log in a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The checkpoint replaces the log, or for a named log its totals.
+    Folded = 0,
+    /// The log stays valid beside the checkpoint.
+    Kept = 1,
+}
+
+/// A line of a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Line {
+    /// The log, and the version up to which the maker of the checkpoint held it.
+    pub upto: Stamp,
+    pub fate: Fate,
+}
+
+impl Line {
+    /// The length of an encoded line in bytes.
+    pub const LEN: usize = Stamp::LEN + 1;
+
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; Self::LEN] {
+        let mut bytes = [self.fate as u8; Self::LEN];
+        bytes[..Stamp::LEN].copy_from_slice(&self.upto.to_bytes());
+        bytes
+    }
+
+    fn from_bytes([upto @ .., fate]: &[u8; Self::LEN]) -> Self {
+        Self {
+            upto: Stamp::from_bytes(upto),
+            fate: if *fate == Fate::Folded as u8 { Fate::Folded } else { Fate::Kept },
+        }
+    }
+}
+
+/// Returns the key of the entry with this index in a manifest.
+#[must_use]
+pub const fn manifest_key(index: u32) -> [u8; 6] {
+    let [a, b, c, d] = index.to_le_bytes();
+    [0, b'm', a, b, c, d]
+}
+
+/// The content of a seal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seal {
+    /// The checkpoint that the maker had before.
+    pub parent: Option<LogId>,
+    pub lines: u32,
+    /// The number of lines that are about the logs of names.
+    pub named_lines: u32,
+    pub lines_in_entry: u32,
+}
+
+impl Seal {
+    /// The length of an encoded seal in bytes.
+    pub const LEN: usize = LogId::LEN + 12;
+
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; Self::LEN] {
+        let mut bytes = [0; Self::LEN];
+        let (parent, numbers) = bytes.split_at_mut(LogId::LEN);
+        parent.copy_from_slice(&LogId::encode(self.parent));
+        numbers
+            .copy_from_slice([self.lines, self.named_lines, self.lines_in_entry].map(u32::to_le_bytes).as_flattened());
+        bytes
+    }
+
+    fn read(value: &[u8]) -> Option<Self> {
+        let (parent, numbers) = value.split_first_chunk()?;
+        let number = |nth: usize| Some(u32::from_le_bytes(*numbers.get(nth * 4..)?.first_chunk()?));
+        let lines_in_entry = number(2).filter(|lines| *lines > 0)?;
+        Some(Self { parent: LogId::decode(parent), lines: number(0)?, named_lines: number(1)?, lines_in_entry })
+    }
+}
+
+/// A checkpoint whose log is complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    pub id: LogId,
+    /// The slot of its log.
+    pub log: u32,
+    pub seal: Seal,
+}
+
+impl Checkpoint {
+    /// Returns the checkpoint in a log, if nothing is missing up to its seal.
+    #[must_use]
+    pub fn in_log(store: &Store, log: u32) -> Option<Self> {
+        let record = store.log(log);
+        let seal = store.find(record.owner, SEAL_KEY)?;
+        let is_complete = store.get(seal).log() == log && store.get(seal).version() <= record.complete;
+        Some(Self { id: record.id(), log, seal: Seal::read(store.value(seal)).filter(|_| is_complete)? })
+    }
+
+    /// Returns the line with this index.
+    #[must_use]
+    pub fn line(&self, store: &Store, index: u32) -> Option<Line> {
+        let (entry, nth) = (index / self.seal.lines_in_entry, index % self.seal.lines_in_entry);
+        let slot = store.find(self.id.owner, &manifest_key(entry)).filter(|_| index < self.seal.lines)?;
+        store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
+    }
+
+    /// Returns the line about a log.
+    #[must_use]
+    pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
+        let (mut low, mut high) = (0, self.seal.lines);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            let line = self.line(store, middle)?;
+            match line.upto.log().cmp(&log) {
+                core::cmp::Ordering::Less => low = middle + 1,
+                core::cmp::Ordering::Equal => return Some(line),
+                core::cmp::Ordering::Greater => high = middle,
+            }
+        }
+        None
+    }
+
+    /// Returns the version up to which the maker of the checkpoint held a log.
+    #[must_use]
+    pub fn version_of(&self, store: &Store, log: LogId) -> u64 {
+        self.line_of(store, log).map_or(0, |line| line.upto.version)
+    }
+}

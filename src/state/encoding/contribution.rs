@@ -1,0 +1,392 @@
+//! Reads and writes contributions to shared keys. A contribution is what one member has written to such a key. It is
+//! stored as the value of an entry.
+//!
+//! ```text
+//!  0  merge rule u8      1  flags u8      2  number of stamps u8      3  zero u8      4  hybrid clock u64
+//! 12  stamps, 18 bytes each: id of a member u64, its generation u32, version of a write in 6 bytes
+//! ..  content: a value, the amounts of a counter, or the elements of a set
+//! ```
+//!
+//! Flag 1 means that the writer has unset the key. Flag 2 only occurs together with flag 1. It means that the
+//! contribution says nothing about the key, and only overwrites the writes that it names.
+//!
+//! An *account* is everything that one log has contributed to the key. If a member has gone, a
+//! member of an earlier build keeps a copy of its account, and includes that in each of its own writes to the key. If
+//! the key is a counter, the content is the total in 8 bytes, and then the amount of each copy in 8 bytes. The total
+//! includes these amounts.
+//!
+//! A stamp identifies a write. A stamp with version 0 is called a *mark*. It identifies no write, and its other bytes
+//! have a different meaning. The stamps have this order:
+//!
+//! - For each copied account, the last write that the copy includes.
+//! - One mark, if there are copies. Its first byte is 1 if the contribution contains nothing but copies. The writer's
+//!   own account is then one of them.
+//! - Further marks with the ages of the copies: six ages of 2 bytes in each mark. The age says how many versions ago
+//!   the writer first included the copy. Missing ages are 0.
+//! - The writes that this contribution has overwritten.
+//!
+//! In the log of a writer, the content of a counter is the total, and then the version at which the account began, in 8
+//! bytes. An unset puts a mark before the stamp of such an account, with the byte 2 first, and the total in bytes 4 to 11.
+//!
+//! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
+//! of date.
+
+use crate::state::store::Stamp;
+use crate::types::MergeRule;
+use crate::wire::RawSequence;
+
+const HEAD: usize = 12;
+/// The position of the byte that says how many stamps a contribution has. A stamp identifies a write.
+const STAMP_COUNT_AT: usize = 2;
+const ABSENT: u8 = 1;
+const RETRACTS: u8 = 2;
+/// The first byte of a mark that has the total of the write after it. It is even, so it does not claim copies.
+const TOTAL_MARK: u8 = 2;
+/// The length in bytes of each number in a contribution to a counter: the total, and the amounts that are copied from
+/// departed members.
+const AMOUNT: usize = size_of::<i64>();
+/// A contribution can include copies of what departed members have contributed. It stores the age of each copy: how
+/// many versions ago the copy was first included. This many ages take the place of one stamp.
+const AGES_IN_A_MARK: usize = 6;
+/// The length in bytes of the number that says how many versions ago a copied contribution was first included.
+const AGE: usize = size_of::<u16>();
+
+const _: () = {
+    assert!(HEAD == 4 + size_of::<u64>());
+    assert!(AGES_IN_A_MARK * AGE + size_of::<RawSequence>() == Stamp::LEN, "ages leave the version of a mark at 0");
+};
+
+/// The fields at the beginning of a contribution, which is what one member has written to a shared key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ContributionHead {
+    /// The rule by which the values of concurrent writes to the key are merged.
+    pub rule: MergeRule,
+    /// Whether the writer has unset the key.
+    pub absent: bool,
+    /// Whether the contribution only overwrites the writes that it names. It then neither sets nor unsets the key.
+    pub retracts: bool,
+    /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
+    /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].
+    pub clock: u64,
+}
+
+/// A copy of everything that one generation of a member has contributed to a key (its account), up to one of its
+/// writes. Another member keeps the copy after this member has gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccountCopy {
+    /// The last write that the copy includes.
+    pub stamp: Stamp,
+    /// If the key is a counter: the sum of what the copied generation had added to it. Otherwise 0.
+    pub amount: i64,
+    /// The version of the first write in which the member that keeps the copy included it.
+    pub since: u64,
+}
+
+/// A write that a contribution overwrites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub stamp: Stamp,
+    /// The total of its account, if it is a write to a counter. If the writer has gone on adding concurrently, this part
+    /// is removed.
+    pub total: Option<i64>,
+}
+
+/// A contribution, decoded from the value of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contribution<'a> {
+    pub head: ContributionHead,
+    stamps: &'a [u8],
+    /// The value, the amounts of a counter, or the elements of a set, depending on the merge rule.
+    pub content: &'a [u8],
+}
+
+impl<'a> Contribution<'a> {
+    /// Decodes the value of an entry. Returns `None` if it is no valid contribution.
+    #[must_use]
+    pub fn read(value: &'a [u8]) -> Option<Self> {
+        let ([rule, flags, stamps, zero, clock @ ..], rest) = value.split_first_chunk::<HEAD>()?;
+        let (stamps, content) = rest.split_at_checked(usize::from(*stamps) * Stamp::LEN)?;
+        let head = ContributionHead {
+            rule: MergeRule::from_code(*rule)?,
+            absent: flags & ABSENT != 0,
+            retracts: flags & RETRACTS != 0,
+            clock: u64::from_le_bytes(*clock),
+        };
+        let is_valid = *zero == 0
+            && flags & !(ABSENT | RETRACTS) == 0
+            && (head.absent || !head.retracts)
+            && (content.is_empty() || !head.absent);
+        is_valid.then_some(Self { head, stamps, content })
+    }
+
+    /// Returns the earlier writes to the same key that this contribution names: those that it has overwritten, and the
+    /// last write that each copied contribution in it includes.
+    pub fn named_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
+        self.all_stamps().filter(|stamp| stamp.version > 0)
+    }
+
+    /// Whether the contribution names any write.
+    #[must_use]
+    pub const fn has_stamps(&self) -> bool {
+        !self.stamps.is_empty()
+    }
+
+    /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
+    fn all_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
+        self.stamps.chunks_exact(Stamp::LEN).filter_map(|stamp| stamp.first_chunk().map(Stamp::from_bytes))
+    }
+
+    /// Returns the index of the first mark, and the mark itself. A mark is a stamp with version 0, which identifies no
+    /// write.
+    fn first_mark(&self) -> Option<(usize, Stamp)> {
+        self.all_stamps().enumerate().find(|(_, stamp)| stamp.version == 0)
+    }
+
+    /// This contribution can contain copies of others. Returns the last write that each copy includes.
+    pub fn copied_stamps(&self) -> impl Iterator<Item = Stamp> + use<'a> {
+        self.all_stamps().take(self.first_mark().map_or(0, |(at, _)| at))
+    }
+
+    /// Whether this contribution contains nothing but copies of what single generations of members have contributed.
+    /// The writer's own part may be one of these copies.
+    #[must_use]
+    pub fn has_only_copies(&self) -> bool {
+        self.first_mark().is_some_and(|(_, mark)| mark.owner.as_u64() & 1 != 0)
+    }
+
+    /// Returns the copies of accounts in this contribution. An account is everything that one generation of a member
+    /// has contributed to the key. `by` is the stamp of this contribution.
+    pub fn copies(&self, by: &Stamp) -> impl Iterator<Item = AccountCopy> + use<'a> {
+        let version = by.version;
+        let content = if self.head.rule == MergeRule::Counter { self.content } else { &[] };
+        let amounts = content.get(AMOUNT..).unwrap_or(&[]).chunks_exact(AMOUNT);
+        let amounts = amounts.filter_map(|bytes| bytes.first_chunk()).map(|bytes| i64::from_le_bytes(*bytes));
+        let copies = self.copied_stamps().zip(amounts.chain(core::iter::repeat(0))).zip(self.ages());
+        copies.map(move |((stamp, amount), age)| AccountCopy { stamp, amount, since: version.saturating_sub(age) })
+    }
+
+    /// Returns the ages of the copies of other contributions in this one. The age says how many versions ago the writer
+    /// first included the copy. It is 0 if it is not stored.
+    fn ages(&self) -> impl Iterator<Item = u64> + use<'a> {
+        let marks = self.stamps.chunks_exact(Stamp::LEN).skip(self.first_mark().map_or(usize::MAX, |(at, _)| at + 1));
+        let marks = marks.take_while(|mark| mark[AGES_IN_A_MARK * AGE..].iter().all(|byte| *byte == 0));
+        let ages = marks.flat_map(|mark| mark[..AGES_IN_A_MARK * AGE].chunks_exact(AGE));
+        let ages = ages.filter_map(|bytes| bytes.first_chunk()).map(|bytes| u16::from_le_bytes(*bytes).into());
+        ages.chain(core::iter::repeat(0))
+    }
+
+    /// Whether this contribution makes a write obsolete: it has overwritten the write or a later one of the same
+    /// generation, or has a copy that includes the write.
+    #[must_use]
+    pub fn supersedes(&self, stamp: &Stamp) -> bool {
+        self.named_stamps().any(|seen| seen.covers(stamp))
+    }
+
+    /// Returns the writes that this contribution names, each with the total that its account had, if it is given.
+    pub fn targets(&self) -> impl Iterator<Item = Target> + use<'a> {
+        let mut total = None;
+        self.stamps.chunks_exact(Stamp::LEN).filter_map(move |raw| {
+            let stamp = Stamp::from_bytes(raw.first_chunk()?);
+            let marked = raw[4..].first_chunk().filter(|_| stamp.version == 0 && raw[0] == TOTAL_MARK);
+            let total = core::mem::replace(&mut total, marked.map(|bytes| i64::from_le_bytes(*bytes)));
+            (stamp.version > 0).then_some(Target { stamp, total })
+        })
+    }
+
+    /// If this is an account of a counter in the log of a writer: returns the version of its first addition.
+    #[must_use]
+    pub fn since(&self) -> Option<u64> {
+        let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
+        since.filter(|_| self.head.rule == MergeRule::Counter && !self.has_stamps())
+    }
+
+    /// If the key is a counter: returns the sum of what the writer has added and of the amounts in all copies.
+    #[must_use]
+    pub fn total(&self) -> i64 {
+        self.content.first_chunk().map_or(0, |bytes| i64::from_le_bytes(*bytes))
+    }
+}
+
+/// Encodes a contribution: first its content, then the stamps of the writes that it overwrites. A stamp is inserted
+/// before the content, which moves towards the end of the buffer.
+#[derive(Debug)]
+pub struct ContributionWriter<'b> {
+    buf: &'b mut [u8],
+    /// Where the content begins and ends in `buf`.
+    content: (usize, usize),
+}
+
+impl<'b> ContributionWriter<'b> {
+    /// Writes the head and the content of a contribution into `buf`, whose length limits the whole contribution.
+    /// `write_content` writes the content, such as a value, and returns its length. Returns `None` if it does not fit.
+    pub fn new(
+        head: &ContributionHead,
+        buf: &'b mut [u8],
+        write_content: impl FnOnce(&mut [u8]) -> Option<usize>,
+    ) -> Option<Self> {
+        let (raw, rest) = buf.split_first_chunk_mut::<HEAD>()?;
+        let flags = if head.absent { ABSENT } else { 0 } | if head.retracts { RETRACTS } else { 0 };
+        raw[..4].copy_from_slice(&[head.rule as u8, flags, 0, 0]);
+        raw[4..].copy_from_slice(&head.clock.to_le_bytes());
+        let len = write_content(rest)?;
+        debug_assert!(HEAD + len <= buf.len());
+        debug_assert!(len == 0 || !head.absent, "a key without a value has no content");
+        Some(Self { buf, content: (HEAD, HEAD + len) })
+    }
+
+    /// Does the same as [`Self::new`] with content that is at hand.
+    pub fn with(head: &ContributionHead, buf: &'b mut [u8], content: &[u8]) -> Option<Self> {
+        Self::new(head, buf, |rest| {
+            rest.get_mut(..content.len())?.copy_from_slice(content);
+            Some(content.len())
+        })
+    }
+
+    /// Returns the maximum length of the content of a contribution of `len` bytes that names `stamps` writes.
+    pub const fn content_len_max(len: usize, stamps: usize) -> usize {
+        len.saturating_sub(HEAD + stamps * Stamp::LEN)
+    }
+
+    /// Names one more write that this contribution has overwritten. Of several writes of the same generation, only the
+    /// latest is kept. Returns `None` if there is no room.
+    pub fn add_stamp(&mut self, stamp: Stamp) -> Option<()> {
+        debug_assert!(stamp.version > 0, "version 0 identifies a mark");
+        let (begin, _) = self.content;
+        let known = self.buf[HEAD..begin].chunks_exact_mut(Stamp::LEN).find_map(|raw| {
+            let known = raw.first_chunk().map(Stamp::from_bytes).filter(|known| known.version > 0)?;
+            known.has_same_generation(&stamp).then_some((known, raw))
+        });
+        if let Some((known, raw)) = known {
+            raw.copy_from_slice(&known.max(stamp).to_bytes());
+            return Some(());
+        }
+        self.append(stamp)
+    }
+
+    /// Names a write like [`Self::add_stamp`], with its total. Returns `None` and changes nothing if there is no room.
+    pub fn add_target(&mut self, Target { stamp, total }: Target) -> Option<()> {
+        let Some(total) = total else { return self.add_stamp(stamp) };
+        let is_known = |raw: &[u8]| {
+            raw.first_chunk()
+                .map(Stamp::from_bytes)
+                .is_some_and(|known| known.version > 0 && known.has_same_generation(&stamp))
+        };
+        if self.buf[HEAD..self.content.0].chunks_exact(Stamp::LEN).any(is_known) {
+            // The caller names the latest write of each log first.
+            return Some(());
+        }
+        (self.len() + 2 * Stamp::LEN <= self.buf.len() && self.stamp_count() + 2 <= u8::MAX.into()).then_some(())?;
+        let mut mark = [0; Stamp::LEN];
+        mark[0] = TOTAL_MARK;
+        mark[4..4 + AMOUNT].copy_from_slice(&total.to_le_bytes());
+        self.append(Stamp::from_bytes(&mark))?;
+        self.append(stamp)?;
+        // Older members take the stamps before the first mark for copies.
+        self.buf[HEAD..self.content.0].rotate_right(2 * Stamp::LEN);
+        Some(())
+    }
+
+    /// Inserts a stamp before the content. The stamp identifies a write, or has version 0 and contains other data.
+    fn append(&mut self, stamp: Stamp) -> Option<()> {
+        let (begin, end) = self.content;
+        let stamps = self.buf[STAMP_COUNT_AT].checked_add(1)?;
+        (end + Stamp::LEN <= self.buf.len()).then_some(())?;
+        self.buf.copy_within(begin..end, begin + Stamp::LEN);
+        self.buf[begin..begin + Stamp::LEN].copy_from_slice(&stamp.to_bytes());
+        self.buf[STAMP_COUNT_AT] = stamps;
+        self.content = (begin + Stamp::LEN, end + Stamp::LEN);
+        Some(())
+    }
+
+    /// Returns the number of stamps, including those with version 0, which identify no write.
+    #[must_use]
+    pub const fn stamp_count(&self) -> usize {
+        self.buf[STAMP_COUNT_AT] as usize
+    }
+
+    /// Returns the number of bytes written.
+    #[must_use]
+    pub const fn len(&self) -> usize {
+        self.content.1
+    }
+}
+
+/// The number of bits of a hybrid clock that count the writes within one millisecond.
+pub const LOGICAL_BITS: u32 = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::NodeId;
+
+    const HEAD_OF_VALUE: ContributionHead =
+        ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 7 };
+
+    fn stamp(owner: u64, version: u64) -> Stamp {
+        Stamp { owner: NodeId::from_u64(owner), life: 1, version }
+    }
+
+    #[test]
+    fn contributions_survive_a_round_trip() {
+        let mut buf = [0xff; 100];
+        let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, b"value").expect("room");
+        for stamp in [stamp(1, 5), stamp(2, 1), stamp(1, 3)] {
+            writer.add_stamp(stamp).expect("room");
+        }
+        assert_eq!(writer.stamp_count(), 2);
+        let len = writer.len();
+        let read = Contribution::read(&buf[..len]).expect("a contribution");
+        assert_eq!((read.head, read.content, read.copied_stamps().count()), (HEAD_OF_VALUE, &b"value"[..], 0));
+        assert_eq!(
+            read.named_stamps().collect::<Vec<_>>(),
+            [stamp(1, 5), stamp(2, 1)],
+            "the latest of each generation"
+        );
+        assert!(read.supersedes(&stamp(1, 4)) && !read.supersedes(&stamp(1, 6)) && !read.supersedes(&stamp(3, 1)));
+    }
+
+    #[test]
+    fn continued_and_overwritten_stamps_are_distinct() {
+        // Two copies, the mark, the ages 0 and 2, and one overwritten write, as an older member encodes them.
+        let marks = [1, 2 << 16].map(|owner| Stamp { owner: NodeId::from_u64(owner), life: 0, version: 0 });
+        let stamps = [stamp(4, 2), stamp(5, 1), marks[0], marks[1], stamp(6, 9)].map(Stamp::to_bytes);
+        let head = [4, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        let bytes = [&head, stamps.as_flattened(), [15_i64, 3, 5].map(i64::to_le_bytes).as_flattened()].concat();
+        let copies = [(stamp(4, 2), 3, 9), (stamp(5, 1), 5, 7)].map(|(stamp, amount, since)| AccountCopy {
+            stamp,
+            amount,
+            since,
+        });
+        let read = Contribution::read(&bytes).expect("a contribution");
+        assert_eq!(read.copies(&stamp(1, 9)).collect::<Vec<_>>(), copies);
+        assert_eq!(read.named_stamps().collect::<Vec<_>>(), [stamp(4, 2), stamp(5, 1), stamp(6, 9)]);
+        assert!(read.has_only_copies() && read.total() == 15);
+    }
+
+    #[test]
+    fn targets_keep_their_totals_and_are_no_copies() {
+        let mut buf = [0; 12 + 5 * Stamp::LEN];
+        let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, &[]).expect("room");
+        let target = |owner, version, total| Target { stamp: stamp(owner, version), total };
+        let targets = [target(1, 5, None), target(2, 7, Some(-3)), target(3, 1, Some(9))];
+        targets.into_iter().chain([target(2, 4, Some(1))]).for_each(|target| writer.add_target(target).expect("room"));
+        assert_eq!(writer.add_target(target(4, 1, Some(1))), None);
+        let read = Contribution::read(&buf).expect("a contribution");
+        assert_eq!(read.targets().collect::<Vec<_>>(), [targets[2], targets[1], targets[0]]);
+        assert!(read.copied_stamps().next().is_none() && !read.has_only_copies());
+    }
+
+    #[test]
+    fn stamps_fill_the_available_room() {
+        for len in 17..100 {
+            let mut buf = vec![0; len];
+            let mut writer = ContributionWriter::with(&HEAD_OF_VALUE, &mut buf, b"value").expect("room");
+            let written = (0..10).take_while(|n| writer.add_stamp(stamp(*n, 1)).is_some()).count();
+            assert_eq!(written, (len - 17) / Stamp::LEN);
+            let len = writer.len();
+            let read = Contribution::read(&buf[..len]).expect("a contribution");
+            assert_eq!((read.content, read.named_stamps().count()), (&b"value"[..], written));
+        }
+        assert!(ContributionWriter::with(&HEAD_OF_VALUE, &mut [0; 16], b"value").is_none());
+    }
+}

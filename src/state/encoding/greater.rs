@@ -1,0 +1,50 @@
+//! Compares the values of shared keys for the rules "max" and "min".
+
+use crate::types::MergeRule;
+
+impl MergeRule {
+    /// Whether a write of `new` changes a key with this rule that has the value `held`. Only [`MergeRule::Max`] and
+    /// [`MergeRule::Min`] compare values: two numbers as numbers, and other values as bytes, which are below all numbers.
+    /// With the other rules, this is `false`.
+    #[must_use]
+    pub fn prefers(self, new: &[u8], held: &[u8]) -> bool {
+        match self {
+            Self::Max => greater(new, held),
+            Self::Min => greater(held, new),
+            Self::Conflict | Self::Latest | Self::Counter | Self::Set => false,
+        }
+    }
+}
+
+/// Whether `a` is greater than `b`. Two numbers are compared as numbers, and other values as bytes. Numbers are greater
+/// than everything else, so this is a total order.
+#[must_use]
+pub fn greater(a: &[u8], b: &[u8]) -> bool {
+    let number = |bytes: &[u8]| {
+        let number = core::str::from_utf8(bytes).ok()?.trim().parse::<f64>().ok()?;
+        number.is_finite().then_some(number)
+    };
+    match (number(a), number(b)) {
+        (Some(x), Some(y)) => x.total_cmp(&y).then_with(|| a.cmp(b)).is_gt(),
+        (Some(_), None) => true,
+        (None, Some(_)) => false,
+        (None, None) => a > b,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_order_is_numeric_and_total() {
+        assert!(greater(b"10", b"9") && greater(b"-1", b"-2") && greater(b"1.5", b"1"));
+        assert!(greater(b"b", b"a") && greater(b"0", b"zzz") && !greater(b"zzz", b"0"));
+        // Of two spellings of the same number, one is greater. All nodes agree on which one.
+        assert!(greater(b"1.0", b"1") != greater(b"1", b"1.0"));
+        let all: [&[u8]; 8] = [b"", b"1", b"1.0", b"2", b"nan", b"inf", b"x", b"\xff"];
+        for (a, b) in all.iter().flat_map(|a| all.iter().map(move |b| (*a, *b))) {
+            assert_eq!(a == b, !greater(a, b) && !greater(b, a));
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Reads keys for the embedder (the program that uses this library), and reports their changes to it.
+
+use crate::context::Context;
+use crate::events::{Event, Key, StateRef};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::store::{LogId, Stamp};
+use crate::types::{Class, Instant, NodeId, Span, debug_with_excerpt};
+
+/// A key of one owner, with its value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct StateView<'a> {
+    /// The owner of the key.
+    pub owner: NodeId,
+    /// The generation of the owner that wrote the value.
+    pub life: u32,
+    /// The sequence number of the write within this generation, from 1.
+    pub version: u64,
+    /// The key.
+    pub key: &'a [u8],
+    /// The value of the key.
+    pub value: &'a [u8],
+    /// The urgency of the write.
+    pub class: Class,
+    /// Whether the value outlives its owner.
+    pub durable: bool,
+    /// Whether the value is a contribution to a shared key.
+    pub shared: bool,
+    /// The time since the write. Each node that has forwarded the value has added the time for which it held the value.
+    /// If the value reached this node long after the write, this is only a lower bound.
+    pub age: Span,
+    /// The time to live, counted from the write. `None` if the value stays until it is changed.
+    pub ttl: Option<Span>,
+}
+
+debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
+
+impl States {
+    /// Returns the version up to which no write of one generation of an owner is missing here.
+    pub(crate) fn watermark(&self, owner: NodeId, life: u32) -> u64 {
+        let held = self.store.find_log(owner, life).map(|log| self.store.log(log).complete);
+        held.unwrap_or_else(|| self.folded_version(LogId { owner, life }))
+    }
+
+    /// Whether programs see an entry. They see neither reserved keys nor a checkpoint that is not complete, nor an entry that
+    /// is held back.
+    fn is_shown(&self, slot: u32) -> bool {
+        !self.store.key(slot).starts_with(&[0])
+            && !self.is_pending(self.stamp_of(slot).log())
+            && !self.is_held_back(slot)
+    }
+
+    /// Returns the key and the value in a slot as the embedder sees them. Returns `None` if the entry has no value or a
+    /// reserved key, or does not count because its owner is not up.
+    pub(crate) fn view_of(&self, cx: &Context, members: &Members, now: Instant, slot: u32) -> Option<StateView<'_>> {
+        let store = &self.store;
+        let entry = store.try_get(slot)?;
+        let log = store.log(entry.log());
+        let is_held = entry.is_held() && self.is_shown(slot);
+        let is_own = log.owner == cx.me.id && log.life == members.table.get(LOCAL_SLOT).incarnation.life();
+        let is_unreachable = members.zones.unreachable_len() > 0
+            && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
+        let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral();
+        if !is_held || entry.is_tombstone() || !counts {
+            return None;
+        }
+        let draft = store.draft(slot);
+        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        Some(StateView {
+            owner,
+            life,
+            version,
+            key: draft.key,
+            value: draft.value,
+            class: draft.nature.class,
+            durable: draft.nature.durable,
+            shared: draft.nature.shared,
+            age: entry.born.age(now),
+            ttl: (draft.ttl_ms > 0).then(|| Span::millis(u64::from(draft.ttl_ms))),
+        })
+    }
+
+    /// Reports to the embedder that a key has changed, if the embedder watches the key. `removed` says that the key has
+    /// no value any more.
+    pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: u32, removed: bool) {
+        let store = &self.store;
+        if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) || !self.is_shown(slot) {
+            return;
+        }
+        let changed = self.state_ref(slot, removed);
+        cx.emit(Event::Changed(changed));
+    }
+
+    /// Describes the key in a slot for an event.
+    pub(in crate::state) fn state_ref(&self, slot: u32, removed: bool) -> StateRef {
+        let entry = self.store.get(slot);
+        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");
+        StateRef { owner, life, version, key, removed, shared: entry.is_shared(), slot }
+    }
+
+    /// Returns the log and the version of the last write of this node.
+    pub(crate) fn last_write(&self, cx: &Context, members: &Members) -> (NodeId, u32, u64) {
+        let LogId { owner, life } = self.writers.last.unwrap_or(States::named_log(cx, members));
+        (owner, life, self.watermark(owner, life))
+    }
+}

@@ -1,0 +1,134 @@
+//! Keeps the watched keys and prefixes: the program that uses the node is told of changes to these keys, and to keys
+//! that begin with one of the prefixes.
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::boxed_slice;
+use crate::wire::KEY_MAX;
+
+/// A watched key, or a prefix whose keys are all watched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::state) struct Watch {
+    text: ArrayVec<u8, KEY_MAX>,
+    /// Whether only the key `text` is watched, and not all keys that begin with it.
+    is_key: bool,
+}
+
+impl Watch {
+    /// Creates the record of a watched key or prefix. Returns `None` if the text is longer than a key may be.
+    fn new(text: &[u8], is_key: bool) -> Option<Self> {
+        Some(Self { text: ArrayVec::try_from(text).ok()?, is_key })
+    }
+
+    fn matches(&self, key: &[u8]) -> bool {
+        if self.is_key { key == self.text.as_slice() } else { key.starts_with(&self.text) }
+    }
+}
+
+/// The watched keys and prefixes.
+#[derive(Debug)]
+pub struct Watches {
+    list: Box<[Watch]>,
+    len: usize,
+}
+
+impl Watches {
+    /// Creates an empty list with room for `watches` keys and prefixes.
+    #[must_use]
+    pub fn new(watches: usize) -> Self {
+        Self { list: boxed_slice(watches, Watch { text: ArrayVec::new(), is_key: false }), len: 0 }
+    }
+
+    /// Returns the number of bytes that [`Watches::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(watches: usize) -> usize {
+        watches * size_of::<Watch>()
+    }
+
+    /// Returns the number of watched keys and prefixes.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.len as u32
+    }
+
+    /// Adds a prefix. An empty prefix means all keys. Returns `false` if the list is full, or if the prefix is longer
+    /// than a key may be.
+    #[must_use]
+    pub fn add(&mut self, prefix: &[u8]) -> bool {
+        Watch::new(prefix, false).is_some_and(|watch| self.put(watch))
+    }
+
+    /// Watches one key. Returns `false` if the list is full, or if the key is too long.
+    #[must_use]
+    pub fn add_key(&mut self, key: &[u8]) -> bool {
+        Watch::new(key, true).is_some_and(|watch| self.put(watch))
+    }
+
+    /// Removes a prefix. Keys that also begin with another watched prefix stay watched.
+    pub fn remove(&mut self, prefix: &[u8]) {
+        self.take_out(Watch::new(prefix, false));
+    }
+
+    /// Stops watching this key. If it has a watched prefix, its changes are still reported.
+    pub fn remove_key(&mut self, key: &[u8]) {
+        self.take_out(Watch::new(key, true));
+    }
+
+    fn put(&mut self, watch: Watch) -> bool {
+        if self.list[..self.len].contains(&watch) {
+            return true;
+        }
+        let Some(free) = self.list.get_mut(self.len) else { return false };
+        *free = watch;
+        self.len += 1;
+        true
+    }
+
+    fn take_out(&mut self, watch: Option<Watch>) {
+        let found = self.list[..self.len].iter().position(|other| watch.as_ref() == Some(other));
+        if let Some(at) = found {
+            self.len -= 1;
+            self.list.swap(at, self.len);
+        }
+    }
+
+    /// Whether a key is watched, by itself or by its prefix.
+    #[must_use]
+    pub fn matches(&self, key: &[u8]) -> bool {
+        self.list[..self.len].iter().any(|watch| watch.matches(key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_are_watched_until_removed() {
+        let mut watches = Watches::new(2);
+        assert!(!watches.matches(b"load"));
+        assert!(watches.add(b"lo") && watches.add(b"load") && watches.add(b"lo"));
+        assert!(!watches.add(b"x"), "two are all there is room for");
+        assert!(watches.matches(b"load") && watches.matches(b"low") && !watches.matches(b"l"));
+        watches.remove(b"lo");
+        assert!(watches.matches(b"load") && !watches.matches(b"low"));
+        watches.remove(b"load");
+        watches.remove(b"load");
+        assert!(!watches.matches(b"load") && watches.len() == 0);
+        assert!(watches.add(b"") && watches.matches(b"anything"));
+        assert!(!watches.add(&[0; KEY_MAX + 1]), "no key begins so");
+    }
+
+    #[test]
+    fn a_watched_key_is_no_prefix() {
+        let mut watches = Watches::new(2);
+        assert!(watches.add_key(b"load") && watches.add_key(b"load") && watches.len() == 1);
+        assert!(watches.matches(b"load") && !watches.matches(b"load/1"));
+        assert!(watches.add(b"load") && watches.matches(b"load/1"), "both can be watched");
+        watches.remove(b"load");
+        assert!(watches.matches(b"load") && !watches.matches(b"load/1"));
+        watches.remove_key(b"load");
+        assert!(!watches.matches(b"load"));
+        assert!(!watches.add_key(&[0; KEY_MAX + 1]), "no key is that long");
+    }
+}

@@ -1,0 +1,276 @@
+//! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
+
+use crate::context::Context;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::encoding::{Dot, Removals, elements_of};
+use crate::state::spread::long_entries::TEXT_LEN_MAX;
+use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
+use crate::types::{Class, Incarnation, MergeRule, NodeId, Phase, Refusal, Span};
+use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
+
+/// A write to one of this node's own keys.
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    /// The key: 1 to [`KEY_MAX`] bytes. The first byte must not be 0.
+    pub key: &'a [u8],
+    /// The new value, of at most [`Limits::state_value`](crate::Limits::state_value) bytes. `None` removes the key.
+    pub value: Option<&'a [u8]>,
+    /// The urgency of the change. The class decides whether the change is sent at once, in gossip rounds, or only when
+    /// more urgent changes leave room in a datagram.
+    pub class: Class,
+    /// Whether the cluster keeps the value after this node has stopped.
+    pub durable: bool,
+    /// The time to live, in whole milliseconds, at least one. With `None` the value does not expire.
+    ///
+    /// When the time is over, all members forget the write, and no tombstone remains. An older durable value of the
+    /// key, from an earlier generation of this node, can then come back from a member that was disconnected until now.
+    pub ttl: Option<Span>,
+}
+
+/// The room that an entry of this node may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::state) enum Room {
+    /// The room up to which members write.
+    ToWrite,
+    /// Also the room that is kept for the writes of others.
+    ToHold,
+}
+
+/// Returns a time to live as an entry has it.
+pub(in crate::state) fn ttl_ms(ttl: Option<Span>) -> u32 {
+    ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1))
+}
+
+/// Checks that the embedder may write this key: it must have a valid length, and must not be reserved.
+pub(in crate::state) fn check_key(key: &[u8]) -> Result<(), Refusal> {
+    let (got, max) = (key.len(), KEY_MAX);
+    match key.first() {
+        None => Err(Refusal::KeyLength { got, max }),
+        Some(0) => Err(Refusal::ReservedKey),
+        Some(_) if got > max => Err(Refusal::KeyLength { got, max }),
+        Some(_) => Ok(()),
+    }
+}
+
+/// Checks that this node is a member. Only members write.
+pub(in crate::state) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
+    match cx.phase() {
+        Phase::Joined => Ok(()),
+        Phase::Idle | Phase::Joining => Err(Refusal::NotJoined),
+        Phase::Leaving | Phase::Left => Err(Refusal::NotRunning),
+    }
+}
+
+impl States {
+    pub(crate) fn on_write(&mut self, cx: &mut Context, members: &Members, write: &Write<'_>) -> Result<(), Refusal> {
+        check_key(write.key)?;
+        let nature =
+            Nature { class: write.class, durable: write.durable, shared: false, removed: write.value.is_none() };
+        self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)
+    }
+
+    pub(crate) fn on_watch(&mut self, cx: &mut Context, prefix: &[u8]) -> Result<(), Refusal> {
+        let (got, max) = (prefix.len(), KEY_MAX);
+        if got > max {
+            return Err(Refusal::KeyLength { got, max });
+        }
+        let max = cx.params.limits.watches;
+        if self.watches.add(prefix) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
+    }
+
+    /// Returns the maximum length of the value of a key, in bytes.
+    pub(in crate::state) fn value_len_max(&self, cx: &Context, key: &[u8]) -> usize {
+        (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
+    }
+
+    /// Writes an entry to the log of this node's name.
+    pub(in crate::state) fn write_own(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        key: &[u8],
+        value: &[u8],
+        nature: Nature,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        check_phase(cx)?;
+        let (got, max) = (value.len(), self.value_len_max(cx, key));
+        if got > max {
+            return Err(Refusal::ValueTooLong { got, max });
+        }
+        let log = self.own_log(cx, members)?;
+        self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite)
+    }
+
+    /// Writes the next entry of a log of this node. A refused write does not use up a version, so the versions have no
+    /// gaps (rule R8 in `docs/rules.md`).
+    pub(in crate::state) fn append(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: u32,
+        (key, value): (&[u8], &[u8]),
+        (nature, ttl): (Nature, Option<Span>),
+        room: Room,
+    ) -> Result<(), Refusal> {
+        let now = cx.now();
+        let version = self.store.log(log).complete + 1;
+        if version > RawSequence::MAX {
+            return Err(Refusal::NotRunning);
+        }
+        let id = self.store.log(log).id();
+        let mut draft = Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        let replaced = self.replaced_by(log, &draft).unwrap_or_default();
+        // A tombstone that replaces a durable value is durable too. Otherwise it would end with this node, and the
+        // value could come back from a member that had missed the removal.
+        let replaces_durable = replaced.iter().any(|slot| !self.store.get(*slot).is_ephemeral());
+        draft.nature.durable |= nature.removed && replaces_durable;
+        draft.check = draft.hash(id.owner, id.life);
+        if nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
+            return Err(Refusal::NoSuchKey);
+        }
+        self.make_room(cx, members, &draft, &replaced, room)?;
+        debug_assert!(self.store.find_version(log, version).is_none(), "no version is used twice");
+        let born = Born::ago(now, Span::ZERO);
+        let slot =
+            self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| self.full_refusal(cx, full))?;
+        debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
+        self.store.log_mut(log).complete = version;
+        cx.counters.state_written +=
+            u64::from(id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer());
+        self.on_entry_stored(cx, members, slot, None);
+        self.schedule_round_within(cx, Span::ZERO);
+        self.writers.note_write(id);
+        let (unsent, want) =
+            (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.life, after: version - 1 });
+        if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.life)) {
+            // If the list is full, gossip and comparisons bring the writes to the other zones.
+            let _is_listed = unsent.try_push(want);
+        }
+        Ok(())
+    }
+
+    /// Returns the version of this node's next write to the log of its name.
+    pub(in crate::state) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
+        self.next_stamp(Self::named_log(cx, members)).version
+    }
+
+    /// Returns the last write of each log that this process has written lately: that of its name, and then the others
+    /// from the latest on.
+    pub(crate) fn last_writes(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<'_> {
+        let logs = core::iter::once(Self::named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
+        logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.life)?).complete)))
+    }
+
+    /// Returns the latest generation in which a node with this node's name has written, according to the logs and the
+    /// contributions that are held here. The result is an incarnation with this generation and no refutations.
+    ///
+    /// `known` is the highest incarnation of the name that member tables show. A generation that a contribution names
+    /// is ignored if it is implausibly far above this.
+    pub(crate) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
+        let (store, me) = (&self.store, cx.me.id);
+        let in_logs = Incarnation::new(self.last_life_of(me).unwrap_or(0), 0);
+        let held =
+            (0..store.slots_used()).filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
+        let named = held.flat_map(|held| {
+            let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
+            let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
+            held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
+        });
+        let lives = named.filter(|log| log.owner == me).map(|log| log.life).chain([self.last_folded_life(me)]);
+        let lives = lives.map(|life| Incarnation::new(life, 0));
+        lives.filter(|life| life.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
+    }
+
+    /// Returns the highest generation among the logs of an owner.
+    pub(crate) fn last_life_of(&self, owner: NodeId) -> Option<u32> {
+        self.store.logs_in(owner, owner).map(|log| self.store.log(log).life).max()
+    }
+
+    /// Returns the refusal of a write for whose log there is no room.
+    pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
+        Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
+    }
+
+    /// Returns the refusal of a write for which there is no room, with the setting that limits the room.
+    pub(in crate::state) fn full_refusal(&self, cx: &Context, full: Full) -> Refusal {
+        let limits = &cx.params.limits;
+        match full {
+            Full::Entries => Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys },
+            Full::Bytes => Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes },
+        }
+    }
+
+    /// Returns the log of this node's present generation, and adds it if there is none.
+    pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<u32, Refusal> {
+        let life = members.table.get(LOCAL_SLOT).incarnation.life();
+        let log = self.log_of(cx, members, cx.me.id, life).ok_or(Self::no_log_refusal(cx))?;
+        // No version may be used twice. So the next version must also be higher than those of the entries that this
+        // node has lost and received back from other members.
+        let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
+        let record = self.store.log_mut(log);
+        record.complete = record.complete.max(last);
+        Ok(log)
+    }
+
+    /// Writes this node's entries from the generation `former` again in the present one. This is necessary when the
+    /// node takes a new generation without a restart.
+    pub(crate) fn renew_own_state(&mut self, cx: &mut Context, members: &Members, former: u32) {
+        let now = cx.now();
+        debug_assert!(former < members.table.get(LOCAL_SLOT).incarnation.life());
+        let Some(old) = self.store.find_log(cx.me.id, former) else { return };
+        self.for_each_own_entry(old, (0, u64::MAX), |states, slot| {
+            let entry = states.store.get(slot);
+            let is_tombstone = entry.is_tombstone();
+            // Contributions to shared keys stay valid in the new generation.
+            if !entry.is_shared() && !states.write_again(cx, members, slot) {
+                // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
+                // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
+                // values.
+                cx.counters.state_refused += u64::from(!is_tombstone);
+                states.drop_entry(now, slot);
+            }
+        });
+    }
+
+    /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. `visit` may write,
+    /// although a write can make room by removing other entries.
+    pub(in crate::state) fn for_each_own_entry(
+        &mut self,
+        log: u32,
+        (base, upto): (u64, u64),
+        mut visit: impl FnMut(&mut Self, u32),
+    ) {
+        let mut next = self.store.first_after(log, base);
+        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
+            let version = self.store.get(slot).version();
+            next = self.store.next_in_log(slot);
+            let next_write = next.map(|next| self.store.get(next).write_id());
+            visit(self, slot);
+            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
+                next = self.store.first_after(log, version);
+            }
+        }
+    }
+
+    /// Writes the entry in `slot` again as this node's next write, with the rest of its time to live. Returns `false`
+    /// if the write is refused, or if a memory error has damaged the entry.
+    pub(in crate::state) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+        let entry: Entry = *self.store.get(slot);
+        let (key, value) = self.store.key_value(slot);
+        let (key_len, len) = (key.len(), key.len() + value.len());
+        if len > self.scratch.len() || !self.is_intact(slot) {
+            return false;
+        }
+        let mut scratch = core::mem::take(&mut self.scratch);
+        scratch[..key_len].copy_from_slice(key);
+        scratch[key_len..len].copy_from_slice(value);
+        let age_ms = entry.born.age(cx.now()).as_millis();
+        let ttl = self.store.ttl(slot).map(|ttl| ttl.saturating_sub(Span::millis(age_ms)));
+        let (key, value) = scratch[..len].split_at(key_len);
+        let written = self.write_own(cx, members, key, value, entry.nature(), ttl);
+        self.scratch = scratch;
+        written.is_ok()
+    }
+}

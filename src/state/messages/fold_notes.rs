@@ -1,0 +1,147 @@
+//! Section kind 76, fold-notes: what a joining node must know about folds. It comes with the first page of members.
+//!
+//! ```text
+//!  0  highest era that has ended u32
+//!  4  three pledges, each: 0 id of the proposal or zeros, 12 bytes   12 lower half of the leader's boot id u32
+//!                          16 number of the proposal u32   20 milliseconds since the cutoff u32, or all ones
+//! 76  absent members, each: 0 node id u64   8 milliseconds since it went u32   12 1 if it stands for further ones u8
+//! ```
+
+use zerocopy::little_endian::{U32, U64};
+use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes, KnownLayout, Unaligned};
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::store::{LogId, LogKind};
+use crate::types::{Instant, NodeId, Span};
+use crate::wire::{Body, Writer, head_and_records};
+
+/// The code of the section on the wire.
+pub(crate) const CODE: u8 = 76;
+
+/// The maximum number of absent members that are named. The latest of all stands for the others.
+const NAMED_MAX: usize = 48;
+const NO_CUTOFF: u32 = u32::MAX;
+
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawPledge {
+    proposal: [u8; LogId::LEN],
+    leader: U32,
+    number: U32,
+    cutoff_age_ms: U32,
+}
+
+/// The ended era and the pledges of a node. A snapshot stores them in the same form.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawFoldNotes {
+    ended_era: U32,
+    pledges: [RawPledge; PLEDGES_MAX],
+}
+
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+struct RawAbsence {
+    id: U64,
+    age_ms: U32,
+    stands_for_more: u8,
+}
+
+const _: () = assert!(size_of::<RawFoldNotes>() == 76 && size_of::<RawAbsence>() == 13);
+
+/// The notes of a seed, as a view into the datagram.
+#[derive(Clone, Copy, Debug)]
+pub struct FoldNotes<'a> {
+    head: &'a RawFoldNotes,
+    absent: &'a [RawAbsence],
+}
+
+fn age_ms(now: Instant, at: Instant) -> U32 {
+    (now.since(at).as_millis().min(u64::from(NO_CUTOFF - 1)) as u32).into()
+}
+
+impl RawFoldNotes {
+    pub(crate) fn of(states: &States, now: Instant) -> Self {
+        let mut notes = Self { ended_era: states.ended_era().into(), ..Self::new_zeroed() };
+        for (raw, pledge) in notes.pledges.iter_mut().zip(states.folds.pledges.all()) {
+            let cutoff_age_ms = pledge.cutoff.map_or(NO_CUTOFF.into(), |at| age_ms(now, at));
+            let proposal = LogId::encode(Some(pledge.proposal));
+            *raw = RawPledge { proposal, leader: pledge.leader.into(), number: pledge.number.into(), cutoff_age_ms };
+        }
+        notes
+    }
+
+    pub(crate) const fn ended_era(&self) -> u32 {
+        self.ended_era.get()
+    }
+
+    pub(in crate::state) fn pledges(&self, now: Instant) -> impl Iterator<Item = Pledge> + '_ {
+        self.pledges.iter().filter_map(move |raw| {
+            let proposal = LogId::decode(&raw.proposal).filter(|id| id.kind() == LogKind::Checkpoint)?;
+            let age = Some(raw.cutoff_age_ms.get()).filter(|age| *age != NO_CUTOFF);
+            let cutoff = age.map(|age| now - Span::millis(age.into()));
+            Some(Pledge { proposal, leader: raw.leader.get(), number: raw.number.get(), cutoff, is_checked: false })
+        })
+    }
+}
+
+impl<'a> Body<'a> for FoldNotes<'a> {
+    fn read(count: u8, body: &'a [u8]) -> Option<Self> {
+        head_and_records(count, body).map(|(head, absent)| Self { head, absent })
+    }
+
+    fn check(&self) -> bool {
+        self.absent.iter().all(|absence| absence.stands_for_more <= 1)
+    }
+}
+
+/// The number of leaders whose proposals a node remembers. Usually there is only one.
+pub(in crate::state) const PLEDGES_MAX: usize = 3;
+
+/// The agreement to one proposal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pledge {
+    pub proposal: LogId,
+    /// The lower half of the leader's boot id.
+    pub leader: u32,
+    /// The number of the proposal among those of its leader. A later one replaces it.
+    pub number: u32,
+    /// The node waits for members that went before this time. `None` until it agrees with the leader on who is up.
+    pub cutoff: Option<Instant>,
+    /// Whether this process has compared the digests itself. A pledge from a seed or from the disk is no vote.
+    pub is_checked: bool,
+}
+
+impl States {
+    /// Writes the notes for a node that joins.
+    pub(crate) fn write_fold_notes(&self, cx: &Context, members: &Members, writer: &mut Writer<'_>) {
+        let (now, absent) = (cx.now(), || members.absent(cx));
+        let raw = |(id, since): (NodeId, Instant), stands_for_more: bool| RawAbsence {
+            id: id.as_u64().into(),
+            age_ms: age_ms(now, since),
+            stands_for_more: stands_for_more.into(),
+        };
+        let has_more = absent().nth(NAMED_MAX).is_some() || members.has_unlisted_absences(cx);
+        let latest = absent().max_by_key(|(_, since)| *since).filter(|_| has_more);
+        // A section needs a record, and this node is never absent to the joiner.
+        let named = core::iter::once((cx.me.id, now)).chain(absent().take(NAMED_MAX));
+        let records = latest.map(|latest| raw(latest, true)).into_iter().chain(named.map(|named| raw(named, false)));
+        let _written = writer.push_extension(CODE, &RawFoldNotes::of(self, now), records);
+    }
+}
+
+impl FoldNotes<'_> {
+    pub(crate) const fn head(&self) -> &RawFoldNotes {
+        self.head
+    }
+
+    /// Returns each absent member with the time at which it went, and whether it stands for further ones.
+    pub(crate) fn absences(&self, now: Instant) -> impl Iterator<Item = ((NodeId, Instant), bool)> + '_ {
+        self.absent.iter().map(move |raw| {
+            let since = now - Span::millis(raw.age_ms.get().into());
+            ((NodeId::from_u64(raw.id.get()), since), raw.stands_for_more == 1)
+        })
+    }
+}

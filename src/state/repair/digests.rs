@@ -1,0 +1,381 @@
+//! Compares the logs of two nodes. A *log* contains the entries that one generation of a member has written.
+//!
+//! A node sends a peer a listing of its logs in those parts of the id space (the buckets) in which the two nodes
+//! differ. A listing has one short record for each log, with only a part of the owner's id and of the generation. The
+//! peer compares the records with its own logs, requests the versions that it lacks, and sends those that it has in
+//! addition.
+
+use core::cmp::Ordering;
+
+use arrayvec::ArrayVec;
+
+use super::missing_versions::LOGS_MAX;
+use crate::bounded::Marks;
+use crate::context::{Context, Message, Outgoing, Sender};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::spread::pull::Directions;
+use crate::types::{NodeId, Phase};
+use crate::wire::{
+    Kind, LogDigest, RawStateListing, StateListing, StateWant, UNLISTED, Writer, state_bucket_of, state_bucket_range,
+};
+
+/// The maximum number of logs that this node requests because of one listing, and also the maximum number that it
+/// sends.
+const RESPONSE_LOGS_MAX: usize = 128;
+
+/// The maximum number of logs in a listing.
+const LISTED_MAX: usize = u8::MAX as usize - 1;
+/// The slots of the logs in a listing.
+type Listed = ArrayVec<u32, LISTED_MAX>;
+/// The records of a listing.
+type Digests = ArrayVec<LogDigest, LISTED_MAX>;
+
+const _: () = assert!(RESPONSE_LOGS_MAX <= LOGS_MAX, "the table of gaps has room for the logs of one listing");
+
+/// The logs that this node requests and sends because of a peer's listing. If the lists here are full, the next
+/// comparison finds the rest.
+struct ListingResponse {
+    directions: Directions,
+    /// Whether the peer has to request or send some of the entries, because this node is configured only to push or
+    /// only to pull. The peer then needs a listing of this node.
+    needs_listing_back: bool,
+    /// For each log of this node, one bit that says whether the peer has listed the log.
+    listed_logs: Marks,
+    /// The number of bits that are set in `listed_logs`.
+    listed_count: u32,
+    /// The versions that are missing here. Each item has a log, the version after which the missing ones begin, and the
+    /// last missing version. They are requested until they have arrived (see `fetch`).
+    missing: ArrayVec<(StateWant, u64), RESPONSE_LOGS_MAX>,
+    /// Requests that are sent only once, because this node cannot tell when they are fulfilled. It knows only a part of
+    /// the owner's id, so several logs may match, or the log may be this node's own.
+    requests: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
+    /// The versions that this node sends to the peer.
+    pages: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
+}
+
+impl ListingResponse {
+    fn new(directions: Directions, listed_logs: Marks) -> Self {
+        Self {
+            directions,
+            needs_listing_back: false,
+            listed_logs,
+            listed_count: 0,
+            missing: ArrayVec::new(),
+            requests: ArrayVec::new(),
+            pages: ArrayVec::new(),
+        }
+    }
+
+    /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
+    fn mark_listed(&mut self, log: u32) -> bool {
+        let is_new = !self.is_listed(log);
+        self.listed_logs.insert(log);
+        self.listed_count += u32::from(is_new);
+        is_new
+    }
+
+    const fn is_listed(&self, log: u32) -> bool {
+        self.listed_logs.contains(log)
+    }
+
+    /// Requests the versions after the one in `want` and up to `upto`, if `directions` says that this node requests
+    /// entries.
+    fn add_missing(&mut self, want: StateWant, upto: u64) {
+        self.needs_listing_back |= !self.directions.requests;
+        if self.directions.requests && !self.missing.contains(&(want, upto)) {
+            let _full = self.missing.try_push((want, upto));
+        }
+    }
+
+    /// Requests a whole log that both sides hold up to the same version, but with different entries. This node does so
+    /// even if it is configured only to push: a peer that pushes sends only the end of a long log.
+    fn add_whole_log(&mut self, all: StateWant, complete: u64) {
+        let _full = self.missing.try_push((all, complete));
+    }
+
+    /// Sends the versions after the one in `want` to the peer, if `directions` says that this node sends entries.
+    fn send(&mut self, want: StateWant) {
+        self.needs_listing_back |= !self.directions.sends;
+        if self.directions.sends {
+            let _full = self.pages.try_push(want);
+        }
+    }
+
+    /// Adds a request to `requests`, unless another record of the listing has led to the same one.
+    fn request_once(&mut self, want: StateWant) {
+        self.needs_listing_back |= !self.directions.requests;
+        if self.directions.requests && !self.requests.contains(&want) {
+            let _full = self.requests.try_push(want);
+        }
+    }
+
+    /// Like [`Self::send`], but does nothing if another record of the listing has led to the same pages.
+    fn send_once(&mut self, want: StateWant) {
+        if !self.pages.contains(&want) {
+            self.send(want);
+        }
+    }
+}
+
+/// Returns a request for all logs that match a record of a listing. There may be several, because the record has only a
+/// part of the owner's id.
+const fn request_matching(theirs: &LogDigest) -> StateWant {
+    StateWant { owner: theirs.owner, life: theirs.life as u32, after: 0 }
+}
+
+impl States {
+    /// Writes a listing of the logs in the buckets (ranges of owner ids) in which the two nodes differ, from the owner
+    /// id `first` on. If not all of them fit into the datagram, queues another listing for the rest. `back` says that
+    /// this answers a listing of the receiver.
+    pub(crate) fn write_state_listing(
+        &mut self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        (first, back): (NodeId, bool),
+        writer: &mut Writer<'_>,
+    ) {
+        let now = cx.now();
+        let room = writer.room(Kind::StateListing);
+        let (salt, mode) = (cx.rng.next_u32(), cx.params.state_mode);
+        let mut head = RawStateListing::new(first, first, salt, mode, back);
+        let mut logs = Listed::new();
+        let rest = self.add_buckets(&mut head, &mut logs, room);
+        let digests: Digests = logs.iter().map(|log| self.log_digest(*log, salt)).collect();
+        let written = head.write(&digests, writer);
+        debug_assert!(written, "room was counted");
+        cx.counters.sent_one(Kind::StateListing);
+        // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
+        // pages, and leave the remaining buckets to the next comparison.
+        if let Some(rest) = rest.filter(|_| cx.budgets.repair.covers(now, self.budget_for_pages(cx))) {
+            let message = Message::StateListing { first: rest, back };
+            self.push_listing(cx, outgoing.to, outgoing.receiver, message);
+        }
+    }
+
+    /// Adds as many buckets (ranges of owner ids) and their logs to a listing as fit into `room` bytes. Begins at the
+    /// first id that the head of the listing names. Returns the id at which the rest begins.
+    fn add_buckets(&self, head: &mut RawStateListing, logs: &mut Listed, room: usize) -> Option<NodeId> {
+        let (first, store) = (head.first(), &self.store);
+        let (mut buckets, mut highest) = (0, 0);
+        for bucket in self.sync.differing_buckets.from(state_bucket_of(first)) {
+            let (begin, end) = state_bucket_range(bucket);
+            let (begin, before) = (begin.max(first), logs.len());
+            let mut of_bucket = store.logs_in(begin, end);
+            logs.extend(of_bucket.by_ref().take(logs.remaining_capacity()));
+            let complete = logs[before..].iter().map(|log| store.log(*log).complete);
+            let with = complete.fold(highest, u64::max);
+            buckets += 1;
+            if of_bucket.next().is_none() && RawStateListing::len_of(buckets, logs.len(), with) <= room {
+                head.add(bucket);
+                head.end_at(end);
+                highest = with;
+                continue;
+            }
+            logs.truncate(before);
+            if before > 0 {
+                return Some(begin);
+            }
+            // This bucket alone is too large, so list as much of it as fits. A listing has only the first bits of each
+            // id. Owners whose ids begin with the same bits must be in the same listing.
+            let all = |most| store.logs_in(begin, NodeId::from_u64(most));
+            let room = RawStateListing::logs_within(room, buckets).min(LISTED_MAX);
+            let (least, mut most) = (begin.as_u64(), end.as_u64());
+            while all(most).count() > room && most - least > UNLISTED {
+                most = (least + (most - least) / 2) | UNLISTED;
+            }
+            head.add(bucket);
+            head.end_at(NodeId::from_u64(most));
+            // If even the owners whose ids begin with the same bits do not fit, leave some out. This only happens if
+            // one owner has hundreds of generations.
+            logs.extend(all(most).take(room));
+            return most.checked_add(1).map(NodeId::from_u64);
+        }
+        None
+    }
+
+    /// Returns the slots of the logs in a bucket (a range of owner ids), as far as a listing covers the bucket.
+    fn logs_covered(&self, head: &RawStateListing, bucket: usize) -> impl Iterator<Item = u32> + '_ {
+        let (first, last) = state_bucket_range(bucket);
+        self.store.logs_in(first.max(head.first()), last.min(head.last()))
+    }
+
+    /// Returns the short record that stands for a log in a listing. The record has a hash that depends on the listing's
+    /// `salt`.
+    fn log_digest(&self, log: u32, salt: u32) -> LogDigest {
+        let log = self.store.log(log);
+        LogDigest::of(log.owner, log.life, (log.complete, log.sum()), salt)
+    }
+
+    /// Compares a peer's listing with the logs that are held here. Requests the entries that are missing here, and
+    /// sends those that the peer lacks, unless one of the nodes is configured only to push or only to pull.
+    pub(crate) fn on_state_listing(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        listing: &StateListing<'_>,
+    ) {
+        let now = cx.now();
+        if sender.slot.is_none() || cx.phase() != Phase::Joined {
+            return;
+        }
+        self.postpone_comparison(members, now);
+        self.request_gap_from_owner(members, sender);
+        let directions = Directions::between(cx.params.state_mode, listing.head.mode());
+        let mut response = ListingResponse::new(directions, self.take_log_marks());
+        let theirs: Digests = listing.logs().collect();
+        // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
+        // generation, so it may match several logs. The fewer logs are left, the rarer this is.
+        let differing =
+            theirs.iter().filter(|theirs| !self.match_equal_log(&mut response, listing.head.salt(), theirs));
+        let differing: Digests = differing.copied().collect();
+        for theirs in &differing {
+            self.compare_log(cx, members, &mut response, sender.slot, theirs);
+        }
+        self.send_unlisted(&mut response, listing.head);
+        if response.needs_listing_back && !listing.head.is_back() {
+            self.send_listing_back(cx, sender, listing.head);
+        }
+        let requests_any = !response.missing.is_empty() || !response.requests.is_empty();
+        let differs = response.needs_listing_back || requests_any || !response.pages.is_empty();
+        for (StateWant { owner, life, after }, upto) in &response.missing {
+            // If there is no room to record these missing versions, the next comparison finds them again.
+            let _is_recorded = self.add_listed_missing(sender, (*owner, *life), (*after, *upto));
+        }
+        // Requests that are queued together share a datagram.
+        response.requests.iter().for_each(|want| self.request_state_pages(cx, sender, *want));
+        response.pages.iter().for_each(|want| self.send_state_pages(cx, sender, *want));
+        self.on_listing_compared(cx, members, sender.slot, differs, &response.pages);
+        self.log_marks = response.listed_logs;
+    }
+
+    /// Sends the logs that this node holds and the peer has not listed. If the peer has listed as many of this node's
+    /// logs as this node has in the id ranges of the listing, nothing is left to send.
+    fn send_unlisted(&self, response: &mut ListingResponse, head: &RawStateListing) {
+        let store = &self.store;
+        let held = head.buckets().from(0).map(|bucket| store.bucket_log_count(bucket)).sum::<u32>();
+        debug_assert!(response.listed_count <= held);
+        if response.listed_count == held {
+            return;
+        }
+        for log in head.buckets().from(0).flat_map(|bucket| self.logs_covered(head, bucket)) {
+            let record = store.log(log);
+            if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
+                response.send(StateWant { owner: record.owner, life: record.life, after: 0 });
+            }
+        }
+    }
+
+    /// Answers a peer's listing with this node's own listing of the same buckets. This is necessary if this node only
+    /// pushes or only pulls: the peer then requests or sends the other entries.
+    ///
+    /// The peer might never begin such a comparison itself. If only this node differs from the others, most datagrams
+    /// that the peer receives show no difference.
+    fn send_listing_back(&mut self, cx: &mut Context, sender: Sender, theirs: &RawStateListing) {
+        self.sync.differing_buckets = *theirs.buckets();
+        let message = Message::StateListing { first: theirs.first(), back: true };
+        self.push_listing(cx, sender.addr, sender.receiver(), message);
+    }
+
+    /// Finds the log that is equal to the one in a record of the peer's listing, and marks it as listed. Returns
+    /// whether there is one that no earlier record has matched.
+    fn match_equal_log(&self, response: &mut ListingResponse, salt: u32, theirs: &LogDigest) -> bool {
+        let is_equal = |log: &u32| self.log_digest(*log, salt) == *theirs && !response.is_listed(*log);
+        let log = self.logs_matching(theirs).find(is_equal);
+        log.is_some_and(|log| response.mark_listed(log))
+    }
+
+    /// Handles a record of a peer's listing that is equal to no log of this node. Finds the log that the record
+    /// describes, and exchanges the versions that one side lacks.
+    fn compare_log(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        response: &mut ListingResponse,
+        peer: Option<u32>,
+        theirs: &LogDigest,
+    ) {
+        let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
+        let (log, other) = (candidates.next(), candidates.next());
+        drop(candidates);
+        let Some(log) = log else {
+            if self.may_be_own_present_log(cx, members, theirs) {
+                self.sync.namesake_witness = peer;
+            }
+            // This node does not hold the log, and knows only a part of the owner's id. So request the log by this
+            // part. The peer knows the whole id.
+            if theirs.owner == LogDigest::alike(cx.me.id).0 {
+                response.request_once(request_matching(theirs));
+            } else {
+                response.add_missing(request_matching(theirs), theirs.complete);
+            }
+            return;
+        };
+        if other.is_some() {
+            self.exchange_matching(response, theirs);
+            return;
+        }
+        response.mark_listed(log);
+        let record = self.store.log(log);
+        let (owner, life, complete) = (record.owner, record.life, record.complete);
+        let is_own = owner == cx.me.id && life >= members.table.get(LOCAL_SLOT).incarnation.life();
+        // Each log is complete up to a certain version. Request or send only the versions after the lower of the two.
+        // If the sender of a page has forgotten tombstones, the page shows this, and its receiver requests earlier
+        // versions too.
+        match theirs.complete.cmp(&complete) {
+            Ordering::Greater if is_own => {
+                self.sync.namesake_witness = peer;
+                response.request_once(request_matching(theirs));
+            }
+            Ordering::Greater => response.add_missing(StateWant { owner, life, after: complete }, theirs.complete),
+            Ordering::Less => response.send(StateWant { owner, life, after: theirs.complete }),
+            Ordering::Equal if complete > 0 => {
+                // Both logs are complete up to the same version, but differ. So an entry that only one of them has was
+                // superseded or removed. Exchange the whole log, so that both nodes drop such entries.
+                cx.counters.state_diverged += 1;
+                self.sync.diverged_owner = Some(owner);
+                let all = StateWant { owner, life, after: 0 };
+                response.send(all);
+                response.add_whole_log(all, complete);
+            }
+            Ordering::Equal => {}
+        }
+    }
+
+    /// Returns the slots of the logs that a record of a listing can mean. The record has only a part of the owner's id
+    /// and of the generation.
+    fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = u32> + '_ {
+        let life = theirs.life;
+        let alike = self.store.logs_listed_as(theirs.owner);
+        alike.filter(move |log| LogDigest::life_of(self.store.log(*log).life) == life)
+    }
+
+    /// Whether a log that a peer has listed may be of this node's own name, in its present generation or a later one.
+    /// If this node does not hold the log, another process with its name has written it.
+    fn may_be_own_present_log(&self, cx: &Context, members: &Members, theirs: &LogDigest) -> bool {
+        theirs.owner == LogDigest::alike(cx.me.id).0
+            && theirs.is_as_late_as(members.table.get(LOCAL_SLOT).incarnation.life())
+    }
+
+    /// Handles a record of a peer's listing that can mean several logs. Exchanges everything that both sides hold of
+    /// them.
+    fn exchange_matching(&self, response: &mut ListingResponse, theirs: &LogDigest) {
+        let (first, last) = LogDigest::alike(theirs.owner);
+        response.requests.retain(|want| !(first..=last).contains(&want.owner));
+        response.request_once(request_matching(theirs));
+        for log in self.logs_matching(theirs) {
+            let record = self.store.log(log);
+            if theirs.complete > record.complete {
+                response.add_missing(
+                    StateWant { owner: record.owner, life: record.life, after: record.complete },
+                    theirs.complete,
+                );
+            }
+            if record.complete > 0 {
+                response.mark_listed(log);
+                response.send_once(StateWant { owner: record.owner, life: record.life, after: 0 });
+            }
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Reads the contributions of older members that have copies of other contributions.
+//!
+//! A member of protocol version 2 or 3 takes over the accounts of writers that have gone. Its contribution then has a
+//! *copy* of each, with the stamp of the last write that the copy includes. Of several copies of an account only the
+//! latest counts, once. A copy is *outdated* if another contribution shows that it does not count any more.
+
+use super::values::Held;
+use crate::state::States;
+use crate::state::encoding::AccountCopy;
+use crate::types::MergeRule;
+
+impl Held<'_> {
+    /// Whether this contribution outdates a copy of A's account in the contribution `holder`. It does in these cases:
+    ///
+    /// - It has overwritten that write of A or a later one.
+    /// - It is a later write of A, or has a later copy of A's account.
+    /// - It has replaced a contribution of the holder that had the copy already, but has no copy of A's account itself.
+    ///   Its writer has then merged the account into its own, or another member has taken it over.
+    ///
+    /// If the holder is A's own contribution, only the first case applies.
+    pub(super) fn outdates(&self, holder: &Self, copy: &AccountCopy) -> bool {
+        let (account, by) = (&copy.stamp, &holder.stamp);
+        let is_copied = |named| self.copied_stamps().any(|other| other == named);
+        let mut covering = self.named_stamps().filter(|named| named.covers(account));
+        if account.has_same_generation(by) {
+            return covering.any(|named| !is_copied(named));
+        }
+        self.stamp.has_same_generation(account) && self.stamp.version > account.version
+            || covering.any(|named| named.version > account.version || !is_copied(named))
+            || self.named_stamps().any(|named| named.has_same_generation(by) && named.version >= copy.since)
+                && !self.copied_stamps().any(|other| other.has_same_generation(account))
+    }
+}
+
+impl States {
+    /// Whether a contribution has nothing but copies, and those that `is_evidence` selects outdate all of them.
+    pub(super) fn has_only_outdated_copies(&self, held: &Held<'_>, is_evidence: impl Fn(u32) -> bool) -> bool {
+        let is_outdated = |copy| self.others(held).any(|other| is_evidence(other.slot) && other.outdates(held, &copy));
+        held.has_only_copies() && held.copies(&held.stamp).all(is_outdated)
+    }
+
+    /// Whether a copy counts in the value of the key. Of equal copies, the one in the contribution with the lowest
+    /// stamp does.
+    pub(super) fn copy_counts(&self, holder: &Held<'_>, copy: &AccountCopy) -> bool {
+        let is_outdated = |holder, copy: &_| self.others(holder).any(|other| other.outdates(holder, copy));
+        let is_first = |other: Held<'_>| {
+            let equal =
+                other.copies(&other.stamp).find(|equal| other.stamp < holder.stamp && equal.stamp == copy.stamp);
+            equal.is_some_and(|equal| {
+                !self.others(&other).any(|third| third.outdates(&other, &equal)) && !self.is_superseded(&other)
+            })
+        };
+        !is_outdated(holder, copy)
+            && (copy.stamp.has_same_generation(&holder.stamp) || !self.others(holder).any(is_first))
+    }
+
+    /// Returns the amount that a contribution adds to a counter: its total, less the part that was unset, or the copies
+    /// that do not count.
+    pub(in crate::state) fn counted_amount(&self, held: &Held<'_>) -> i128 {
+        debug_assert_eq!(held.head.rule, MergeRule::Counter);
+        if !held.has_stamps() {
+            return i128::from(held.total()) - i128::from(held.unset_upto.and_then(|unset| unset.total).unwrap_or(0));
+        }
+        let left_out = held.copies(&held.stamp).filter(|copy| !self.copy_counts(held, copy));
+        i128::from(held.total()) - left_out.map(|copy| i128::from(copy.amount)).sum::<i128>()
+    }
+}

@@ -1,0 +1,255 @@
+//! Removes contributions to shared keys that are *obsolete*: another one has overwritten them, or they only unset a key
+//! of which nothing is left.
+//!
+//! This needs no agreement. The log of the contribution stays, and shows a member that returns with it that it is gone.
+//! A writer removes a contribution from its open log like any entry, by a tombstone. From other logs each member drops
+//! it by itself, all at the same age of the contribution that has overwritten it.
+
+use super::values::Held;
+use crate::context::Context;
+use crate::events::Key;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::encoding::Contribution;
+use crate::state::store::{EntryStage, LogKind, Stamp};
+use crate::types::{Class, Instant, MergeRule};
+use crate::wire::{Nature, State};
+
+/// The number of settle times within which a member that has come back should have compared its state with others.
+const CATCH_UP_SETTLE_TIMES: u32 = 8;
+/// The number of settle times after an overwrite for which members wait for the tombstone of a writer that is up. If none
+/// comes, the writer has finished that log.
+const TOMBSTONE_SETTLE_TIMES: u32 = 4;
+/// The maximum number of contributions that are removed together with an expired one that had replaced them.
+const REMOVED_WITH_EXPIRED_MAX: usize = 256;
+
+/// Whether a contribution is the unset of an account.
+fn stays_until_folded(held: &Held<'_>) -> bool {
+    held.stamp.log().kind() == LogKind::Totals && held.head.absent
+}
+
+impl States {
+    /// Schedules an immediate check of the contributions that may have become obsolete, because the one in the slot
+    /// `settled` has just settled.
+    pub(in crate::state) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: u32) {
+        let (now, store) = (cx.now(), &self.store);
+        let (key, value) = store.key_value(settled);
+        let Some(new) = Contribution::read(value) else { return };
+        if self.held_at(settled).is_some_and(|held| self.is_superseded(&held)) {
+            self.deadlines.set(now, settled, now);
+        }
+        for slot in store.contributions(key).filter(|slot| *slot != settled) {
+            let has_copies = || Contribution::read(store.value(slot)).is_some_and(|held| held.has_only_copies());
+            if new.supersedes(&self.stamp_of(slot)) || has_copies() {
+                self.deadlines.set(now, slot, now);
+            }
+        }
+    }
+
+    /// Schedules an immediate check of all contributions in a log, because its owner has gone.
+    pub(in crate::state) fn schedule_contribution_checks(&mut self, cx: &mut Context, log: u32) {
+        let now = cx.now();
+        for slot in self.store.entries_after(log, 0).filter(|slot| self.store.get(*slot).is_shared()) {
+            self.deadlines.set(now, slot, now);
+        }
+        self.arm_deadlines(cx);
+    }
+
+    /// Removes a settled contribution if it is obsolete, or sets the time for that. Returns whether it has done either.
+    pub(in crate::state) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+        let (now, entry) = (cx.now(), *self.store.get(slot));
+        let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
+        let Some(held) = held else { return false };
+        // A target that has not arrived must still be named when it does.
+        let replaces = |other: &Held<'_>| {
+            held.named_stamps()
+                .all(|target| !self.is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target))
+        };
+        let namers = self.others(&held).filter(|other| {
+            other.supersedes(&held.stamp)
+                && self.is_at_all_members(cx, other.slot)
+                && !self.awaits_fold(other)
+                && replaces(other)
+        });
+        let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
+        let overdue_at = namers.map(|other| self.store.get(other.slot).born.at_age(wait)).min();
+        let is_obsolete = overdue_at.is_some()
+            || self.has_only_outdated_copies(&held, |other| self.is_at_all_members(cx, other))
+            || entry.born.age(now) >= cx.params.tombstone_retention && self.is_removal(now, members, slot);
+        if !is_obsolete {
+            return false;
+        }
+        if self.is_in_open_log(cx, members, slot) {
+            return cx.is_member() && self.remove_own_contribution(cx, members, slot);
+        }
+        if self.store.log(entry.log()).owner_is_up {
+            return false;
+        }
+        if let Some(at) = overdue_at.filter(|at| *at > now && self.writer_slot(members, entry.log()).is_some()) {
+            self.deadlines.set(now, slot, self.ends_at(cx, slot, &entry).map_or(at, |end| end.min(at)));
+            self.arm_deadlines(cx);
+            return true;
+        }
+        self.drop_targets(cx, &[slot], None);
+        self.drop_obsolete(cx, slot);
+        true
+    }
+
+    /// Whether this node still writes to the log of an entry.
+    fn is_in_open_log(&self, cx: &Context, members: &Members, slot: u32) -> bool {
+        let log = self.stamp_of(slot).log();
+        self.writers.is_open(log) || log == Self::named_log(cx, members)
+    }
+
+    /// Whether all members should hold an entry: it has settled, and no earlier version of its log is missing here.
+    pub(super) fn is_at_all_members(&self, cx: &Context, slot: u32) -> bool {
+        self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
+    }
+
+    /// Drops the contributions that would count again when those in the slots `going` are gone, and `successor` has taken
+    /// their place. Those in the named logs of members that are up stay, since their owners remove them.
+    pub(in crate::state) fn drop_targets(
+        &mut self,
+        cx: &mut Context,
+        going: &[u32],
+        successor: Option<&Contribution<'_>>,
+    ) {
+        while let Some(mut slot) = self.named_only_by(going, successor, going) {
+            // This contribution may be the last to name another one, which has to be dropped first. The loop ends: a
+            // contribution that it has passed is named by the one before, so it is not found again.
+            while let Some(named) = self.named_only_by(&[slot], successor, going) {
+                slot = named;
+            }
+            self.drop_obsolete(cx, slot);
+        }
+    }
+
+    /// Returns the slot of a contribution that one in the slots `namers` supersedes, but neither `successor` nor any
+    /// other one. The result is none of the slots `going`.
+    fn named_only_by(&self, namers: &[u32], successor: Option<&Contribution<'_>>, going: &[u32]) -> Option<u32> {
+        let namer = namers
+            .iter()
+            .filter_map(|slot| self.held_at(*slot))
+            .find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        let loses_last_mention = |held: &Held<'_>| {
+            let names_it = |by: Held<'_>| by.slot != held.slot && by.supersedes(&held.stamp);
+            namers.iter().filter_map(|slot| self.held_at(*slot)).any(names_it)
+                && !successor.is_some_and(|new| new.supersedes(&held.stamp))
+                && !self.others(held).filter(|by| !namers.contains(&by.slot)).any(names_it)
+        };
+        let may_go = |held: &Held<'_>| {
+            !self.store.log(self.store.get(held.slot).log()).owner_is_up
+                && !going.contains(&held.slot)
+                && !stays_until_folded(held)
+        };
+        self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
+    }
+
+    /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
+    pub(in crate::state) fn drop_obsolete(&mut self, cx: &mut Context, slot: u32) {
+        let now = cx.now();
+        let entry = *self.store.get(slot);
+        debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
+        self.drop_entry(now, slot);
+        let log = self.store.log_mut(entry.log());
+        log.floor = log.floor.max(entry.version());
+        if log.is_empty() && !log.owner_is_up {
+            // Keep the log for a while. Other members may drop the contribution a little later, and only the log shows
+            // that it was dropped here on purpose.
+            log.owner_down_since = now;
+        }
+        cx.counters.state_obsolete += 1;
+    }
+
+    /// Removes the contributions that an expired one had replaced, so that they do not count again.
+    pub(in crate::state) fn remove_replaced_by_expired(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+        let entry = *self.store.get(expired);
+        self.retract_unseen_targets(cx, members, expired);
+        for _ in 0..REMOVED_WITH_EXPIRED_MAX {
+            if !self.still_holds(expired, &entry) {
+                return;
+            }
+            let Some(slot) = self.replaced_by_expired(expired) else { return };
+            if !self.is_in_open_log(cx, members, slot) {
+                self.drop_targets(cx, &[slot, expired], None);
+                if self.store.get(slot).is_held() {
+                    self.drop_obsolete(cx, slot);
+                }
+            } else if !self.remove_own_contribution(cx, members, slot) {
+                return;
+            }
+        }
+    }
+
+    /// Returns the slot of a contribution that the one in the slot `expired` has replaced.
+    fn replaced_by_expired(&self, expired: u32) -> Option<u32> {
+        let by = self.held_at(expired)?;
+        // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
+        let wins_by_time = by.head.rule == MergeRule::Latest && !self.is_superseded(&by);
+        let is_replaced = |held: &Held<'_>| {
+            let is_earlier =
+                held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
+            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !stays_until_folded(held)
+        };
+        self.others(&by).find(is_replaced).map(|held| held.slot)
+    }
+
+    /// Goes on overwriting those targets of an expired contribution that have not arrived here. No log shows yet that
+    /// they are gone. One member does this for all that it reaches.
+    fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+        let Some(held) = self.held_at(expired) else { return };
+        let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
+            states.is_unseen(stamp) && !states.others(held).any(|other| other.supersedes(stamp))
+        };
+        let is_first = || {
+            members
+                .roster
+                .up()
+                .iter()
+                .all(|slot| members.table.get(*slot).id > cx.me.id || !members.is_reachable(*slot))
+        };
+        let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
+        let Some(key) = Key::new(held.key).filter(|_| is_needed) else { return };
+        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
+            let mut targets = states
+                .held_at(expired)
+                .into_iter()
+                .flat_map(|held| held.named_stamps().filter(move |stamp| is_unseen(states, &held, stamp)));
+            targets.all(|stamp| writer.add_stamp(stamp).is_some())
+        });
+        cx.counters.state_refused += u64::from(written.is_err());
+    }
+
+    /// Whether an entry only says that a key has no value, and nothing depends on it any more. This is so for each
+    /// tombstone, and for an unset whose targets are gone.
+    pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: u32) -> bool {
+        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
+            return self.store.get(slot).is_tombstone();
+        };
+        let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
+        let needs_unset = |held: Held<'_>| {
+            unset.supersedes(&held.stamp) || held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy))
+        };
+        !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
+    }
+
+    /// Whether a write is in the named log of a member that may have missed later changes, and is in the same generation.
+    /// This is so if it is dead, or if its record has changed lately, because it may have just come back.
+    pub(super) fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
+        members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
+            let writer = members.table.get(writer);
+            let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
+            writer.incarnation.life() == stamp.life
+                && (writer.state == State::Dead || writer.state.is_up() && has_changed_lately)
+        })
+    }
+
+    /// Replaces a contribution in an open log of this node by a tombstone. Returns whether that was possible.
+    fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+        let Some(key) = Key::new(self.store.key(slot)) else { return false };
+        let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
+        let written = self.write_to_log(cx, members, self.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
+        cx.counters.state_refused += u64::from(written.is_err());
+        written.is_ok()
+    }
+}

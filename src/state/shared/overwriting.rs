@@ -1,0 +1,202 @@
+//! Chooses the writes that a new contribution names as overwritten: its *targets*.
+//!
+//! The unset of an account is written to a log of totals, and stays until it is folded. The writer of the account may have
+//! gone on adding to it concurrently, and the unset then says which part is removed. It is also the evidence if it came
+//! too late for a checkpoint.
+
+use super::SharedWrite;
+use super::values::{Held, has_part_upto};
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
+use crate::state::store::{LogId, LogKind, Stamp};
+use crate::types::{Class, MergeRule, Refusal};
+use crate::wire::{Nature, RawSequence};
+
+/// If there is room, a write also names this many of the writes that its targets had overwritten. A member that has
+/// missed a few writes of a key then still sees that they followed each other, and were not concurrent.
+const EARLIER_WANTED: usize = 8;
+
+/// How much of what a write overwrites it has named.
+pub(in crate::state) struct Overwritten {
+    /// Whether there was room for all contributions that it may name.
+    pub has_all: bool,
+    /// Whether no other contribution counts beside it.
+    pub is_whole: bool,
+}
+
+/// Whether a contribution has the value of a counter, a maximum or a minimum.
+pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
+    !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
+}
+
+/// Whether a write with this rule wins against a contribution by its time alone.
+fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
+    rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
+}
+
+/// Names a contribution, and the writes of which it has copies.
+fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
+    writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
+        && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
+}
+
+impl States {
+    /// Names the contributions that the next one of a log overwrites, because it unsets the key or sets its whole value.
+    pub(super) fn name_overwritten(
+        &self,
+        members: &Members,
+        log: LogId,
+        (key, head): (&[u8], &ContributionHead),
+        writer: &mut ContributionWriter<'_>,
+    ) -> Overwritten {
+        // The former contribution of the same log is replaced without being named.
+        let is_other = |stamp: &Stamp| stamp.log() != log;
+        let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
+        let mut result = Overwritten { has_all: true, is_whole: true };
+        if log.kind() == LogKind::Totals {
+            self.name_proposals(writer);
+        }
+        if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
+            return result;
+        }
+        // An unset of an account need not overwrite other unsets.
+        let needs_name =
+            |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
+        for held in self.counting(key).filter(needs_name) {
+            let is_named = may_name(&held) && name(&held, writer);
+            result.has_all &= is_named || !may_name(&held);
+            result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
+        }
+        // Those that were overwritten before must not count again when the former contribution of this log is gone.
+        let has_former = self.name_former_targets(log, key, writer);
+        if log.kind() == LogKind::Totals {
+            result.has_all &= has_former;
+        } else {
+            for held in
+                self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && !held.head.absent)
+            {
+                name(&held, writer);
+            }
+            let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
+            let of_values = self.contributions_to(key).filter(|held| held.stamp.log().kind() != LogKind::Totals);
+            let earlier = of_values.flat_map(|held| held.named_stamps()).filter(is_other);
+            for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
+                if writer.stamp_count() >= stamps_max || writer.add_stamp(stamp).is_none() {
+                    break;
+                }
+            }
+        }
+        result
+    }
+
+    /// Names those targets of a log's contribution that its next one has to keep. Returns whether there was room.
+    pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
+        let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
+        let is_needed = |Target { stamp, .. }: &Target| {
+            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.is_closed(stamp.log())
+                || self.may_count(key, stamp)
+        };
+        former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
+    }
+
+    /// Whether a write or a part of its account would count here, now or later, if nothing named it. This does not cover
+    /// what its writer may still add to the account.
+    pub(in crate::state) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
+        self.is_unseen(write)
+            || self.holds_write(key, write)
+            || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
+    }
+
+    /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.
+    fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
+        self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+    }
+
+    /// Whether an unset names a proposed checkpoint. Its targets then stay until the fold: a member that only saw them
+    /// vanish would still count their sum.
+    pub(super) fn awaits_fold(&self, unset: &Held<'_>) -> bool {
+        unset.named_stamps().any(|named| self.is_awaited(named.log()))
+    }
+
+    /// Overwrites further contributions that this node's last write had to overwrite and did not name. Returns whether
+    /// none is left.
+    pub(super) fn retract_the_rest(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        rule: MergeRule,
+    ) -> Result<bool, Refusal> {
+        let written = self.writers.last_contribution;
+        let mut is_whole = true;
+        self.retract(cx, members, (write.key, write.class), |states, writer| {
+            let (before, mut has_named) = (writer.stamp_count(), false);
+            let is_left = |held: &Held<'_>| {
+                Some(held.stamp.log()) != written
+                    && !is_decided_by_clock(rule, held)
+                    && (rule.replaces() || !held.head.absent)
+            };
+            for held in states.counting(write.key).filter(is_left) {
+                is_whole &= name(&held, writer);
+                has_named = writer.stamp_count() > before;
+                if has_named && !is_whole {
+                    break;
+                }
+            }
+            has_named || is_whole
+        })?;
+        Ok(is_whole)
+    }
+
+    /// Writes a contribution that only overwrites others, to a log of its own. `name` adds their stamps, and returns
+    /// `false` if there is no room for any.
+    pub(super) fn retract(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (key, class): (&[u8], Class),
+        name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
+    ) -> Result<(), Refusal> {
+        let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
+        let mut scratch = self.take_scratch();
+        let max = self.value_len_max(cx, key);
+        let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
+            .and_then(|mut writer| (self.name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len()));
+        let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
+            let nature = Nature { class, durable: true, shared: true, removed: false };
+            self.write_to_log(cx, members, self.new_log(cx, LogKind::Totals), (key, &scratch[..len]), nature, None)
+        });
+        self.scratch = scratch;
+        written
+    }
+
+    /// Whether a write has not arrived here, and would be accepted.
+    pub(super) fn is_unseen(&self, stamp: &Stamp) -> bool {
+        let id = stamp.log();
+        let complete = self.store.find_log(id.owner, id.life).map(|log| self.store.log(log).complete);
+        match id.kind() {
+            // The log of a name is released when it is empty.
+            LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
+            LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
+                complete.unwrap_or(0) < stamp.version && !self.is_void(id)
+            }
+        }
+    }
+
+    /// Whether this node holds the write `stamp` of a key, or an earlier one of the same log, itself or as a copy.
+    pub(super) fn holds_write(&self, key: &[u8], stamp: &Stamp) -> bool {
+        self.contributions_to(key)
+            .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
+    }
+
+    /// Whether another member may still hold a contribution that was overwritten. This is so if its writer is not up, if
+    /// the write has not arrived here, or if this node still holds an entry of the same log for the key.
+    fn may_be_held_elsewhere(&self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
+        let log = self.store.find_log(stamp.owner, stamp.life);
+        let has_entry = || self.store.contributions(key).any(|slot| self.stamp_of(slot).has_same_generation(stamp));
+        let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
+        !self.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
+    }
+}

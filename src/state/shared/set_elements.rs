@@ -1,0 +1,221 @@
+//! Decides which elements a shared set has, and writes this node's contribution to it.
+//!
+//! A contribution has the elements that its log has added, and removals of the elements of other logs. A removal is
+//! repeated for as long as the log with the element can be written, unless that log has given the element up itself.
+
+use arrayvec::ArrayVec;
+
+use super::values::{BATCH, BatchBits, Held, is_set};
+use super::{SharedOp, SharedWrite};
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
+use crate::state::store::{LogKind, Stamp};
+use crate::types::NodeId;
+
+/// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
+/// of a program that inserts its name would leave an entry.
+const DUPLICATES_REMOVED: usize = 8;
+/// The maximum number of rounds in which [`States::drop_spent_sets`] looks for contributions that have to stay.
+const PIN_ROUNDS: usize = 16;
+
+/// One addition of an element that is in a set.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Element<'a> {
+    pub(in crate::state) holder: Held<'a>,
+    pub dot: Dot,
+    pub element: &'a [u8],
+}
+
+/// Returns the number that stands for the addition of an element.
+fn dot_hash(dot: Dot) -> u64 {
+    dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Whether `remover` removes the addition `dot`. Earlier builds name the member that holds the element, and not the one
+/// that added it.
+fn removes(remover: &Held<'_>, holder: NodeId, dot: Dot) -> bool {
+    Removals::of(remover.content).any(|gone| gone == dot)
+        || dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
+}
+
+fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
+    is_set(held) && elements_of(held.stamp.owner, held.content).any(|(found, _)| found == dot)
+}
+
+impl States {
+    /// Returns the additions that are in a set. Those of one contribution follow each other.
+    pub(crate) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+        let (mut has_removals, mut has_inexact) = (false, false);
+        for held in self.contributions_to(key).filter(|held| is_set(held) && Removals::any_in(held.content)) {
+            has_removals = true;
+            has_inexact |= Removals::inexact_of(held.content).next().is_some();
+        }
+        let (mut nth, mut removed) = (0, BatchBits::default());
+        self.additions(key).filter(move |Element { holder, dot, .. }| {
+            if has_removals && nth % BATCH == 0 {
+                removed = self.removed_in_batch(key, nth);
+            }
+            let is_remover = |held: Held<'_>| {
+                is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
+            };
+            let is_removed = removed.get(nth)
+                || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
+                || has_inexact && self.contributions_to(key).any(is_remover);
+            nth += 1;
+            // An older member may hold the element in a copy, or may have merged that into its own account.
+            let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
+            !is_removed
+                && (dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(holder, &copy)))
+        })
+    }
+
+    /// Returns the additions in all contributions to a set that count, also those that were removed.
+    fn additions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+        self.counting(key).filter(is_set).flat_map(|holder| {
+            elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
+        })
+    }
+
+    /// Returns one bit for each of the next additions from `first` on, which says whether a removal names it. To search
+    /// the removals for each addition would take long in a set with many writers.
+    fn removed_in_batch(&self, key: &[u8], first: usize) -> BatchBits {
+        let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
+        batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
+        batch.sort_unstable();
+        let mut removed = BatchBits::default();
+        for hash in self.counting(key).filter(is_set).flat_map(|held| Removals::of(held.content)).map(dot_hash) {
+            let equal = batch[batch.partition_point(|(other, _)| *other < hash)..]
+                .iter()
+                .take_while(|(other, _)| *other == hash);
+            equal.for_each(|(_, nth)| removed.set(*nth));
+        }
+        removed
+    }
+
+    /// Writes the content of the contribution to a set that will have the stamp `next`. Returns its length, and whether
+    /// there was room for all new removals. Returns `None` if there is no room for any progress.
+    pub(super) fn encode_set(
+        &self,
+        cx: &Context,
+        members: &Members,
+        next: Stamp,
+        write: &SharedWrite<'_>,
+        buf: &mut [u8],
+    ) -> Option<(usize, bool)> {
+        let (SharedOp::Insert(subject) | SharedOp::Remove(subject)) = write.op else { return None };
+        let (key, log, inserts) = (write.key, next.log(), matches!(write.op, SharedOp::Insert(_)));
+        let mut writer = ElementsWriter::new(buf)?;
+        let mut is_elsewhere = false;
+        for Element { holder, dot, element } in self.elements(key) {
+            if element == subject {
+                is_elsewhere |= holder.stamp.log() != log;
+            } else if dot.log() == log {
+                writer.add_element((dot.life, dot.tag), element)?;
+            }
+        }
+        if inserts {
+            writer.add_element((next.life, u32::try_from(next.version).ok()?), subject)?;
+        }
+        if let Some(former) = self.contribution_in(log, key).filter(is_set) {
+            for dot in Removals::of(former.content).filter(|dot| self.needs_removal(cx, members, key, *dot, |_| true)) {
+                writer.add_removal(dot)?;
+            }
+        }
+        if !is_elsewhere {
+            return Some((writer.finish(), true));
+        }
+        let has_gone =
+            |found: &Element<'_>| self.writer_slot(members, self.store.get(found.holder.slot).log()).is_none();
+        let additions = || {
+            let all = self.elements(key).filter(|found| found.element == subject && found.holder.stamp.log() != log);
+            all.filter(|found| !inserts || has_gone(found)).take(if inserts { DUPLICATES_REMOVED } else { usize::MAX })
+        };
+        let (mut removed, mut is_whole) = (0, true);
+        for found in additions() {
+            is_whole &= writer.add_removal(found.dot).is_some();
+            removed += usize::from(is_whole);
+        }
+        for found in additions().take(removed) {
+            self.adopt_removals(&found.holder, &mut writer);
+        }
+        (inserts || removed > 0).then(|| (writer.finish(), is_whole || inserts))
+    }
+
+    /// Repeats, as far as there is room, the removals of a contribution that concern contributions with elements. These
+    /// removals would keep it in the store, and its removed elements would keep the next contribution, without end.
+    fn adopt_removals(&self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
+        for dot in Removals::of(from.content) {
+            if self.elements(from.key).any(|found| has_dot(&found.holder, dot)) {
+                let _left_out_if_full = writer.add_removal(dot);
+            }
+        }
+    }
+
+    /// Whether an element would return without its removal. `stays` selects the contributions that remain.
+    fn needs_removal(
+        &self,
+        cx: &Context,
+        members: &Members,
+        key: &[u8],
+        dot: Dot,
+        stays: impl Fn(&Held<'_>) -> bool,
+    ) -> bool {
+        let added = dot.log().at(dot.tag.into());
+        if self.is_unseen(&added) || self.contributions_to(key).any(|held| has_dot(&held, dot) && stays(&held)) {
+            return true;
+        }
+        match self.contribution_in(dot.log(), key).filter(&stays) {
+            Some(rewritten) => !self.is_at_all_members(cx, rewritten.slot),
+            None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now(), members, &added),
+            None => !self.is_closed(dot.log()),
+        }
+    }
+
+    /// Drops the contributions to a set that have no element left, unless their logs can still be written or their
+    /// removals are needed. They are dropped together, since two of them may remove each other's elements.
+    pub(in crate::state) fn drop_spent_sets(&mut self, cx: &mut Context, members: &Members, key: &[u8]) {
+        let mut spent = self.take_log_marks();
+        let log_of = |held: &Held<'_>| self.store.get(held.slot).log();
+        let is_final = |held: &Held<'_>| {
+            self.is_closed(held.stamp.log())
+                && !self.store.log(log_of(held)).owner_is_up
+                && !self.is_after_gap(cx, held.slot)
+                && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(key, &stamp))
+        };
+        self.counting(key).filter(|held| is_set(held) && is_final(held)).for_each(|held| spent.insert(log_of(&held)));
+        self.elements(key).for_each(|found| spent.remove(log_of(&found.holder)));
+        if self.counting(key).filter(is_set).all(|held| spent.contains(log_of(&held))) {
+            // An empty set is a value, so one contribution stays.
+            let rank = |held: &Held<'_>| (elements_of(held.stamp.owner, held.content).count(), held.stamp);
+            self.counting(key).filter(is_set).min_by_key(rank).into_iter().for_each(|held| spent.remove(log_of(&held)));
+        }
+        let is_settled = (0..PIN_ROUNDS).any(|_| {
+            let mut is_unchanged = true;
+            for held in self.contributions_to(key) {
+                let stays = |other: &Held<'_>| !spent.contains(log_of(other));
+                let is_needed = |dot: Dot| {
+                    let repeats = |other: Held<'_>| {
+                        is_set(&other)
+                            && stays(&other)
+                            && removes(&other, dot.owner, dot)
+                            && !self.is_superseded(&other)
+                    };
+                    self.needs_removal(cx, members, key, dot, stays) && !self.contributions_to(key).any(repeats)
+                };
+                if !stays(&held) && Removals::of(held.content).any(is_needed) {
+                    spent.remove(log_of(&held));
+                    is_unchanged = false;
+                }
+            }
+            is_unchanged
+        });
+        let next_spent =
+            |states: &Self| states.store.contributions(key).find(|slot| spent.contains(states.store.get(*slot).log()));
+        while let Some(slot) = next_spent(self).filter(|_| is_settled) {
+            self.drop_obsolete(cx, slot);
+        }
+        self.log_marks = spent;
+    }
+}

@@ -1,0 +1,281 @@
+//! Merges the contributions of all writers of a shared key into its value.
+//!
+//! Any contribution may overwrite any other one. To compare all pairs would take long if a key has many writers. So a read
+//! sorts a batch of contributions by their logs, and looks up each write that any contribution names.
+
+use core::ops::Deref;
+
+use arrayvec::ArrayVec;
+
+use crate::context::Context;
+use crate::events::Event;
+use crate::state::States;
+use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
+use crate::state::store::{LogId, LogKind, Stamp};
+use crate::types::MergeRule;
+
+/// The number of contributions, or of additions to a set, that a read compares with all others in one pass.
+pub(super) const BATCH: usize = 1_024;
+
+/// One bit for each item of a batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::state) struct BatchBits([u64; BATCH / 64]);
+
+impl BatchBits {
+    /// Sets the bit of an item. Items are numbered through all batches.
+    pub(in crate::state) const fn set(&mut self, nth: usize) {
+        self.0[nth % BATCH / 64] |= 1 << (nth % 64);
+    }
+
+    pub(in crate::state) const fn get(&self, nth: usize) -> bool {
+        self.0[nth % BATCH / 64] & 1 << (nth % 64) != 0
+    }
+}
+
+/// The merged value of a shared key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SharedValue<'a> {
+    /// No value: no member has written the key, or it was unset.
+    Absent,
+    /// A value.
+    Bytes(&'a [u8]),
+    /// The value of a counter: the sum of all amounts, limited to the range of an `i64`.
+    Number(i64),
+    /// A set. [`Node::shared_elements`](crate::Node::shared_elements) returns its elements.
+    Set,
+    /// Concurrent writes that no other write has replaced.
+    /// [`Node::shared_contributions`](crate::Node::shared_contributions) returns them.
+    Conflict,
+}
+
+/// The contribution of one writer to a shared key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SharedContribution<'a> {
+    /// The writer, the generation in which it began to write shared keys, and the number of the write in one of its
+    /// logs. The owner is no member if the contribution is the sum of many former writers.
+    pub stamp: Stamp,
+    /// The rule by which concurrent writes are merged.
+    pub rule: MergeRule,
+    /// Whether the contribution says that the key has no value.
+    pub absent: bool,
+    /// Whether the contribution does not count any more. Another write has replaced it, or it only takes back an
+    /// earlier contribution of its own writer.
+    pub dominated: bool,
+    /// The time of the write by a hybrid clock, in milliseconds since 1970. It is 0 unless the rule is
+    /// [`MergeRule::Latest`].
+    pub wall_ms: u64,
+    /// The content. This is the value, or for a counter the sum of the amounts in this contribution (an `i64` in 8
+    /// bytes, little-endian). It can include amounts of members that have gone, and amounts that a concurrent
+    /// unset has removed. Use [`Node::shared_elements`](crate::Node::shared_elements) for a
+    /// set.
+    pub said: &'a [u8],
+}
+
+/// A contribution in the store.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct Held<'a> {
+    pub slot: u32,
+    pub stamp: Stamp,
+    pub key: &'a [u8],
+    /// The latest earlier write of the same log that an unset names. Only [`States::counting`] sets this.
+    pub unset_upto: Option<Target>,
+    contribution: Contribution<'a>,
+}
+
+impl<'a> Deref for Held<'a> {
+    type Target = Contribution<'a>;
+
+    fn deref(&self) -> &Contribution<'a> {
+        &self.contribution
+    }
+}
+
+/// Returns the nearest number that fits into 64 bits.
+pub(in crate::state) fn clamped(amount: i128) -> i64 {
+    i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
+}
+
+/// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
+pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
+    if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
+}
+
+impl States {
+    /// Returns the contribution in a slot, unless the entry is something else, is held back, or belongs to a checkpoint
+    /// that is not installed.
+    pub(in crate::state) fn held_at(&self, slot: u32) -> Option<Held<'_>> {
+        let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
+        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
+            return None;
+        }
+        let (key, value) = self.store.key_value(slot);
+        Some(Held { slot, stamp, key, unset_upto: None, contribution: Contribution::read(value)? })
+    }
+
+    /// Returns all contributions to a shared key.
+    pub(in crate::state) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions(key).filter_map(|slot| self.held_at(slot))
+    }
+
+    /// Returns the other contributions to the key of a contribution.
+    pub(in crate::state) fn others<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+        let slot = held.slot;
+        self.contributions_to(held.key).filter(move |other| other.slot != slot)
+    }
+
+    /// Returns the first slot from `from` on with a contribution that `is_wanted` accepts, and that is the first such one
+    /// of its key. So a search through the store finds each key once.
+    pub(in crate::state) fn next_key_with(&self, from: u32, is_wanted: impl Fn(&Held<'_>) -> bool) -> Option<Held<'_>> {
+        let slots =
+            core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot + 1));
+        let mut wanted = slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted);
+        wanted
+            .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
+    }
+
+    /// Whether a contribution does not count any more, because another one names it or outdates all of its copies.
+    pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
+        self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
+    }
+
+    /// Returns all contributions to a key, and for each whether it [is superseded](States::is_superseded).
+    fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
+        let has_stamps = self.contributions_to(key).any(|held| held.has_stamps());
+        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
+        self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
+            if !has_stamps {
+                return (held, false);
+            }
+            if nth % BATCH == 0 {
+                (named, partly_unset) = self.named_in_batch(key, nth);
+            }
+            if partly_unset.get(nth) {
+                let unsets = self.others(&held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
+                let targets =
+                    unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
+                held.unset_upto = targets.max_by_key(|target| target.stamp);
+            }
+            (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
+        })
+    }
+
+    /// Returns for the next contributions from `first` on whether another one names them, and whether an unset names an
+    /// earlier write to their account.
+    fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
+        let mut batch = ArrayVec::<(LogId, u32, u16), BATCH>::new();
+        batch.extend(
+            self.contributions_to(key)
+                .skip(first)
+                .take(BATCH)
+                .zip(0..)
+                .map(|(held, nth)| (held.stamp.log(), held.slot, nth)),
+        );
+        batch.sort_unstable();
+        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
+        for namer in self.contributions_to(key) {
+            for target in namer.named_stamps() {
+                let Ok(at) = batch.binary_search_by_key(&target.log(), |(log, ..)| *log) else { continue };
+                let (log, slot, nth) = batch[at];
+                if target.version >= self.store.get(slot).version() && slot != namer.slot {
+                    named.set(nth.into());
+                } else if namer.stamp.log().kind() == LogKind::Totals
+                    && log.kind().is_of_writer()
+                    && self.held_at(slot).is_some_and(|held| has_part_upto(&held, &target))
+                {
+                    partly_unset.set(nth.into());
+                }
+            }
+        }
+        (named, partly_unset)
+    }
+
+    /// Returns the contributions that count in the value of a key.
+    pub(in crate::state) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
+    }
+
+    pub(crate) fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+        let (mut unset, mut merged, mut last) = (None, None::<(MergeRule, &[u8])>, None::<Held<'_>>);
+        // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
+        let (mut sum, mut all_equal) = (0, true);
+        for held in self.counting(key) {
+            let rule = held.head.rule;
+            if last.is_none_or(|last| (last.head.clock, last.stamp) < (held.head.clock, held.stamp)) {
+                last = Some(held);
+            }
+            if held.head.absent {
+                unset = Some(rule);
+                continue;
+            }
+            let (first_rule, value) = merged.get_or_insert((rule, held.content));
+            if *first_rule != rule {
+                return Some((MergeRule::Conflict, SharedValue::Conflict));
+            }
+            match rule {
+                MergeRule::Conflict => all_equal &= *value == held.content,
+                MergeRule::Max | MergeRule::Min => *value = extreme(rule, value, held.content),
+                MergeRule::Counter => sum += self.counted_amount(&held),
+                MergeRule::Latest | MergeRule::Set => {}
+            }
+        }
+        let Some((rule, value)) = merged else { return unset.map(|rule| (rule, SharedValue::Absent)) };
+        let value = match rule {
+            MergeRule::Conflict if unset.is_some() || !all_equal => SharedValue::Conflict,
+            MergeRule::Conflict | MergeRule::Max | MergeRule::Min => SharedValue::Bytes(value),
+            MergeRule::Latest => last
+                .filter(|last| !last.head.absent)
+                .map_or(SharedValue::Absent, |last| SharedValue::Bytes(last.content)),
+            MergeRule::Counter => SharedValue::Number(clamped(sum)),
+            MergeRule::Set => SharedValue::Set,
+        };
+        Some((rule, value))
+    }
+
+    /// Reports a conflict to the embedder, if concurrent writes to the key of the contribution in `slot` conflict.
+    /// Called when this contribution was stored.
+    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: u32) {
+        let key = self.store.key(slot);
+        let rule = self.held_at(slot).map(|held| held.head.rule);
+        let merges =
+            rule != Some(MergeRule::Conflict) && self.contributions_to(key).all(|held| Some(held.head.rule) == rule);
+        let is_sum = self.stamp_of(slot).log().kind() == LogKind::Checkpoint;
+        if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
+            cx.counters.state_conflicts += 1;
+            let conflict = self.state_ref(slot, false);
+            cx.emit(Event::Conflict(conflict));
+        }
+    }
+
+    /// Returns the contributions of all writers to a shared key, in the form for the embedder.
+    pub(crate) fn shown_contributions<'a>(
+        &'a self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
+        self.judged(key).map(|(held, is_superseded)| SharedContribution {
+            stamp: self.shown_stamp(held.slot),
+            rule: held.head.rule,
+            absent: held.head.absent,
+            dominated: held.head.retracts || is_superseded,
+            wall_ms: held.head.clock >> LOGICAL_BITS,
+            // The content of a counter begins with the total, in 8 bytes. The amounts of copies may follow.
+            said: held.content.get(..8).filter(|_| held.head.rule == MergeRule::Counter).unwrap_or(held.content),
+        })
+    }
+}
+
+/// Whether an account has an element or an amount that its log had added at or before a write.
+pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
+    has_element_upto(account, write) || account.since().is_some_and(|since| since <= write.version)
+}
+
+/// Whether a contribution has an element that its log had added at or before a write.
+fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
+    is_set(held)
+        && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))
+}
+
+/// Whether a contribution has elements or removals, or could have some.
+pub(in crate::state) fn is_set(held: &Held<'_>) -> bool {
+    held.head.rule == MergeRule::Set && !held.head.absent
+}

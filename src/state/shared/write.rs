@@ -1,0 +1,266 @@
+//! Writes this node's contributions to shared keys, which all members may write.
+//!
+//! A log has one contribution to a key, and the next write to the same log replaces it. For a counter, a set, a maximum
+//! or a minimum, the contribution therefore has everything that was written to the key in its log: its *account*.
+
+use super::values::{Held, clamped, extreme};
+use super::writer_logs::Role;
+use super::{SharedOp, SharedWrite};
+use crate::context::Context;
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS};
+use crate::state::keys::write::{check_key, check_phase};
+use crate::state::store::{LogId, LogKind, Stamp};
+use crate::types::{MergeRule, Refusal, Span};
+use crate::wire::Nature;
+
+/// The maximum time by which the hybrid clock follows a write that is ahead of this node's wall clock: one minute.
+/// Earlier builds refuse to write a key that is further ahead.
+const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
+
+/// A contribution that was encoded.
+struct Encoded {
+    len: usize,
+    /// Whether it does all that the write demands. Otherwise it had no room to name all that it removes.
+    is_whole: bool,
+}
+
+impl States {
+    pub(crate) fn on_write_shared(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        check_key(write.key)?;
+        check_phase(cx)?;
+        let rule = self.rule_for(write)?;
+        // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
+        // rules, later contributions include the content of this one, and would keep it after its time to live.
+        if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
+            return Err(Refusal::OtherRule { rule });
+        }
+        self.writers.note_clock(write.wall_ms);
+        let role = Role::of(write.op, rule);
+        if role == Role::Unsets && self.is_behind_fold() {
+            return Err(Refusal::NotJoined);
+        }
+        let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
+        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
+            // The account in this log is full, so the writer begins another one.
+            Err(Refusal::ValueTooLong { .. }) if !rule.replaces() && self.contribution_in(log, write.key).is_some() => {
+                self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
+            }
+            written => written?,
+        };
+        // Each round removes something, or is refused.
+        while !is_whole {
+            is_whole = match write.op {
+                SharedOp::Remove(_) => {
+                    self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
+                }
+                SharedOp::Set(_) | SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) => {
+                    self.retract_the_rest(cx, members, write, rule)?
+                }
+            };
+        }
+        Ok(())
+    }
+
+    /// Writes a value that overwrites nothing.
+    pub(crate) fn on_write_beside(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        check_key(write.key)?;
+        check_phase(cx)?;
+        let (SharedOp::Set(value), MergeRule::Conflict) = (write.op, self.rule_for(write)?) else {
+            return self.on_write_shared(cx, members, write, ttl);
+        };
+        self.writers.note_clock(write.wall_ms);
+        let open = self.log_to_write(cx, members, Role::Values);
+        let log =
+            if self.contribution_in(open, write.key).is_some() { self.new_log(cx, LogKind::Values) } else { open };
+        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
+        self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
+            let max = ContributionWriter::content_len_max(buf.len(), 0);
+            let writer =
+                ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
+            Ok(Encoded { len: writer.len(), is_whole: true })
+        })
+        .map(|_| ())
+    }
+
+    /// Writes a contribution to a log of this node. Returns whether it does all that the write demands.
+    fn write_contribution(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogId,
+        (write, rule): (&SharedWrite<'_>, MergeRule),
+        ttl: Option<Span>,
+    ) -> Result<bool, Refusal> {
+        let clock = if rule == MergeRule::Latest { self.next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
+        let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
+        self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
+            states.encode_write(cx, members, log, (write, head), buf)
+        })
+    }
+
+    /// Writes the contribution that `encode` returns.
+    fn write_encoded(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (log, write): (LogId, &SharedWrite<'_>),
+        ttl: Option<Span>,
+        encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Encoded, Refusal>,
+    ) -> Result<bool, Refusal> {
+        let mut scratch = self.take_scratch();
+        let room = self.value_len_max(cx, write.key);
+        let encoded = encode(self, cx, &mut scratch[..room]);
+        let result = encoded.and_then(|Encoded { len, is_whole }| {
+            let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
+            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
+            self.keep_log_open(members, log, write.op == SharedOp::Unset);
+            Ok(is_whole)
+        });
+        self.scratch = scratch;
+        result
+    }
+
+    /// Returns the merge rule for a write, or refuses the write if the key has a different rule.
+    fn rule_for(&self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
+        let mut rules = self.counting(write.key).filter(|held| !held.head.absent).map(|held| held.head.rule);
+        // If concurrent writes have declared different rules, the next writer may choose.
+        let held = rules.next().filter(|first| rules.all(|other| other == *first));
+        let default = match write.op {
+            SharedOp::Set(_) | SharedOp::Unset => MergeRule::Conflict,
+            SharedOp::Add(_) => MergeRule::Counter,
+            SharedOp::Insert(_) | SharedOp::Remove(_) => MergeRule::Set,
+        };
+        let rule = held.or(write.rule).unwrap_or(default);
+        let fits = match write.op {
+            SharedOp::Set(_) => !matches!(rule, MergeRule::Counter | MergeRule::Set),
+            SharedOp::Unset => true,
+            SharedOp::Add(_) => rule == MergeRule::Counter,
+            SharedOp::Insert(_) | SharedOp::Remove(_) => rule == MergeRule::Set,
+        };
+        if fits && write.rule.is_none_or(|asked| asked == rule) { Ok(rule) } else { Err(Refusal::OtherRule { rule }) }
+    }
+
+    /// Writes the next contribution of a log into `buf`.
+    fn encode_write(
+        &self,
+        cx: &Context,
+        members: &Members,
+        log: LogId,
+        (write, head): (&SharedWrite<'_>, ContributionHead),
+        buf: &mut [u8],
+    ) -> Result<Encoded, Refusal> {
+        let (key, rule, max) = (write.key, head.rule, buf.len());
+        let too_long = |stamps| match write.op {
+            SharedOp::Set(value) => {
+                Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(max, stamps) }
+            }
+            SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) | SharedOp::Remove(_) => {
+                Refusal::ValueTooLong { got: max + 1, max }
+            }
+        };
+        let mut is_whole = true;
+        let mut writer = match write.op {
+            SharedOp::Unset => ContributionWriter::with(&head, buf, &[]),
+            SharedOp::Set(value) if rule.replaces() => ContributionWriter::with(&head, buf, value),
+            SharedOp::Set(value) => {
+                let value = self.account(log, key, rule).fold(value, |best, held| extreme(rule, best, held.content));
+                ContributionWriter::with(&head, buf, value)
+            }
+            SharedOp::Add(delta) => {
+                let amount = self.amount_of(log, key).checked_add(delta).ok_or(Refusal::CounterOverflow)?;
+                let since = self.account(log, key, rule).find_map(|held| held.since());
+                let content = [amount.to_le_bytes(), since.unwrap_or(self.next_stamp(log).version).to_le_bytes()];
+                ContributionWriter::with(
+                    &head,
+                    buf,
+                    content[..1 + usize::from(log.kind().is_of_writer())].as_flattened(),
+                )
+            }
+            SharedOp::Insert(_) | SharedOp::Remove(_) => ContributionWriter::new(&head, buf, |rest| {
+                let len;
+                (len, is_whole) = self.encode_set(cx, members, self.next_stamp(log), write, rest)?;
+                Some(len)
+            }),
+        }
+        .ok_or(too_long(0))?;
+        if !head.absent && !rule.replaces() {
+            // A named log cannot be given up for another one, so there the names are kept only as far as they fit.
+            if !self.name_former_targets(log, key, &mut writer) && log.kind() != LogKind::Named {
+                return Err(too_long(1));
+            }
+            return Ok(Encoded { len: writer.len(), is_whole });
+        }
+        let overwritten = self.name_overwritten(members, log, (key, &head), &mut writer);
+        if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
+            return Err(too_long(1));
+        }
+        if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
+            return Err(too_long(1));
+        }
+        if !overwritten.has_all && rule == MergeRule::Latest {
+            // Without room for the stamps, only a later time can replace the other values.
+            let clock = self.next_clock(write, u64::MAX);
+            if clock > head.clock {
+                return self.encode_write(cx, members, log, (write, ContributionHead { clock, ..head }), buf);
+            }
+        }
+        Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole })
+    }
+
+    /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
+    /// contributions to the key that are held here, and are at most `ahead_max_ms` ahead of the writer's wall clock.
+    ///
+    /// If a contribution is further ahead, one of the two clocks is wrong. The write replaces it all the same, because
+    /// it names its stamp. To follow its time would pass the error on to all later writes of the key.
+    fn next_clock(&self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
+        let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
+        let clocks = self.contributions_to(write.key).map(|held| held.head.clock);
+        let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
+        wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
+    }
+
+    /// Returns the contribution of a log to a key.
+    pub(in crate::state) fn contribution_in<'a>(&'a self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
+        self.contributions_to(key).find(|held| held.stamp.log() == log)
+    }
+
+    /// Returns the contributions that hold the account of a log and count: its own one, or that of an older member with
+    /// a copy.
+    fn account<'a>(&'a self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
+        let has_account = move |held: &Held<'_>| {
+            held.stamp.log() == log
+                || held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
+        };
+        let with_value = self.contributions_to(key).filter(move |held| held.head.rule == rule && !held.head.absent);
+        with_value.filter(move |held| has_account(held) && !self.is_superseded(held))
+    }
+
+    /// Returns the amount that a log has added to a counter.
+    fn amount_of(&self, log: LogId, key: &[u8]) -> i64 {
+        let amount = |held: Held<'_>| {
+            let copy = held.copies(&held.stamp).find(|copy| copy.stamp.log() == log);
+            i128::from(copy.map_or(held.total(), |copy| copy.amount))
+        };
+        clamped(self.account(log, key, MergeRule::Counter).map(amount).sum())
+    }
+
+    /// Returns the stamp that the next write to a log of this node will have.
+    pub(in crate::state) fn next_stamp(&self, log: LogId) -> Stamp {
+        // The header of a writer's log has the version 1.
+        log.at(self.watermark(log.owner, log.life).max(u64::from(log.kind().is_of_writer())) + 1)
+    }
+}

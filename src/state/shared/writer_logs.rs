@@ -1,0 +1,279 @@
+//! Opens and finishes the logs in which this process writes shared keys.
+//!
+//! Their ids come from the boot id, so no two processes share a stamp, whatever their names and generations. The first
+//! entry of such a log is a *header*, which names the writer. The header also keeps the log from becoming empty. So
+//! every member and every disk holds the log until it is folded, and the log shows which of its entries are gone.
+//!
+//! ```text
+//!  0  node id u64     8  boot id u64     16  generation u32
+//! ```
+//!
+//! Older members take over what they find in the logs of unknown owners. So while one of them is up, this node writes
+//! shared keys to the log of its name, as they do.
+
+use arrayvec::ArrayVec;
+
+use super::SharedOp;
+use crate::context::Context;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::keys::write::Room;
+use crate::state::store::{LogId, LogKind, Stamp, Store};
+use crate::types::{BootId, MergeRule, NodeId, Refusal, Span};
+use crate::wire::{Nature, shared_hash};
+
+/// The protocol version from which on members write shared keys to logs of their own, and fold them.
+const FOLDS_SINCE: u8 = 4;
+const HEADER_KEY: &[u8] = b"\0writer";
+/// The latest era that a wall clock can give, in 2097. The numbers above it are left for the eras that follow.
+const CLOCK_ERA_MAX: u64 = 0xf000_0000;
+/// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
+pub(in crate::state) const RECENT_LOGS: usize = 15;
+
+/// The purpose of an open log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::state) enum Role {
+    Values,
+    Totals,
+    /// The unsets of counters, sets, maxima and minima. They are a log of totals of their own, since they must stay when
+    /// the writer adds to the key again.
+    Unsets,
+}
+
+impl Role {
+    pub(in crate::state) fn of(op: SharedOp<'_>, rule: MergeRule) -> Self {
+        match LogKind::for_rule(rule) {
+            _ if op == SharedOp::Unset && !rule.replaces() => Self::Unsets,
+            LogKind::Totals => Self::Totals,
+            LogKind::Named | LogKind::Values | LogKind::Checkpoint => Self::Values,
+        }
+    }
+
+    pub(in crate::state) const fn kind(self) -> LogKind {
+        match self {
+            Self::Values => LogKind::Values,
+            Self::Totals | Self::Unsets => LogKind::Totals,
+        }
+    }
+}
+
+/// The logs in which this process writes shared keys.
+#[derive(Debug, Default)]
+pub(in crate::state) struct WriterLogs {
+    /// The log that takes the next writes of each [`Role`].
+    open: [Option<LogId>; 3],
+    /// The logs that were written last, the latest one at the end.
+    pub recent: ArrayVec<LogId, RECENT_LOGS>,
+    /// The log of the last write, unless that is the log of this node's name.
+    pub last: Option<LogId>,
+    /// The log of the last contribution that a program has asked for.
+    pub last_contribution: Option<LogId>,
+    /// The number of logs that this process has opened.
+    opened: u64,
+    /// The wall clock at the last write, in seconds since 1970.
+    clock_era: u32,
+    /// The same by the clock of the event loop, which does not depend on what the program passes.
+    pub host_era: u32,
+    /// The highest era that a member has asked to fold. This process does not write in it any more.
+    pub ended_era: u32,
+    /// An older member that is up. The outer `None` means that members have changed since the last search.
+    older_member: Option<Option<NodeId>>,
+}
+
+impl WriterLogs {
+    /// Lets the next log begin no earlier than the wall clock says. A node that has started alone knows no checkpoint, and
+    /// its cluster may have folded the low eras long ago.
+    pub(super) fn note_clock(&mut self, wall_ms: u64) {
+        self.clock_era = era_at(wall_ms).max(self.host_era);
+    }
+
+    /// Finishes the logs of all eras up to this one.
+    pub(in crate::state) fn end_era(&mut self, era: u32) {
+        self.ended_era = self.ended_era.max(era);
+        self.open = self.open.map(|open| open.filter(|log| log.era() > era));
+    }
+
+    /// Finishes a log, if it is open.
+    pub(in crate::state) fn finish(&mut self, log: LogId) {
+        self.open = self.open.map(|open| open.filter(|open| *open != log));
+    }
+
+    pub(in crate::state) fn is_open(&self, log: LogId) -> bool {
+        self.open.contains(&Some(log))
+    }
+
+    pub(in crate::state) const fn open_log(&self, role: Role) -> Option<LogId> {
+        self.open[role as usize]
+    }
+
+    pub(in crate::state) const fn note_member_change(&mut self) {
+        self.older_member = None;
+    }
+
+    /// Records a write to a log of this process.
+    pub(in crate::state) fn note_write(&mut self, log: LogId) {
+        if log.kind() == LogKind::Checkpoint {
+            return;
+        }
+        self.last = log.kind().is_of_writer().then_some(log);
+        if self.last.is_some() && self.recent.last() != Some(&log) {
+            self.recent.retain(|other| *other != log);
+            if self.recent.is_full() {
+                let oldest = self.recent.iter().position(|other| !self.is_open(*other));
+                self.recent.remove(oldest.unwrap_or(0));
+            }
+            self.recent.push(log);
+        }
+    }
+}
+
+/// Returns the era that a wall clock gives.
+pub(crate) fn era_at(wall_ms: u64) -> u32 {
+    (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
+}
+
+/// The content of a header.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct Writer {
+    pub id: NodeId,
+    pub boot: BootId,
+    life: u32,
+}
+
+fn header_of(store: &Store, owner: NodeId) -> Option<Writer> {
+    let (id, rest) = store.value(store.find(owner, HEADER_KEY)?).split_first_chunk()?;
+    let (boot, life) = rest.split_first_chunk()?;
+    let (id, boot) = (NodeId::from_u64(u64::from_le_bytes(*id)), BootId::from_u64(u64::from_le_bytes(*boot)));
+    Some(Writer { id, boot, life: u32::from_le_bytes(*life.first_chunk()?) })
+}
+
+/// Returns the id of the member that writes the logs with this owner id.
+pub(in crate::state) fn member_behind(store: &Store, owner: NodeId) -> NodeId {
+    header_of(store, owner).map_or(owner, |writer| writer.id)
+}
+
+impl States {
+    /// Sets the wall clock for the logs of this process.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
+        self.writers.host_era = era_at(wall_ms);
+    }
+
+    /// Returns a member that is up and cannot fold, which may be this node in a simulation.
+    pub(in crate::state) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
+        *self.writers.older_member.get_or_insert_with(|| {
+            let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
+            up.filter(|member| member.protocol.1 < FOLDS_SINCE).map(|member| member.id).next()
+        })
+    }
+
+    /// Returns the id of the log of this node's name and present generation.
+    pub(in crate::state) fn named_log(cx: &Context, members: &Members) -> LogId {
+        LogId { owner: cx.me.id, life: members.table.get(LOCAL_SLOT).incarnation.life() }
+    }
+
+    /// Returns the log for this node's next contribution. It need not exist yet.
+    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, role: Role) -> LogId {
+        if self.older_member(members).is_some() {
+            self.writers.open.fill(None);
+            return Self::named_log(cx, members);
+        }
+        self.writers.open_log(role).unwrap_or_else(|| self.new_log(cx, role.kind()))
+    }
+
+    /// Returns the id that the next new log of this process will have.
+    pub(super) fn new_log(&self, cx: &Context, kind: LogKind) -> LogId {
+        let WriterLogs { opened, clock_era, ended_era, .. } = self.writers;
+        let with_number = |number: u64| {
+            let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), number].map(u64::to_le_bytes);
+            let era = clock_era.max(ended_era.saturating_add(1));
+            LogId::of_writer(kind, era, shared_hash(process.as_flattened()).as_u64())
+        };
+        // A former process with the same boot id may have used an id. There are more candidates than logs.
+        let mut ids = (opened..=opened + u64::from(self.store.log_count())).map(with_number);
+        ids.find(|id| self.is_unused(*id)).unwrap_or(with_number(opened))
+    }
+
+    /// Whether no held log has the owner id of this one. Such logs would replace each other's headers and seals.
+    pub(in crate::state) fn is_unused(&self, id: LogId) -> bool {
+        self.store.logs_in(id.owner, id.owner).next().is_none()
+    }
+
+    /// Makes a log that was just written the one for the next writes of its kind.
+    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
+        self.writers.last_contribution = Some(log);
+        let role = match log.kind() {
+            LogKind::Values => Role::Values,
+            LogKind::Totals if has_unset => Role::Unsets,
+            LogKind::Totals => Role::Totals,
+            LogKind::Named | LogKind::Checkpoint => return,
+        };
+        if self.older_member(members).is_none() {
+            self.writers.open[role as usize] = Some(log);
+        }
+    }
+
+    /// Writes an entry to a log of this node, which is added if it is new.
+    pub(super) fn write_to_log(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        id: LogId,
+        (key, value): (&[u8], &[u8]),
+        nature: Nature,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        if id.kind() == LogKind::Named {
+            return self.write_own(cx, members, key, value, nature, ttl);
+        }
+        if let Some(log) = self.store.find_log(id.owner, id.life).filter(|_| self.writers.is_open(id)) {
+            return self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite);
+        }
+        self.make_room_for_log(cx, members, (key, value), (nature, ttl))?;
+        self.writers.opened += 1;
+        let log = self.log_of(cx, members, id.owner, id.life).ok_or(Self::no_log_refusal(cx))?;
+        let mut header = [0; 20];
+        header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
+        header[16..].copy_from_slice(&Self::named_log(cx, members).life.to_le_bytes());
+        self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
+        self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
+    }
+
+    /// Returns the writer that the header of a log names.
+    pub(in crate::state) fn writer_of(&self, log: LogId) -> Option<Writer> {
+        log.kind().is_of_writer().then(|| header_of(&self.store, log.owner))?
+    }
+
+    /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
+    pub(in crate::state) fn writer_slot(&self, members: &Members, log: u32) -> Option<u32> {
+        let record = self.store.log(log);
+        let Some(writer) = self.writer_of(record.id()) else {
+            return members.table.find(record.owner).filter(|_| record.owner_is_up);
+        };
+        let is_up = |slot: &u32| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
+        members.table.find(writer.id).filter(is_up)
+    }
+
+    /// Returns the contributions that programs see with this stamp.
+    pub(in crate::state) fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
+        let is_of_writer = move |id: LogId| {
+            self.writer_of(id).is_some_and(|writer| (writer.id, writer.life) == (shown.owner, shown.life))
+        };
+        let logs = self.store.logs().filter(move |log| is_of_writer(self.store.log(*log).id()));
+        let slots = logs.filter_map(move |log| self.store.find_version(log, shown.version.saturating_add(1)));
+        slots.filter(|slot| self.store.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
+    }
+
+    /// Whether this process has written a log lately.
+    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
+        log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
+    }
+
+    /// Returns the stamp of an entry as programs see it: with the id and the generation of its writer, and with a
+    /// version that does not count the header.
+    pub(in crate::state) fn shown_stamp(&self, slot: u32) -> Stamp {
+        let stamp = self.stamp_of(slot);
+        let version = stamp.version - 1;
+        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.life, version })
+    }
+}

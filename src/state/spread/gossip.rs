@@ -1,0 +1,462 @@
+//! Sends changes of the state to other members: urgent ones at once, and all of them in gossip rounds and with
+//! datagrams that leave anyway.
+
+use crate::config::Sends;
+use crate::context::{Context, Message, Timer};
+use crate::members::Members;
+use crate::state::store::{EntryStage, Log, SENDS_DONE};
+use crate::state::{States, UrgentPush};
+use crate::types::{Class, Instant, Span};
+use crate::wire::{Kind, RawStatePage, SECTION_HEADER, STATE_ENTRY_MAX, StateEntry, StateHead, Writer};
+
+/// The maximum number of entries in a page. A page is a section of a datagram. Each section counts its records in one
+/// byte, and the head of the page is one of the records.
+const ENTRIES_MAX: usize = u8::MAX as usize - 1;
+
+/// The number of bytes that a page takes in a datagram before its first entry.
+pub(in crate::state) const STATE_PAGE_HEAD: usize = SECTION_HEADER + size_of::<RawStatePage>();
+
+/// While the budget for eager pushes is spent, this node tries this many times per gossip interval to push urgent
+/// changes.
+const PUSH_TRIES_PER_INTERVAL: u32 = 16;
+
+/// The point at which a written page ends.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct WrittenPage {
+    /// The last version that the page covers.
+    pub upto: u64,
+    /// The slot of the last entry in the page.
+    pub last: Option<u32>,
+}
+
+/// The part of a log that fits into a page.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct PageExtent {
+    /// The slot of the first entry of the page.
+    first: Option<u32>,
+    /// The last version that the page covers. Nothing fits if this is the version after which the page begins.
+    pub upto: u64,
+    /// The slot of an entry that a memory error has damaged. The page ends before it.
+    corrupt: Option<u32>,
+}
+
+/// The reason for which changes are written into a datagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Occasion {
+    /// The datagram belongs to a gossip round, or leaves anyway and has room.
+    Gossip,
+    /// The datagram was sent only because there are urgent changes.
+    EagerPush,
+}
+
+impl States {
+    /// Returns how often this node sends each change. By default, this is so often that only one change in
+    /// [`Config::one_miss_in`](crate::Config::one_miss_in) misses a member. That member gets the entry by a comparison,
+    /// but only when the entry is so old that all members should have it.
+    pub(super) fn sends_per_entry(&mut self, cx: &mut Context, members: &Members) -> u32 {
+        let sends = match cx.params.sends {
+            Sends::Derived => members.timing.sends,
+            Sends::Times(n) => n,
+            // `Entry::sends` never reaches this number by counting, so the entry is sent for ever.
+            Sends::Endless => return u32::from(SENDS_DONE),
+        };
+        sends.min(crate::bounded::TRANSMISSIONS_MAX)
+    }
+
+    /// Schedules a gossip round, because there are changes to send. If gossip rounds have stopped, the first one comes
+    /// at a random time within `wait_max`, unless all rounds of this node have a fixed phase.
+    pub(in crate::state) fn schedule_round_within(&mut self, cx: &mut Context, wait_max: Span) {
+        let now = cx.now();
+        if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
+            let within = wait_max.as_micros() as u32;
+            let wait = if within == 0 { 0 } else { cx.rng.below(within) };
+            cx.arm(Timer::Gossip, cx.next_round().min(now + Span::micros(u64::from(wait))));
+        }
+        cx.arm_gossip_round();
+    }
+
+    /// Whether there are changes to send in gossip rounds, and this node sends changes unasked.
+    pub(crate) fn has_state_to_send(&self, cx: &Context) -> bool {
+        self.pushes_state(cx) && !self.has_gossiped_all()
+    }
+
+    /// Whether there are changes to send that are not yet in the datagrams to the current peer (the burst).
+    pub(crate) fn has_more_state(&self, cx: &Context) -> bool {
+        self.pushes_state(cx) && Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some())
+    }
+
+    /// Begins a burst: one datagram, or several in succession to the same peer.
+    pub(crate) fn begin_state_burst(&mut self) {
+        self.gossip_queue.begin_burst();
+        self.burst = self.burst.wrapping_add(1);
+    }
+
+    /// Estimates the size in bytes of all changes that gossip rounds have to send: of all entries that are so new that
+    /// some members may lack them, and of a page head for each log.
+    pub(crate) fn state_bytes_to_send(&self, cx: &Context) -> usize {
+        if !self.has_state_to_send(cx) {
+            return 0;
+        }
+        let store = &self.store;
+        let mean_len = store.bytes_used().div_ceil(store.len().max(1) as usize);
+        let logs: u32 = Class::ALL.iter().map(|class| self.gossip_queue.waiting(*class as usize)).sum();
+        let heads = logs as usize * STATE_PAGE_HEAD;
+        heads + store.settling_count().max(logs) as usize * (STATE_ENTRY_MAX + mean_len)
+    }
+
+    /// Adds changes to a datagram, the most urgent classes first, until at most `room_left` bytes of room remain.
+    pub(crate) fn fill_state(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        receiver: u32,
+        room_left: usize,
+    ) {
+        for class in Class::ALL {
+            if !self.write_changes(cx, members, writer, receiver, (*class, Occasion::Gossip), room_left) {
+                return;
+            }
+        }
+    }
+
+    /// Adds the changes of the logs in one class to a datagram, beginning with the logs that were sent least often.
+    /// Returns `false` if the datagram has only `room_left` bytes of room, or no room for the next log.
+    fn write_changes(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        receiver: u32,
+        (class, occasion): (Class, Occasion),
+        room_left: usize,
+    ) -> bool {
+        let now = cx.now();
+        let (sends, receiver_id) = (self.sends_per_entry(cx, members), members.table.get(receiver).id);
+        while writer.remaining() > room_left {
+            let Some((log, times)) = self.gossip_queue.least_sent(class as usize) else { return true };
+            self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
+            let record = *self.store.log(log);
+            let Some((base, upto)) = self.versions_to_gossip(cx, log, occasion) else {
+                self.gossip_queue.remove(log);
+                continue;
+            };
+            if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver + 1 {
+                // The receiver has written these entries, or has sent the latest of them to this node. So it should
+                // have them already, and they count as sent.
+                self.count_sends(log, base, upto);
+                self.gossip_queue.add_to_burst(log);
+                self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
+                continue;
+            }
+            let continues = record.burst == self.burst;
+            let base = if continues { record.burst_upto } else { base };
+            let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
+            let extent = self.page_extent(now, log, (base, upto), None, room);
+            if self.note_unfitting_entry(now, writer, base, &extent) {
+                // The first entry is too long for any datagram to this receiver. Send its first piece, so that the
+                // receiver requests the others. Then send the later entries of the log, if the receiver accepts pages
+                // after a gap. Otherwise continue with the next log.
+                if !writer.is_empty() {
+                    return false;
+                }
+                let first = extent.first.map(|slot| self.store.get(slot).version());
+                let announced = extent.first.map_or(0, |slot| self.write_piece(now, writer, slot, (base, 0)).0);
+                if let Some(version) = first.filter(|_| announced > 0) {
+                    cx.counters.state_told += self.count_sends(log, base, version);
+                }
+                let takes_gaps = members.table.get(receiver).protocol.1 >= FETCH_SINCE;
+                if let Some(first) = first.filter(|first| takes_gaps && *first < upto) {
+                    self.count_sends(log, base, first);
+                    let record = self.store.log_mut(log);
+                    (record.burst, record.burst_upto) = (self.burst, first);
+                } else {
+                    self.gossip_queue.add_to_burst(log);
+                    self.gossip_queue.put(log, class as usize, times);
+                }
+                continue;
+            }
+            if extent.upto < upto && !continues && self.skip_older_changes(cx, members, log) {
+                continue;
+            }
+            let Some(page) = self.write_page_extent(cx, members, writer, log, base, extent) else { return false };
+            if page.upto < upto {
+                // The next datagram of the burst continues after this version.
+                let record = self.store.log_mut(log);
+                (record.burst, record.burst_upto) = (self.burst, page.upto);
+            } else {
+                self.gossip_queue.add_to_burst(log);
+            }
+            cx.counters.state_told += self.count_sends(log, base, page.upto);
+            self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
+        }
+        false
+    }
+
+    /// Returns the range of versions that this node still has to send: those after the first number and up to the
+    /// second. If versions of the log are missing here, gossip rounds send nothing of it. An eager push sends the
+    /// entries after the last missing version, since a receiver can apply them without the earlier ones.
+    fn versions_to_gossip(&mut self, cx: &Context, log: u32, occasion: Occasion) -> Option<(u64, u64)> {
+        let &Log { owner, life, complete, owner_is_up, .. } = self.store.log(log);
+        let (mut after, mut upto) = (0, complete);
+        // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
+        // writes must spread nevertheless. So ignore the gaps in this case.
+        let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
+        if let Some(index) = self.fetching.gaps.find(owner, life).filter(|_| !is_own) {
+            let gaps = &self.fetching.gaps;
+            (after, upto) = match occasion {
+                Occasion::Gossip => return None,
+                Occasion::EagerPush => (gaps.last_gap(index), gaps.get(index).known_upto),
+            };
+            self.store.end_gossip_while(log, |entry| entry.version() <= after);
+        }
+        let first = self.store.entries_to_gossip(log).next()?;
+        let before = self.store.previous_version(first).max(after);
+        (self.store.get(first).version() <= upto).then_some((before, upto))
+    }
+
+    /// If the changes of a log do not all fit into one datagram, stops sending the older ones in gossip rounds. A
+    /// member that lacks them requests them, as fast as it can receive them (see `fetch`). Returns whether there were
+    /// such changes.
+    fn skip_older_changes(&mut self, cx: &mut Context, members: &Members, log: u32) -> bool {
+        let now = cx.now();
+        let store = &self.store;
+        let room = cx.params.max_datagram - members.overhead() - STATE_PAGE_HEAD;
+        let Some(first) = self.first_of_last_that_fit(now, store.entries_to_gossip(log).next(), u64::MAX, room) else {
+            return false;
+        };
+        let version = store.get(first).version();
+        let skipped_any = store.entries_to_gossip(log).next() != Some(first);
+        self.store.end_gossip_while(log, |entry| entry.version() < version);
+        skipped_any
+    }
+
+    /// Finds out how many of the last entries of a log fit into `room` bytes, among those from the entry `from` on and
+    /// up to the version `upto`. Returns the slot of the first of them. The last entry is always included, even if it
+    /// does not fit.
+    pub(in crate::state) fn first_of_last_that_fit(
+        &self,
+        now: Instant,
+        from: Option<u32>,
+        upto: u64,
+        room: usize,
+    ) -> Option<u32> {
+        let store = &self.store;
+        let len = |slot: u32| self.wire_entry(now, slot).wire_len(store.previous_version(slot));
+        let (mut first, mut next, mut total) = (from?, from, 0);
+        while let Some(slot) = next.filter(|slot| store.get(*slot).version() <= upto) {
+            total += len(slot);
+            while total > room && first != slot {
+                total -= len(first);
+                first = store.next_in_log(first)?;
+            }
+            next = store.next_in_log(slot);
+        }
+        Some(first)
+    }
+
+    /// Counts one more transmission for each entry after the version `base` and up to `upto`. Returns the number of
+    /// these entries.
+    fn count_sends(&mut self, log: u32, base: u64, upto: u64) -> u64 {
+        let mut entries = 0;
+        let mut next = self.store.first_after(log, base);
+        while let Some(slot) = next {
+            next = self.store.next_in_log(slot);
+            let entry = self.store.get_mut(slot);
+            if entry.version() > upto {
+                break;
+            }
+            if entry.sends < MAYBE_REMOVED - 1 {
+                entry.sends += 1;
+            }
+            entries += 1;
+        }
+        entries
+    }
+
+    /// Writes a page with all entries of a log after the version `base` and up to `upto`, as far as there is room.
+    /// Returns how far the page reaches, or `None` if not even one entry fits. Checks once more that each entry is what
+    /// its owner wrote (rule R20 in `docs/rules.md`). `at_base` is the slot of the entry with the version `base`, if
+    /// the caller knows it.
+    pub(in crate::state) fn write_state_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        log: u32,
+        (base, upto): (u64, u64),
+        at_base: Option<u32>,
+    ) -> Option<WrittenPage> {
+        let now = cx.now();
+        let room = writer.remaining().checked_sub(STATE_PAGE_HEAD)?;
+        let extent = self.page_extent(now, log, (base, upto), at_base, room);
+        self.note_unfitting_entry(now, writer, base, &extent);
+        self.write_page_extent(cx, members, writer, log, base, extent)
+    }
+
+    /// Writes the part of a log that [`Self::page_extent`] has found to fit.
+    fn write_page_extent(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        log: u32,
+        base: u64,
+        extent: PageExtent,
+    ) -> Option<WrittenPage> {
+        let now = cx.now();
+        let is_complete = extent.upto <= base || self.has_all_between(self.store.log(log), (base, extent.upto));
+        debug_assert!(is_complete, "receivers drop what a page omits");
+        extent.corrupt.into_iter().for_each(|slot| self.drop_corrupt(cx, members, slot));
+        let record = self.store.log(log);
+        let &Log { owner, life, partial, lost, .. } = record;
+        let (floor, upto) = (record.floor.min(record.complete), extent.upto);
+        if upto <= base || !(StateHead { owner, life, base, upto, floor, partial, lost }).write(writer) {
+            return None;
+        }
+        cx.counters.sent_one(Kind::StatePage);
+        let (mut before, mut last, mut next) = (base, None, extent.first);
+        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
+            let entry = self.wire_entry(now, slot);
+            let written = entry.write(before, writer);
+            debug_assert!(written, "room was counted");
+            (before, last, next) = (entry.draft.version, Some(slot), self.store.next_in_log(slot));
+        }
+        Some(WrittenPage { upto, last })
+    }
+
+    /// If a page stays empty because its first entry does not fit, records in the writer how long a datagram with only
+    /// this entry would be. Returns whether that is longer than any datagram to this receiver.
+    fn note_unfitting_entry(&self, now: Instant, writer: &mut Writer<'_>, base: u64, extent: &PageExtent) -> bool {
+        let first = extent.first.filter(|_| extent.upto <= base && extent.corrupt.is_none());
+        first
+            .is_some_and(|slot| writer.note_entry_left_out(STATE_PAGE_HEAD + self.wire_entry(now, slot).wire_len(base)))
+    }
+
+    /// Returns how far the entries of a log after the version `base` and up to `upto` fit into `room` bytes. No version
+    /// in this range may be missing here, because receivers drop the entries that a page does not have (rule R13 in
+    /// `docs/rules.md`). `at_base` is the slot of the entry with the version `base`, if the caller knows it.
+    pub(in crate::state) fn page_extent(
+        &self,
+        now: Instant,
+        log: u32,
+        (base, upto): (u64, u64),
+        at_base: Option<u32>,
+        room: usize,
+    ) -> PageExtent {
+        let (mut left, mut before) = (room, base);
+        let (store, &Log { owner, life, .. }) = (&self.store, self.store.log(log));
+        let is_there =
+            |slot: &u32| store.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base));
+        let (in_front, first) = match at_base.filter(is_there) {
+            Some(at_base) => (Some(at_base), store.next_in_log(at_base)),
+            None => store.neighbours(log, base),
+        };
+        // The first entry of the page was found as the successor of the entry in front of it. If a memory error has
+        // changed the version of the entry in front, the page would lack some entries. So check that entry too.
+        let in_front = in_front.filter(|slot| !store.draft(*slot).is_whole(owner, life));
+        if in_front.is_some() {
+            return PageExtent { first, upto: base, corrupt: in_front };
+        }
+        let mut next = first;
+        for nth in 0.. {
+            let Some(slot) = next else { break };
+            let entry = self.wire_entry(now, slot);
+            if !entry.draft.is_whole(owner, life) {
+                return PageExtent { first, upto: before, corrupt: Some(slot) };
+            }
+            if entry.draft.version > upto {
+                break;
+            }
+            let Some(rest) = left.checked_sub(entry.wire_len(before)).filter(|_| nth < ENTRIES_MAX) else {
+                return PageExtent { first, upto: before, corrupt: None };
+            };
+            (left, before, next) = (rest, entry.draft.version, store.next_in_log(slot));
+        }
+        PageExtent { first, upto, corrupt: None }
+    }
+
+    /// Whether no version of a log after `base` and up to `upto` is missing here.
+    pub(super) fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
+        upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.life), (base, upto))
+    }
+
+    /// Returns an entry in the form in which it is sent. Its age is left out if the receiver does not need it: if all
+    /// members should have the entry by now, and it will not expire.
+    pub(in crate::state) fn wire_entry(&self, now: Instant, slot: u32) -> StateEntry<'_> {
+        let entry = self.store.get(slot);
+        let lasting = entry.stage() == EntryStage::Settled && !entry.has_ttl() && !entry.is_tombstone();
+        let age_ms = (!lasting).then(|| u32::try_from(entry.born.age(now).as_millis()).unwrap_or(u32::MAX));
+        StateEntry { draft: self.store.draft(slot), age_ms }
+    }
+
+    /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
+    pub(crate) const fn has_state_to_push(&self) -> bool {
+        self.urgent_push.is_some() || self.serving.is_any_open() || !self.own_writes.unsent.is_empty()
+    }
+
+    /// Pushes new urgent changes. Then, if nothing else waits to be sent, continues with the pages that members have
+    /// requested.
+    pub(crate) fn push_urgent_state_and_pages(&mut self, cx: &mut Context, members: &Members) {
+        if self.urgent_push.is_some() {
+            self.push_urgent_state(cx, members);
+        }
+        self.serve_next(cx);
+    }
+
+    /// Sends urgent changes at once to a few selected peers (eager push), but not back to the member that they came
+    /// from. If the budget for eager pushes does not suffice, the changes wait, together with those that arrive
+    /// meanwhile. So if a key is written again and again, only its latest value is sent. Changes that have waited for
+    /// one gossip interval are pushed to as many peers as the budget permits. The other peers get them by gossip
+    /// rounds.
+    fn push_urgent_state(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        let Some(UrgentPush { from }) = self.urgent_push.take() else { return };
+        if !cx.is_member() || !self.pushes_state(cx) {
+            return;
+        }
+        let peers = members.eager_peers(cx);
+        let since = *self.push_held_since.get_or_insert(now);
+        let interval = cx.params.gossip_interval;
+        let waits = cx.params.eager_per_second > 0 && now.since(since) < interval;
+        if waits && !cx.budgets.eager.covers(now, peers.len() as u32) {
+            self.urgent_push = Some(UrgentPush { from });
+            cx.arm_earlier(Timer::StatePush, now + interval / PUSH_TRIES_PER_INTERVAL);
+            return;
+        }
+        self.push_held_since = None;
+        for slot in peers {
+            if Some(slot) == from {
+                continue;
+            }
+            if cx.budgets.eager.spend(now, 1) {
+                cx.counters.state_pushed += 1;
+                cx.push(members.outgoing(slot, Message::UrgentState));
+            } else {
+                cx.counters.eager_held += 1;
+            }
+        }
+    }
+
+    /// Writes the changes of the logs in the urgent class, and nothing else.
+    pub(crate) fn write_urgent_state(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        receiver: u32,
+        writer: &mut Writer<'_>,
+    ) {
+        self.write_changes(cx, members, writer, receiver, (Class::Urgent, Occasion::EagerPush), 0);
+    }
+}
+
+/// The protocol version from which on members answer a state-fetch (a request for ranges of versions), and accept pages
+/// that begin after a gap. The profile of each member says which version it speaks. Older members know only
+/// state-wants, which ask for everything after a version.
+pub(in crate::state) const FETCH_SINCE: u8 = 2;
+
+/// Marks an entry, in [`Entry::sends`](crate::state::store::Entry::sends), that other members do not hold any more. Either its
+/// key was removed, or a later write has replaced it, which this node still lacks. So this node keeps the entry until
+/// all missing writes of the owner have arrived. The number of transmissions, which the field holds otherwise, never
+/// reaches this value.
+pub(in crate::state) const MAYBE_REMOVED: u8 = SENDS_DONE - 1;

@@ -1,0 +1,199 @@
+//! Sends and receives entries that are too long for one datagram.
+//!
+//! Entries travel in *pages*. A long entry has a page of its own, which is divided into *pieces*: one for each
+//! datagram. A piece has one or several *chunks* of a fixed length. Gossip sends only the first piece. It shows the
+//! receivers that they lack a version, and they request it like any other (see `fetch`). The answer has the pieces one
+//! after the other. If some are lost, the next request brings them again, and the receiver keeps the chunks that it
+//! has.
+
+use crate::bounded::boxed_slice;
+use crate::config::Limits;
+use crate::context::{Context, Sender};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::messages::state_piece::{CHUNK, StatePiece};
+use crate::state::store::{Log, Store};
+use crate::types::{Instant, NodeId};
+use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
+
+/// The maximum length of the key and the value of an entry together, in bytes.
+pub(in crate::state) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
+
+/// Identifies a page: its log (the owner and its generation), the version after which the page begins, and the version
+/// with which it ends.
+type PageId = ((NodeId, u32), (u64, u64));
+
+/// A long page that is being put together from its pieces. There is at most one at a time.
+#[derive(Debug)]
+pub(in crate::state) struct Assembly {
+    /// `None` if no page is being put together.
+    page_id: Option<PageId>,
+    /// The length of the whole page in bytes.
+    page_len: usize,
+    /// The chunks of the page that have arrived. Bit n stands for chunk n.
+    arrived: u64,
+    /// The time at which the last new chunk arrived.
+    active_at: Instant,
+    /// The bytes of the page, as far as they have arrived.
+    page: Box<[u8]>,
+}
+
+/// Returns the length in bytes of the longest page with a single entry.
+const fn page_len_max(limits: &Limits) -> usize {
+    let page = Store::entry_len_max(limits) + size_of::<RawStatePage>() + STATE_ENTRY_MAX;
+    if page < u16::MAX as usize { page } else { u16::MAX as usize }
+}
+
+impl Assembly {
+    pub fn new(limits: &Limits, now: Instant) -> Self {
+        Self { page_id: None, page_len: 0, arrived: 0, active_at: now, page: boxed_slice(page_len_max(limits), 0) }
+    }
+
+    pub const fn memory_bytes(limits: &Limits) -> usize {
+        page_len_max(limits)
+    }
+
+    /// Adds the chunks of a piece. If the piece belongs to another page than the chunks that arrived before, those
+    /// chunks are discarded. Returns whether any chunk of the piece is new.
+    fn add(&mut self, now: Instant, piece: &StatePiece<'_>) -> bool {
+        let page_id = Some((piece.log(), piece.versions()));
+        if self.page_id != page_id || self.page_len != piece.whole() {
+            (self.page_id, self.page_len, self.arrived) = (page_id, piece.whole(), 0);
+        }
+        let (first, chunks) = piece.chunks();
+        let new = (0..chunks.len().div_ceil(CHUNK)).fold(0, |bits, nth| bits | 1 << (first + nth));
+        let is_new = new & !self.arrived != 0;
+        if is_new {
+            let begin = first * CHUNK;
+            self.page[begin..begin + chunks.len()].copy_from_slice(chunks);
+            (self.arrived, self.active_at) = (self.arrived | new, now);
+        }
+        is_new
+    }
+
+    fn is_complete(&self) -> bool {
+        self.page_id.is_some() && self.arrived.count_ones() as usize == self.page_len.div_ceil(CHUNK)
+    }
+}
+
+impl States {
+    /// Writes one piece of the long entry in `slot`: as many of its chunks as fit into the datagram, from the chunk
+    /// `first` on. The page of the entry begins after the version `base`. Returns the number of chunks written, and
+    /// whether the last chunk of the page is among them.
+    pub(in crate::state) fn write_piece(
+        &self,
+        now: Instant,
+        writer: &mut Writer<'_>,
+        slot: u32,
+        (base, first): (u64, u8),
+    ) -> (u8, bool) {
+        let record = self.store.log(self.store.get(slot).log());
+        let entry = self.wire_entry(now, slot);
+        let upto = entry.draft.version;
+        debug_assert!(self.has_all_between(record, (base, upto)), "receivers drop what a page omits");
+        let head = StateHead {
+            owner: record.owner,
+            life: record.life,
+            base,
+            upto,
+            floor: record.floor.min(record.complete).min(upto),
+            partial: record.partial,
+            lost: record.lost,
+        };
+        let front = entry.page_front(&head);
+        let parts = [&front[..], entry.draft.key, entry.draft.value];
+        let whole = parts.iter().map(|part| part.len()).sum::<usize>();
+        let written = StatePiece::write(writer, &head, first, &parts);
+        (written, usize::from(first + written) * CHUNK >= whole)
+    }
+
+    /// Takes a piece of a long page. When all pieces have arrived, applies the page. Otherwise requests the missing
+    /// pieces.
+    pub(crate) fn on_state_piece(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        piece: &StatePiece<'_>,
+    ) {
+        let (now, ((owner, life), versions)) = (cx.now(), (piece.log(), piece.versions()));
+        if !cx.is_member() || sender.slot.is_none() {
+            return;
+        }
+        self.on_page_from(cx, members, sender.slot);
+        let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
+        if self.store.log(log).lost && self.is_own_present_log(cx, members, owner, life) {
+            // A memory error has destroyed an entry somewhere in this log.
+            self.request_damaged_log(sender, log);
+        }
+        if !self.needs_long_page(log, versions) {
+            cx.counters.state_known += 1;
+            return;
+        }
+        self.fetching.has_missing_piece = true;
+        let complete = self.store.log(log).complete;
+        if piece.whole() > self.assembly.page.len() {
+            cx.counters.state_refused += 1;
+            self.stop_fetching(members, now, owner, life);
+            return;
+        }
+        let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
+        if is_other && now.since(self.assembly.active_at) < self.answer_timeout(cx, members, sender.slot.unwrap_or(0)) {
+            // Another long page is still arriving, and only one at a time is put together. So this one is requested
+            // later.
+            self.add_missing(now, sender, (owner, life), (complete, versions.1));
+            return;
+        }
+        if self.assembly.add(now, piece) {
+            self.fetching.gaps.fills = self.fetching.gaps.fills.wrapping_add(1);
+        }
+        if !self.assembly.is_complete() {
+            self.add_missing(now, sender, (owner, life), (complete, versions.1));
+            return;
+        }
+        // Take the bytes of the page out of `self`, which is borrowed while the page is applied, and put them back
+        // afterwards.
+        let page = core::mem::take(&mut self.assembly.page);
+        match StatePage::of_one_entry(&page[..self.assembly.page_len]) {
+            Some(whole) => self.on_state_page(cx, members, sender, &whole),
+            None => cx.counters.state_corrupt += 1,
+        }
+        (self.assembly.page, self.assembly.page_id) = (page, None);
+        let gaps = &mut self.fetching.gaps;
+        if gaps.find(owner, life).is_some_and(|index| gaps.is_any_missing(index, versions)) {
+            // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
+            // chunk counts as progress, so the limit on fruitless requests would never be reached.
+            self.stop_fetching(members, now, owner, life);
+        }
+    }
+
+    /// Returns the slot of the log to which a piece belongs. Returns `None` if the piece cannot be applied to any log.
+    fn log_of_piece(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        piece: &StatePiece<'_>,
+    ) -> Option<u32> {
+        let ((owner, life), (_, upto)) = (piece.log(), piece.versions());
+        let held = self.store.find_log(owner, life);
+        if self.is_own_present_log(cx, members, owner, life) {
+            return if self.note_unwritten(cx, members, sender, life, upto) { None } else { held };
+        }
+        if !self.is_plausible_page(cx, members, held, (owner, life), upto) {
+            return None;
+        }
+        held.or_else(|| self.log_for_page(cx, members, (owner, life)))
+    }
+
+    /// Whether a long page with these versions has to be put together. This may be so even if its entry is held: the
+    /// page also shows which entries before it are gone, and lets the watermark advance.
+    fn needs_long_page(&mut self, log: u32, versions: (u64, u64)) -> bool {
+        let &Log { owner, life, complete, .. } = self.store.log(log);
+        let gaps = &mut self.fetching.gaps;
+        match gaps.find(owner, life) {
+            Some(_) => !gaps.is_held((owner, life), versions),
+            None => complete < versions.1,
+        }
+    }
+}

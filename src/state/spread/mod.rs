@@ -1,0 +1,8 @@
+//! Sends changes to other members as pages, and applies the pages that arrive.
+
+pub(crate) mod gossip;
+pub(crate) mod long_entries;
+mod own_pages;
+pub(crate) mod pull;
+pub(crate) mod receive_pages;
+mod store_entries;

@@ -1,0 +1,176 @@
+//! Handles pages of this node's own log, which other members send back to it.
+//!
+//! Usually such a page has nothing new. But it can show that another process has written under this node's name, that
+//! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
+
+use crate::context::{Context, Sender};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::store::Log;
+use crate::types::NodeId;
+use crate::wire::{StateEntry, WholePage};
+
+impl States {
+    /// Whether a log belongs to this node's own name, and to its present generation or a later one.
+    pub(super) fn is_own_present_log(&self, cx: &Context, members: &Members, owner: NodeId, life: u32) -> bool {
+        owner == cx.me.id && cx.is_member() && life >= members.table.get(LOCAL_SLOT).incarnation.life()
+    }
+
+    /// Handles a page with writes under this node's own name, from its present generation or a later one. If a peer
+    /// holds writes of the present generation that this node has not made, another process with its name has made them,
+    /// and no member remembered them when this node joined. This node then takes a higher generation (rules R1 and R9
+    /// in `docs/rules.md`), and writes its entries again. Otherwise the page can only supply entries that a memory
+    /// error has destroyed here (rule R20).
+    pub(super) fn on_own_generation(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        page: &WholePage<'_>,
+    ) {
+        let head = page.head();
+        if self.note_unwritten(cx, members, sender, head.life, head.upto) {
+            return;
+        }
+        let own_log = self.store.find_log(head.owner, head.life);
+        let is_of_other_process = |entry: StateEntry<'_>| {
+            let held = own_log.and_then(|log| self.store.find_version(log, entry.draft.version));
+            held.is_some_and(|slot| self.store.get(slot).check != entry.draft.check)
+        };
+        if page.entries().any(is_of_other_process) {
+            self.requests.raise_above = Some(head.life);
+        } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
+            self.restore_own_entries(cx, members, sender, log, page);
+        } else {
+            self.on_page_from(cx, members, sender.slot);
+            self.note_compared((head.owner, head.life), (head.base, head.upto));
+        }
+    }
+
+    /// Returns whether a page in this node's name has versions that this node never wrote. `life` is the generation of
+    /// the page, which is the present or a later one, and `upto` is its last version. If so, asks for a higher
+    /// generation. For a page of a later generation, it does so only if this node has requested the page.
+    pub(super) fn note_unwritten(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        life: u32,
+        upto: u64,
+    ) -> bool {
+        if life > members.table.get(LOCAL_SLOT).incarnation.life() {
+            // The page is from a later generation of this node's name. If a process with that generation is up, a
+            // membership update reports it. So ignore the page, unless this node has requested it to find out whether
+            // another process has written in its name.
+            if self.sync.take_namesake_witness(sender.slot) {
+                self.requests.raise_above = Some(life);
+            }
+            return true;
+        }
+        let is_unwritten = upto >= self.next_version(cx, members);
+        if is_unwritten {
+            self.requests.raise_above = Some(life);
+        }
+        is_unwritten
+    }
+
+    /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
+    /// this node has requested the log because the peer's copy differs, it does not request this part again.
+    fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
+        let gaps = &mut self.fetching.gaps;
+        let Some(index) = gaps.find(owner, life) else { return };
+        let requested_upto = gaps.get(index).known_upto;
+        let upto = upto.min(requested_upto);
+        if base < upto {
+            gaps.fill(index, (base, upto), 0);
+        }
+        if gaps.complete_upto(index) == requested_upto {
+            gaps.forget(index);
+        }
+    }
+
+    /// Takes back entries of this node's own log that a memory error has destroyed (rule R20 in `docs/rules.md`).
+    fn restore_own_entries(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        log: u32,
+        page: &WholePage<'_>,
+    ) {
+        self.on_page_from(cx, members, sender.slot);
+        let source = self.source_of(members, sender, page);
+        for entry in page.entries() {
+            let _result = self.apply_entry(cx, members, log, &entry, &source);
+        }
+        self.note_restored(sender, log, (page.head().base, page.head().upto));
+    }
+
+    /// Records which entries of this node's own damaged log have been restored: those after the version `base` and up
+    /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
+    /// damaged ([`Log::lost`]) until all of it has arrived.
+    fn note_restored(&mut self, sender: Sender, log: u32, (base, upto): (u64, u64)) {
+        let &Log { owner, life, .. } = self.store.log(log);
+        self.request_damaged_log(sender, log);
+        let gaps = &mut self.fetching.gaps;
+        let Some(index) = gaps.find(owner, life) else { return };
+        gaps.fill(index, (base, upto), 0);
+        let requested = *gaps.get(index);
+        if gaps.complete_upto(index) == requested.known_upto {
+            gaps.forget(index);
+            self.store.log_mut(log).lost = requested.held_upto > 0;
+        }
+    }
+
+    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
+    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: u32) {
+        let &Log { owner, life, complete, .. } = self.store.log(log);
+        if self.fetching.gaps.find(owner, life).is_none() {
+            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
+            // another attempt.
+            let _is_recorded = self.add_listed_missing(sender, (owner, life), (0, complete));
+        }
+    }
+
+    /// Handles a page in which another member sends back entries that this node itself has written. Gives up two kinds
+    /// of entries that are missing in the page, because the sender has dropped them:
+    ///
+    /// - Tombstones that the sender has forgotten because its store was full. Otherwise both nodes would differ until
+    ///   this node forgets them too.
+    /// - Contributions to shared keys that were overwritten or copied while other members believed that this node had
+    ///   gone. That takes at least a settle time.
+    ///
+    /// Any other missing entry is written again. The sender has ignored it, because an earlier process with this node's
+    /// name had used its generation and version for an entry that is gone.
+    pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
+        let head = page.head();
+        let own_log = self.store.find_log(head.owner, head.life);
+        let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.life();
+        let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
+        self.for_each_own_entry(log, (head.base, head.upto), |states, slot| {
+            let version = states.store.get(slot).version();
+            if !page.entries().any(|held| held.draft.version == version) {
+                states.handle_omitted_entry(cx, members, slot, version <= head.floor);
+            }
+        });
+    }
+
+    /// Handles one entry that a page omits. `was_dropped` says whether its version is not above the floor of the page.
+    fn handle_omitted_entry(&mut self, cx: &mut Context, members: &Members, slot: u32, was_dropped: bool) {
+        let entry = *self.store.get(slot);
+        let age = entry.born.age(cx.now());
+        // The sender may see an entry expire a little earlier than this node.
+        let may_have_expired = self.store.ttl(slot).is_some_and(|ttl| age + members.settle_time() * 2 >= ttl);
+        if entry.is_tombstone() {
+            if was_dropped {
+                self.forget_removal(cx, slot);
+            }
+        } else if entry.is_shared() && was_dropped && age >= members.settle_time() {
+            self.emit_changed(cx, slot, true);
+            self.drop_obsolete(cx, slot);
+        } else if !may_have_expired && !self.write_again(cx, members, slot) {
+            // The next comparison leads to another attempt.
+            cx.counters.state_refused += 1;
+        }
+    }
+}

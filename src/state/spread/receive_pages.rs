@@ -1,0 +1,514 @@
+//! Applies the pages that other members send. A page has all entries of one log between two versions. If this node
+//! holds an entry between them that the page does not have, the entry was superseded or removed, or has expired. The
+//! exception is a page whose head says that entries may be missing.
+//!
+//! Each log has two limits. Up to its *watermark* ([`Log::complete`](crate::state::store::Log::complete)), no version is
+//! missing here. Up to its *floor*, tombstones may be forgotten. So if a version up to both limits is not held here,
+//! its entry was superseded or removed, or has expired, and this node does not accept it again.
+//!
+//! The logs of writers and checkpoints are more careful. Every removal raises their floor. So an entry above the floor
+//! that a page lacks was only superseded, by a write that may never arrive. It stays until that write does, and a node
+//! that lacks both takes it. Otherwise the death of a writer could take all its earlier additions to a counter along.
+//! For the same reason, an entry after a gap in a writer's log is *held back*: see `store_entries`.
+
+use arrayvec::ArrayVec;
+
+use super::gossip::MAYBE_REMOVED;
+use crate::context::{Context, Sender, Timer};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::encoding::Contribution;
+use crate::state::store::{Born, Log, LogId, LogKind, SENDS_DONE, Stamp};
+use crate::types::{Class, NodeId, Span};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
+
+/// The number of times that this node forwards an entry that arrives so late that all members should already hold it.
+/// The number is a compromise, because this node does not know whether half of the cluster lacks the entry, or hardly
+/// any member.
+pub(super) const SENDS_OF_OLD_ENTRIES: u32 = 2;
+const _: () =
+    assert!(SENDS_DONE as u32 - SENDS_OF_OLD_ENTRIES < MAYBE_REMOVED as u32, "a count must not look like the mark");
+
+/// The maximum distance between the version of a received entry and the highest one up to which this node has all. A
+/// higher version is taken for corrupt: even an owner that writes a million keys a second needs 12 days to get so far
+/// ahead.
+const PLAUSIBLE_AHEAD: u64 = 1 << 40;
+
+/// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
+/// a shared key: it can replace several contributions from earlier generations of its writer.
+pub(in crate::state) type Replaced = ArrayVec<u32, 16>;
+
+/// The versions that two processes with the same name have both used, if the entry in a page has to replace the one
+/// that this node holds under the same version.
+type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
+
+/// Whether the watermark of a log (the version up to which nothing is missing) advances when a page is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Watermark {
+    /// The watermark advances to the end of the page, because no version before the page is missing.
+    Advances,
+    /// The watermark stays, because the log has gaps. Once they are filled, it advances over all of them.
+    Stays,
+}
+
+/// The sender of a page, with the facts about the page that are needed to apply each of its entries.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct PageSource {
+    sender: Sender,
+    /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
+    transit: Span,
+    /// The floor of the page: the version up to which the sender may have forgotten tombstones. 0 if the sender may
+    /// have dropped ephemeral entries.
+    floor: u64,
+}
+
+/// The result of applying one entry of a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::state) enum EntryResult {
+    /// The entry was stored.
+    New,
+    /// The entry was not needed: it is held already, or it was superseded or removed, or has expired.
+    Old,
+    /// The entry was not stored, because there is no room.
+    NoRoom,
+    /// The entry was not stored, because it unsets a total of a checkpoint that has not arrived yet. If that never does,
+    /// the entry would count as received and have no effect.
+    Early,
+}
+
+impl States {
+    /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
+    /// `docs/rules.md`).
+    pub(crate) fn on_state_page(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &StatePage<'_>) {
+        debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateAges), "no deadline is missed");
+        let head = page.head();
+        if !cx.is_member() && !self.walks_state_with(sender) {
+            return;
+        }
+        // Create the buffer here, and let `whole` fill it in place. It is larger than most pages, so moving it would
+        // cost time.
+        let mut checks = Checks::new();
+        let Some(page) = &page.whole(&mut checks) else {
+            cx.counters.state_corrupt += 1;
+            return;
+        };
+        if self.is_own_present_log(cx, members, head.owner, head.life) {
+            self.on_own_generation(cx, members, sender, page);
+            self.handle_omitted_entries(cx, members, page);
+            return;
+        }
+        // A late datagram of a process that has ended must not add to logs whose fold this node may have confirmed.
+        let id = LogId { owner: head.owner, life: head.life };
+        if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
+            cx.counters.state_void += 1;
+            return;
+        }
+        let held = self.store.find_log(head.owner, head.life);
+        // A snapshot has only what this node has accepted before, perhaps in other pages.
+        if !self.is_restoring() && !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
+            return;
+        }
+        self.on_page_from(cx, members, sender.slot);
+        if let Some(log) = held.or_else(|| self.log_for_page(cx, members, (head.owner, head.life))) {
+            self.apply_to_log(cx, members, sender, log, page);
+            self.install_if_complete(cx, members, log);
+        }
+    }
+
+    /// Returns the log for a page, and adds it if it is new. Returns `None` if the log is void, or there is no room.
+    pub(super) fn log_for_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (owner, life): (NodeId, u32),
+    ) -> Option<u32> {
+        if self.is_void(LogId { owner, life }) {
+            cx.counters.state_void += 1;
+            self.forget_gaps_of(owner, life);
+            return None;
+        }
+        let log = self.log_of(cx, members, owner, life);
+        if log.is_none() {
+            cx.counters.state_refused += 1;
+            self.stop_fetching(members, cx.now(), owner, life);
+            self.note_refusal(cx, members);
+        }
+        log
+    }
+
+    fn apply_to_log(&mut self, cx: &mut Context, members: &Members, sender: Sender, log: u32, page: &WholePage<'_>) {
+        let (now, head) = (cx.now(), page.head());
+        let record = self.store.log(log);
+        // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
+        // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
+        let floor = if head.partial || self.is_about_to_end(log, head.floor) { 0 } else { head.floor };
+        let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
+        if head.base > needed || self.fetching.gaps.find(head.owner, head.life).is_some() {
+            self.apply_page_with_gaps(cx, members, sender, log, page, needed);
+            return;
+        }
+        let root = self.root();
+        let mut reused_versions = ReusedVersions::new();
+        self.apply_removals(cx, log, page, &mut reused_versions);
+        let has_later_versions = head.upto > complete;
+        if has_later_versions && head.partial {
+            // The sender may have dropped ephemeral entries. If the owner is up, this node gets everything from members
+            // that have dropped none. Otherwise it records that entries may be missing, and requests the log again if
+            // the owner turns out to be up.
+            if owner_is_up {
+                return;
+            }
+            self.store.log_mut(log).partial = true;
+        }
+        if has_later_versions || !reused_versions.is_empty() {
+            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances));
+        } else {
+            cx.counters.state_known += 1;
+        }
+        let log = self.store.log_mut(log);
+        debug_assert!(complete <= log.complete, "a page never lowers the watermark");
+        log.floor = log.floor.max(floor.min(head.upto).min(log.complete));
+        self.note_root_change(now, root);
+    }
+
+    /// Whether the floor of a page is the version of an entry that will expire here too. The sender's clock is then only a
+    /// little ahead, and nothing has to be fetched again.
+    fn is_about_to_end(&self, log: u32, floor: u64) -> bool {
+        let record = self.store.log(log);
+        floor > record.floor
+            && record.id().kind() != LogKind::Named
+            && self.store.find_version(log, floor).is_some_and(|slot| self.store.get(slot).has_ttl())
+    }
+
+    /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
+    /// this node has it. If the page cannot be true, counts it, and notes that its sender is to be reported.
+    ///
+    /// This stops only gross untruths. The owner corrects the others, see `raise_above_unwritten`.
+    pub(super) fn is_plausible_page(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        held: Option<u32>,
+        (owner, life): (NodeId, u32),
+        upto: u64,
+    ) -> bool {
+        let Some(log) = held else {
+            let is_plausible = members.is_plausible_life(cx, owner, life);
+            if !is_plausible {
+                cx.note_implausible_claim();
+            }
+            return is_plausible;
+        };
+        let &Log { complete, complete_before_refetch, .. } = self.store.log(log);
+        let known = complete.max(complete_before_refetch);
+        let is_plausible = known == 0 || upto <= known + PLAUSIBLE_AHEAD;
+        if !is_plausible {
+            cx.note_implausible_version();
+        }
+        is_plausible
+    }
+
+    /// Applies a page of a log that has gaps: versions that are missing here, although later ones are held or are in
+    /// this page. The entries of the page are valid in spite of the gaps, but the watermark advances only over versions
+    /// without a gap (rule R8 in `docs/rules.md`). `needed` is the version after which this node needs the entries of
+    /// the sender.
+    fn apply_page_with_gaps(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        log: u32,
+        page: &WholePage<'_>,
+        needed: u64,
+    ) {
+        let now = cx.now();
+        let (head, owner_is_up) = (page.head(), self.store.log(log).owner_is_up);
+        if head.partial && owner_is_up {
+            // The sender may have dropped ephemeral entries. So ignore its page: members that have dropped none can
+            // supply everything.
+            return;
+        }
+        cx.counters.state_gaps += u64::from(head.base > needed);
+        let root = self.root();
+        let mut reused_versions = ReusedVersions::new();
+        if !self.add_missing(now, sender, (head.owner, head.life), (needed, head.base.max(needed))) {
+            // This node does not request the versions before the page now. The entries of the page are valid without
+            // them.
+            if self.walks_state_with(sender) {
+                self.refetch_in_walk(&head, needed);
+            }
+            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+            self.note_root_change(now, root);
+            return;
+        }
+        self.store.log_mut(log).partial |= head.partial;
+        self.apply_removals(cx, log, page, &mut reused_versions);
+        let all_applied = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+        if let Some(index) = self.fetching.gaps.find(head.owner, head.life).filter(|_| all_applied) {
+            let floor = if head.partial { 0 } else { head.floor };
+            self.fetching.gaps.fill(index, (head.base, head.upto), floor);
+            if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
+                self.fetching.gaps.note_urgent(index);
+            }
+            self.advance_over_gaps(cx, members, log);
+        }
+        self.note_root_change(now, root);
+    }
+
+    /// Returns the facts about a page that are needed to apply each of its entries.
+    pub(super) fn source_of(&self, members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
+        let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
+        let floor = if page.head().partial { 0 } else { page.head().floor };
+        PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
+    }
+
+    /// Drops entries that are held here and missing from the page. The sender has everything up to the end of the page,
+    /// so these entries were superseded or removed, or have expired (rules R13 and R14 in `docs/rules.md`). If the log
+    /// has gaps, only marks these entries, because a gap may have a later write of the same key. Adds to
+    /// `reused_versions` each version under which the page has a different entry that has to replace the held one.
+    fn apply_removals(
+        &mut self,
+        cx: &mut Context,
+        log: u32,
+        page: &WholePage<'_>,
+        reused_versions: &mut ReusedVersions,
+    ) {
+        let head = page.head();
+        let gaps = self.fetching.gaps.find(head.owner, head.life);
+        let mut drafts = page.entries().map(|entry| entry.draft).peekable();
+        let mut next = self.store.first_after(log, head.base);
+        while let Some(slot) = next {
+            next = self.store.next_in_log(slot);
+            let entry = *self.store.get(slot);
+            let version = entry.version();
+            if version > head.upto {
+                break;
+            }
+            while drafts.next_if(|draft| draft.version < version).is_some() {}
+            match drafts.peek() {
+                Some(draft) if draft.version == version => {
+                    if entry.sends == MAYBE_REMOVED {
+                        self.store.get_mut(slot).sends = SENDS_DONE;
+                    }
+                    (entry.check < draft.check).then(|| reused_versions.push(version));
+                    continue;
+                }
+                Some(_) | None if head.lost || entry.is_ephemeral() && head.partial => continue,
+                Some(_) | None if version > head.floor && self.store.log(log).id().kind() != LogKind::Named => continue,
+                // The key is not gone: the page has a later write of it.
+                Some(_) | None if self.is_replaced_by(slot, log, page) => continue,
+                Some(_) | None => {}
+            }
+            if let Some(index) = gaps {
+                // A later write of the key may be in a gap. Keep the entry until the gap is filled, so that the key
+                // does not seem to be removed in the meantime.
+                self.store.get_mut(slot).sends = MAYBE_REMOVED;
+                self.fetching.gaps.get_mut(index).has_maybe_removed = true;
+                continue;
+            }
+            self.drop_omitted(cx, slot);
+        }
+    }
+
+    /// Whether a page has a later write of the same key that will be applied.
+    fn is_replaced_by(&self, slot: u32, log: u32, page: &WholePage<'_>) -> bool {
+        let store = &self.store;
+        let (held, shared, complete) = (store.key(slot), store.get(slot).is_shared(), store.log(log).complete);
+        page.entries()
+            .map(|entry| entry.draft)
+            .any(|draft| draft.version > complete && draft.key == held && draft.nature.shared == shared)
+    }
+
+    /// Applies those entries of a page that are later than the watermark (the version up to which nothing is missing),
+    /// or whose version is one of `reused_versions`. Returns whether there was room for all.
+    fn apply_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        log: u32,
+        page: &WholePage<'_>,
+        (reused_versions, watermark): (&ReusedVersions, Watermark),
+    ) -> bool {
+        let now = cx.now();
+        let head = page.head();
+        let source = self.source_of(members, sender, page);
+        let mut any_new = false;
+        let advances = watermark == Watermark::Advances;
+        let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
+        debug_assert!(!advances || head.base <= self.store.log(log).complete, "no version before the page is missing");
+        for entry in page.entries() {
+            let complete = self.store.log(log).complete;
+            if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
+                continue;
+            }
+            if advances {
+                self.advance_watermark(cx, members, log, entry.draft.version - 1);
+            }
+            match self.apply_entry(cx, members, log, &entry, &source) {
+                EntryResult::New => any_new = true,
+                EntryResult::Old => {}
+                EntryResult::Early => {
+                    self.forget_gaps(log);
+                    return false;
+                }
+                EntryResult::NoRoom => {
+                    // There is no room for this entry. The watermark (the version up to which nothing is missing) stays
+                    // before it. So later comparisons request it again, less and less often.
+                    cx.counters.state_refused += 1;
+                    self.stop_fetching(members, now, head.owner, head.life);
+                    return false;
+                }
+            }
+            if advances {
+                self.advance_watermark(cx, members, log, entry.draft.version);
+            }
+        }
+        if advances {
+            self.advance_watermark(cx, members, log, head.upto);
+        }
+        if any_new {
+            self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot + 1);
+            self.sync.reset_wait();
+            self.on_new_entry_from(sender.slot);
+            // The page has brought something new. Begin the next gossip round early, so that a change spreads as fast
+            // as in a cluster whose members also pull changes.
+            self.schedule_round_within(cx, cx.params.gossip_interval / 2);
+        } else {
+            cx.counters.state_known += 1;
+        }
+        true
+    }
+
+    /// Stores an entry of a page, unless it has no effect any more.
+    pub(super) fn apply_entry(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: u32,
+        entry: &StateEntry<'_>,
+        source: &PageSource,
+    ) -> EntryResult {
+        let now = cx.now();
+        let draft = &entry.draft;
+        let settle = members.settle_time();
+        let age = entry.age_ms.map_or(settle, |ms| Span::millis(u64::from(ms)) + source.transit);
+        if self.is_expired(cx, draft, age) {
+            return EntryResult::Old;
+        }
+        let id = self.store.log(log).id();
+        if let Some(new) =
+            (draft.nature.shared && id.kind() != LogKind::Values).then(|| Contribution::read(draft.value)).flatten()
+        {
+            let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
+            if id.kind() == LogKind::Named && is_total && self.is_folded(&id.at(draft.version)) {
+                return EntryResult::Old;
+            }
+            let is_early = |named: Stamp| named.version < RawSequence::MAX && self.is_awaited(named.log());
+            if id.kind() == LogKind::Totals && cx.is_member() && new.named_stamps().any(is_early) {
+                return EntryResult::Early;
+            }
+        }
+        let born = Born::ago(now, age);
+        let same_version = self.store.find_version(log, draft.version);
+        if same_version.is_some_and(|slot| self.store.get(slot).check >= draft.check) {
+            return EntryResult::Old;
+        }
+        if let Some(slot) = same_version {
+            // Two processes with the same name have used this version. All nodes keep the entry with the higher hash
+            // (`check`).
+            self.emit_changed(cx, slot, true);
+            self.drop_entry(now, slot);
+        }
+        let Some(replaced) = self.replaced_by(log, draft) else { return EntryResult::Old };
+        let record = self.store.log(log);
+        // The floor of a log is the version up to which tombstones may have been forgotten. So if a version up to the
+        // floor is not held, it was superseded or removed. This is true only up to the watermark, because later
+        // versions may not have arrived yet.
+        let is_gone = draft.version <= record.floor.min(record.complete);
+        // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender
+        // has forgotten the same tombstones and still holds the entry, the entry was not removed.
+        let may_be_lost = record.lost && source.floor >= record.floor;
+        if replaced.is_empty() && same_version.is_none() && is_gone && !may_be_lost {
+            return EntryResult::Old;
+        }
+        if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
+            return EntryResult::NoRoom;
+        }
+        let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
+        // If this process has the log open, it is not the only writer, and its next version may be taken.
+        self.writers.finish(id);
+        cx.counters.state_new += 1;
+        if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
+            self.store.log_mut(log).complete = draft.version;
+        }
+        // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
+        // own ones that it gets back, and reserved ones such as the header of a log.
+        if cx.is_member()
+            && draft.key.first() != Some(&0)
+            && age <= now.since(self.joined_at)
+            && self.store.log(log).owner != cx.me.id
+        {
+            self.change_age.record(age);
+        }
+        self.on_entry_stored(cx, members, slot, Some(source.sender));
+        EntryResult::New
+    }
+
+    /// Returns the slots of the entries that a new entry of a log replaces, or `None` if the new entry itself is held
+    /// or superseded already. A key that only its owner writes has one entry, from the latest generation. A
+    /// contribution to a shared key replaces the one of the same generation, and those of earlier generations that it
+    /// names as replaced.
+    pub(in crate::state) fn replaced_by(&self, log: u32, draft: &Draft<'_>) -> Option<Replaced> {
+        let store = &self.store;
+        let record = store.log(log);
+        let (owner, life) = (record.owner, record.life);
+        let mut replaced = Replaced::new();
+        if !draft.nature.shared {
+            if let Some(slot) = store.find(owner, draft.key) {
+                let other = store.get(slot);
+                let is_newer = (life, draft.version) > (store.log(other.log()).life, other.version());
+                is_newer.then(|| replaced.push(slot))?;
+            }
+            return Some(replaced);
+        }
+        let new = Contribution::read(draft.value);
+        let stamp = Stamp { owner, life, version: draft.version };
+        let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
+        for slot in store.contributions(draft.key) {
+            let other = self.stamp_of(slot);
+            if other.owner != owner {
+                continue;
+            }
+            // An entry that is held back neither replaces one that counts, nor keeps it out.
+            if is_held_back != self.is_held_back(slot) && other.has_same_generation(&stamp) {
+                continue;
+            }
+            let held = Contribution::read(store.value(slot));
+            let superseded =
+                other.covers(&stamp) || other.life > life && held.is_some_and(|held| held.supersedes(&stamp));
+            if superseded {
+                return None;
+            }
+            let replaces = other.life == life || other.life < life && new.is_some_and(|new| new.supersedes(&other));
+            // If the new contribution replaces more earlier ones than the list has room for, the others stay.
+            if replaces && replaced.try_push(slot).is_err() {
+                break;
+            }
+        }
+        Some(replaced)
+    }
+
+    /// Returns the stamp of the entry in a slot: its owner, generation and version.
+    pub(in crate::state) fn stamp_of(&self, slot: u32) -> Stamp {
+        let entry = self.store.get(slot);
+        let log = self.store.log(entry.log());
+        Stamp { owner: log.owner, life: log.life, version: entry.version() }
+    }
+
+    /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
+    pub(in crate::state) fn is_expired(&self, cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
+        draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
+            || draft.nature.removed && age >= cx.params.tombstone_retention
+    }
+}

@@ -1,0 +1,199 @@
+//! Stores the entries that this node has received or written, queues them for gossip, and drops the entries that they
+//! replace.
+//!
+//! An entry after a gap in a writer's log is *held back*: it neither counts nor replaces anything until the gap is filled.
+//! If that never happens, the entry cannot be passed on and is dropped, and the account that it would have replaced stays.
+
+use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
+use crate::context::{Context, Sender};
+use crate::members::Members;
+use crate::state::encoding::Contribution;
+use crate::state::store::{Born, EntryStage, Full, SENDS_DONE, Stamp};
+use crate::state::{States, UrgentPush};
+use crate::types::{Class, Instant};
+use crate::wire::Draft;
+
+impl States {
+    /// Handles an entry that was just stored. Queues it for gossip rounds and for the eager push, includes it in the
+    /// fingerprint if it is old enough (otherwise schedules this), and reports it to the embedder. `from` is the
+    /// sender, or `None` if this node has written the entry.
+    pub(in crate::state) fn on_entry_stored(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: u32,
+        from: Option<Sender>,
+    ) {
+        let now = cx.now();
+        let settle = members.settle_time();
+        let entry = *self.store.get(slot);
+        let class = entry.nature().class;
+        let sends = self.sends_per_entry(cx, members);
+        let old = entry.born.age(now) >= settle;
+        let sends_before = match from {
+            Some(_) if !cx.is_member() => u32::from(SENDS_DONE),
+            Some(_) if old => sends.saturating_sub(SENDS_OF_OLD_ENTRIES),
+            Some(_) | None => 0,
+        };
+        self.store.get_mut(slot).sends = sends_before.min(u32::from(SENDS_DONE)) as u8;
+        if sends_before < sends {
+            self.store.gossip_from(slot);
+            self.queue_for_gossip(entry.log(), class);
+            if class == Class::Urgent && !old {
+                let from = from.and_then(|sender| sender.slot);
+                let has_others = self.urgent_push.is_some_and(|push| push.from != from);
+                self.urgent_push = Some(UrgentPush { from: if has_others { None } else { from } });
+            }
+        }
+        let root = self.root();
+        self.settle_or_schedule(cx, members, slot);
+        self.note_root_change(now, root);
+        if from.is_none() || self.store.log(entry.log()).owner_is_up || !entry.is_ephemeral() {
+            self.emit_changed(cx, slot, entry.is_tombstone());
+        }
+        if entry.is_shared() && !self.is_held_back(slot) {
+            self.on_contribution_counts(cx, members, slot, from.is_some());
+        }
+        if from.is_some() {
+            self.apply_removal(slot);
+            self.apply_reset(cx, members, slot);
+        }
+    }
+
+    /// Handles a contribution that counts from now on.
+    fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: u32, is_received: bool) {
+        self.emit_conflict(cx, slot);
+        self.note_contribution(cx, members);
+        if is_received && cx.is_member() {
+            self.report_if_late(cx, slot);
+        }
+    }
+
+    /// Whether an entry lies after a gap in the log of a writer.
+    pub(in crate::state) fn is_held_back(&self, slot: u32) -> bool {
+        let (entry, log) = (self.store.get(slot), self.store.log(self.store.get(slot).log()));
+        entry.version() > log.complete && log.id().kind().is_of_writer()
+    }
+
+    /// Raises the watermark of a log. The entries that were held back up to there replace their predecessors.
+    pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: u32, to: u64) {
+        let record = self.store.log(log);
+        if to <= record.complete {
+            return;
+        }
+        let mut next =
+            record.id().kind().is_of_writer().then(|| self.store.first_after(log, record.complete)).flatten();
+        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {
+            next = self.store.next_in_log(slot);
+            let entry = *self.store.get(slot);
+            self.store.log_mut(log).complete = entry.version();
+            if !entry.is_shared() {
+                continue;
+            }
+            let is_former =
+                |other: &u32| self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version();
+            let former = self.store.contributions(self.store.key(slot)).find(is_former);
+            if let Some(former) = former {
+                self.drop_targets(cx, &[former], None);
+                let old = self.store.get(former).write_id();
+                self.store.supersede(former);
+                self.on_superseded(cx, members, former, old, (log, entry.born));
+            }
+            // The former contribution may have named this one, which no writer does.
+            if !self.still_holds(slot, &entry) {
+                continue;
+            }
+            self.emit_changed(cx, slot, entry.is_tombstone());
+            self.on_contribution_counts(cx, members, slot, true);
+            if entry.stage() == EntryStage::Settled {
+                self.schedule_obsolete_checks(cx, slot);
+                self.arm_deadlines(cx);
+            }
+        }
+        self.store.log_mut(log).complete = to;
+    }
+
+    /// Queues a log for gossip rounds, as if it had not been sent before. If the log already waits in a more urgent
+    /// class, it stays in that class.
+    pub(in crate::state) fn queue_for_gossip(&mut self, log: u32, class: Class) {
+        let class = class as usize;
+        let class = self.gossip_queue.status(log).map_or(class, |(other, _)| other.min(class));
+        self.gossip_queue.put(log, class, 0);
+    }
+
+    /// Stores an entry of a log in place of the entries `replaced`, and returns its slot.
+    pub(in crate::state) fn store_entry(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: u32,
+        draft: &Draft<'_>,
+        born: Born,
+        mut replaced: Replaced,
+    ) -> Result<u32, Full> {
+        let record = self.store.log(log);
+        let new = Stamp { owner: record.owner, life: record.life, version: draft.version };
+        debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
+        if draft.nature.shared && !replaced.is_empty() {
+            self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());
+        }
+        let Some(last) = replaced.pop() else { return self.store.insert(log, draft, born) };
+        for slot in replaced {
+            let old = self.store.get(slot).write_id();
+            self.store.supersede(slot);
+            self.on_superseded(cx, members, slot, old, (log, born));
+        }
+        let old = self.store.get(last).write_id();
+        let slot = self.store.replace(last, log, draft, born)?;
+        self.on_superseded(cx, members, last, old, (log, born));
+        Ok(slot)
+    }
+
+    /// Handles the replacement of an entry: the write `old_version` of the log `old_log`, which was in `slot`. The new
+    /// entry is in `new_log`, and was written at `new_born`. If the fingerprint included the old entry, it still does,
+    /// as a *ghost*, until it includes the new one.
+    fn on_superseded(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: u32,
+        (old_log, old_version): (u32, u64),
+        (new_log, new_born): (u32, Born),
+    ) {
+        let now = cx.now();
+        self.deadlines.cancel(slot);
+        if self.store.get(slot).stage() == EntryStage::Superseded {
+            let until = new_born.at_age(members.settle_time());
+            if until <= now {
+                let root = self.root();
+                self.store.release_ghost(slot);
+                self.note_root_change(now, root);
+            } else {
+                self.deadlines.set(now, slot, until);
+                self.arm_deadlines(cx);
+            }
+        }
+        // If the new entry is in another log, nothing in the old log shows that the old entry is gone. So raise the
+        // floor of the old log: versions up to the floor that are not held count as removed.
+        if old_log != new_log {
+            let record = self.store.log_mut(old_log);
+            record.floor = record.floor.max(old_version);
+        }
+    }
+
+    /// Removes an entry that a page of its log shows to be gone, and reports that.
+    pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: u32) {
+        self.emit_changed(cx, slot, true);
+        self.drop_targets(cx, &[slot], None);
+        self.drop_entry(cx.now(), slot);
+    }
+
+    /// Removes an entry. Its hash leaves the fingerprint at once, unlike that of an entry that a later write has
+    /// replaced.
+    pub(in crate::state) fn drop_entry(&mut self, now: Instant, slot: u32) {
+        let root = self.root();
+        self.deadlines.cancel(slot);
+        self.store.remove(slot);
+        self.note_root_change(now, root);
+    }
+}

@@ -1,0 +1,199 @@
+//! Defines an entry of the replicated state: a key with its value, its properties, and a hash that shows whether the
+//! entry is intact.
+
+use super::born::Born;
+use crate::types::Class;
+use crate::wire::{Draft, KEY_MAX, Nature, RawSequence};
+
+/// The value of [`Entry::sends`] for an entry that gossip rounds do not send any more. A count of transmissions never
+/// gets this high.
+pub const SENDS_DONE: u8 = u8::MAX;
+
+/// Whether a slot holds an entry, and whether the state fingerprint, by which nodes compare their entries, includes it.
+/// The stages follow each other in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryStage {
+    /// The slot holds no entry.
+    Free,
+    /// The entry is stored, but is so young that some members may not have it yet. The state fingerprint does not
+    /// include it.
+    Settling,
+    /// The entry is stored, and is so old that all members should have it. The state fingerprint includes it, unless
+    /// the entry is ephemeral (valid only while its owner is up) and the owner is down.
+    Settled,
+    /// A later write has replaced the entry, and its key and value are gone. The state fingerprint still includes its
+    /// hash, until the later entry is so old that the fingerprint includes that one instead.
+    Superseded,
+}
+
+/// An entry in the store, without its key and value. Its time to live (if it has one), its key and its value are stored
+/// together in the arena, which is one buffer for all entries.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry {
+    /// The hash that the owner gave the entry. It shows whether the entry is intact.
+    pub check: u64,
+    /// The time of the write, by this node's clock. It is computed from the age that the entry had when it arrived. An
+    /// entry that is so old that all members should have it arrives without an age. It is treated as if it had reached
+    /// this age just now.
+    pub born: Born,
+    /// The offset of the key and the value in the arena.
+    pub(in crate::state) text_offset: u32,
+    /// The entry with the next lower version in the same log (the entries of one generation of an owner): its slot plus
+    /// one, or 0 for none.
+    pub(in crate::state) previous: u32,
+    /// If this slot holds an entry: the entry with the next higher version in the same log. If it is free: the next
+    /// free slot. In both cases, this is the number of a slot plus one, or 0 for none.
+    pub(in crate::state) next: u32,
+    /// The slot of the log, which links all entries that one generation of the owner has written.
+    log: [u8; 3],
+    /// The number of times that gossip rounds have sent the entry, or have left it out because the receiver had it.
+    /// Answers to requests do not count. Two values are marks and not numbers: [`SENDS_DONE`], and `MAYBE_REMOVED` in
+    /// `src/state/repair/fetch.rs`.
+    pub sends: u8,
+    version: RawSequence,
+    pub(in crate::state) key_len: u8,
+    /// The bits of the entry's [`Nature`], then two bits for its [`EntryStage`], then one bit that says whether it has
+    /// a time to live.
+    pub(in crate::state) flags: u8,
+}
+
+const _: () = assert!(size_of::<Entry>() == 40);
+
+const STAGE_SHIFT: u32 = 5;
+const HAS_TTL: u8 = 1 << 7;
+
+const _: () = {
+    assert!(Nature::MASK + (3 << STAGE_SHIFT) + HAS_TTL == u8::MAX, "each bit of `kind` has one meaning");
+    // `is_ephemeral`, `is_shared` and `is_tombstone` read these bits directly, so the bits must stay where they are.
+    let plain = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };
+    assert!(Nature { durable: true, ..plain }.bits() == 4);
+    assert!(Nature { shared: true, ..plain }.bits() == 8);
+    assert!(Nature { removed: true, ..plain }.bits() == 16);
+};
+
+impl Entry {
+    pub(in crate::state) const NONE: Self = Self {
+        check: 0,
+        born: Born::NONE,
+        text_offset: 0,
+        previous: 0,
+        next: 0,
+        log: [0; 3],
+        sends: 0,
+        version: RawSequence::new(0),
+        key_len: 0,
+        flags: EntryStage::Free as u8,
+    };
+
+    /// Returns the content of a free slot. `next` is the next free slot plus one, or 0 for none.
+    pub(in crate::state) const fn free(next: u32) -> Self {
+        Self { next, ..Self::NONE }
+    }
+
+    /// Returns a new entry for a log. Its stage is [`EntryStage::Settling`], and it is not linked into the log yet.
+    pub(in crate::state) fn new(log: u32, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
+        debug_assert!(draft.version > 0 && draft.version <= RawSequence::MAX);
+        debug_assert!(!draft.key.is_empty() && draft.key.len() <= KEY_MAX);
+        let [a, b, c, _] = log.to_le_bytes();
+        let has_ttl = if draft.ttl_ms > 0 { HAS_TTL } else { 0 };
+        Self {
+            check: draft.check,
+            born,
+            text_offset,
+            log: [a, b, c],
+            version: RawSequence::new(draft.version),
+            key_len: draft.key.len() as u8,
+            flags: draft.nature.bits() | (EntryStage::Settling as u8) << STAGE_SHIFT | has_ttl,
+            ..Self::NONE
+        }
+    }
+
+    /// Returns the number of the write. Each generation of an owner numbers its writes from 1.
+    #[must_use]
+    pub const fn version(&self) -> u64 {
+        self.version.get()
+    }
+
+    /// Returns the slot of the entry's log, which links all entries of one generation of an owner.
+    #[must_use]
+    pub const fn log(&self) -> u32 {
+        let [a, b, c] = self.log;
+        u32::from_le_bytes([a, b, c, 0])
+    }
+
+    /// Returns the slot of the log and the version, which identify the write.
+    #[must_use]
+    pub const fn write_id(&self) -> (u32, u64) {
+        (self.log(), self.version())
+    }
+
+    #[must_use]
+    pub const fn stage(&self) -> EntryStage {
+        match self.flags >> STAGE_SHIFT & 3 {
+            0 => EntryStage::Free,
+            1 => EntryStage::Settling,
+            2 => EntryStage::Settled,
+            _ => EntryStage::Superseded,
+        }
+    }
+
+    /// Moves the entry on to the next stage.
+    pub(super) const fn set_stage(&mut self, stage: EntryStage) {
+        debug_assert!(self.stage() as u8 + 1 == stage as u8, "an entry settles before it is superseded");
+        self.flags = self.flags & !(3 << STAGE_SHIFT) | (stage as u8) << STAGE_SHIFT;
+    }
+
+    /// Whether the key and the value of the entry are still stored.
+    #[must_use]
+    pub const fn is_held(&self) -> bool {
+        matches!(self.stage(), EntryStage::Settling | EntryStage::Settled)
+    }
+
+    /// Returns the class of the entry, and whether it is durable, shared or a tombstone. The bits were valid when the
+    /// entry was stored. If a memory error has made them invalid since, this returns other, valid properties, and the
+    /// hash of the entry reveals the error.
+    #[must_use]
+    pub fn nature(&self) -> Nature {
+        let bulk = Nature { class: Class::Bulk, durable: false, shared: false, removed: false };
+        Nature::from_bits(self.flags & Nature::MASK).unwrap_or(bulk)
+    }
+
+    /// Whether the entry has a time to live.
+    #[must_use]
+    pub const fn has_ttl(&self) -> bool {
+        self.flags & HAS_TTL != 0
+    }
+
+    /// The number of bits that [`Entry::flip`] can change: 5 for the [`Nature`], 1 for the presence of a time to live,
+    /// and 48 for the version.
+    #[cfg(feature = "sim")]
+    pub(in crate::state) const PROTECTED_BITS: usize = 5 + 1 + 48;
+
+    /// Changes one bit, as a memory error would.
+    #[cfg(feature = "sim")]
+    pub(in crate::state) const fn flip(&mut self, bit: usize) {
+        match bit {
+            0..5 => self.flags ^= 1 << bit,
+            5 => self.flags ^= HAS_TTL,
+            _ => self.version = RawSequence::new(self.version.get() ^ 1 << (bit - 6)),
+        }
+    }
+
+    /// Whether the entry is valid only while its owner is up, in the generation that wrote it.
+    #[must_use]
+    pub const fn is_ephemeral(&self) -> bool {
+        self.flags & 4 == 0
+    }
+
+    /// Whether the entry is a tombstone: it has no value, and says that the key was removed.
+    #[must_use]
+    pub const fn is_tombstone(&self) -> bool {
+        self.flags & 16 != 0
+    }
+
+    /// Whether the entry is one member's contribution to a shared key, which all members may write.
+    #[must_use]
+    pub const fn is_shared(&self) -> bool {
+        self.flags & 8 != 0
+    }
+}

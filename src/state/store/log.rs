@@ -1,0 +1,162 @@
+//! Records which writes of one generation of an owner this node holds.
+
+use super::entry::Entry;
+use super::log_id::LogId;
+use crate::types::{Instant, NodeId};
+
+/// A log: all entries that one generation of an owner has written, linked in the order of their versions. An owner
+/// begins a new generation with each restart.
+///
+/// The first fields are read for many logs in succession when two nodes compare their state. They have 32 bytes and lie
+/// in one cache line. The fields that change when entries arrive follow, so that storing these entries touches only two
+/// cache lines of the log.
+#[derive(Clone, Copy, Debug)]
+#[repr(C, align(32))]
+pub struct Log {
+    /// The id of the owner.
+    pub owner: NodeId,
+    /// No write up to this version is missing: each one is held here, or was superseded or removed, or has expired. The
+    /// only exceptions are ephemeral entries, which may be missing if `partial` is set. Some later writes may be held
+    /// as well.
+    pub complete: u64,
+    /// The part of the state fingerprint that comes from this log: the sum of the hashes of its settled entries (so old
+    /// that all members should have them) and of its superseded ones. Ephemeral entries are included only while the
+    /// owner is up.
+    pub(in crate::state) sum: u64,
+    /// The generation of the owner, which increases with each restart.
+    pub life: u32,
+    /// Whether the owner is up in this generation. Only then are its ephemeral entries valid.
+    pub owner_is_up: bool,
+    /// Whether ephemeral entries may be missing, because they were dropped when the owner had gone. If the owner turns
+    /// out to be up, the whole log is requested again.
+    pub partial: bool,
+    /// Whether a memory error has destroyed an entry that this node itself had written. Until the log is restored, a
+    /// missing entry does not prove that its key was removed.
+    pub lost: bool,
+    /// Whether the slot holds a log.
+    pub(in crate::state) in_use: bool,
+    /// The part of `sum` that comes from ephemeral entries. While the owner is down, `sum` does not include it, but it
+    /// is still kept up to date.
+    pub(in crate::state) ephemeral_sum: u64,
+    /// The version up to which tombstones may have been forgotten. If this node does not hold a write whose version is
+    /// neither above this one nor above `complete`, the key was removed or written again.
+    pub floor: u64,
+    /// The number of ghosts: superseded entries whose hashes are still part of the state fingerprint, because the
+    /// entries that replaced them are too young.
+    pub ghosts: u32,
+    /// The member that sent the latest new entries of this log, so they need not be sent back to it. This is its slot
+    /// in the member table plus one, or 0 for none.
+    pub latest_sender: u32,
+    /// The entry with the highest version: its slot plus one, or 0 for none.
+    pub(in crate::state) last: u32,
+    /// The first entry that gossip rounds still send: its slot plus one, or 0 for none.
+    pub(in crate::state) first_to_gossip: u32,
+    /// The entry with the lowest version: its slot plus one, or 0 for none. If this slot holds no log, the next free
+    /// slot plus one.
+    pub(in crate::state) first: u32,
+    /// The number of the last burst in which a datagram had no room for all entries of this log that were to be sent. A
+    /// burst is one datagram, or several in succession to the same peer.
+    pub burst: u32,
+    /// If the entries to send did not fit into one datagram: the version after which the next datagram continues the
+    /// log.
+    pub burst_upto: u64,
+    /// While this node fetches the whole log again: the value that `complete` had before. If the owner goes down before
+    /// the log has arrived again, `complete` gets this value back.
+    pub complete_before_refetch: u64,
+    /// The time since which the owner has not been up in this generation. If the last entry of the log was removed
+    /// later, this can be the time of the removal, so that the log is kept for a while longer.
+    pub owner_down_since: Instant,
+}
+
+const _: () = assert!(size_of::<Log>() == 96 && core::mem::offset_of!(Log, ephemeral_sum) == 32);
+
+impl Log {
+    pub(in crate::state) const NONE: Self = Self {
+        owner: NodeId::from_u64(0),
+        life: 0,
+        complete: 0,
+        floor: 0,
+        sum: 0,
+        ephemeral_sum: 0,
+        ghosts: 0,
+        latest_sender: 0,
+        last: 0,
+        first_to_gossip: 0,
+        owner_is_up: false,
+        partial: false,
+        lost: false,
+        in_use: false,
+        first: 0,
+        complete_before_refetch: 0,
+        burst: 0,
+        burst_upto: 0,
+        owner_down_since: Instant::ZERO,
+    };
+
+    #[must_use]
+    pub const fn id(&self) -> LogId {
+        LogId { owner: self.owner, life: self.life }
+    }
+
+    /// Returns the version after which this node needs the entries of a peer's log. `peer_floor` is the [`Log::floor`]
+    /// of that log.
+    ///
+    /// Usually, only the entries after `complete` are needed. But if the peer's floor is higher than this node's, the
+    /// peer may have forgotten tombstones that this node never received. Then all entries after this node's own floor
+    /// are needed again. They show which keys are gone.
+    #[must_use]
+    pub const fn needed_after(&self, peer_floor: u64) -> u64 {
+        if peer_floor > self.floor && self.complete > self.floor { self.floor } else { self.complete }
+    }
+
+    /// Marks the whole log as missing, so that it is fetched again. This is needed if this node has dropped ephemeral
+    /// entries because the owner seemed down, and the owner turns out to be up.
+    pub const fn begin_refetch(&mut self) {
+        if self.complete > self.complete_before_refetch {
+            self.complete_before_refetch = self.complete;
+        }
+        (self.complete, self.floor) = (0, 0);
+    }
+
+    /// Stops fetching the whole log again (see [`Log::begin_refetch`]), because the owner is not up any more. If the
+    /// log has not arrived completely, ephemeral entries may be missing again.
+    pub const fn end_refetch(&mut self) {
+        if self.complete_before_refetch > self.complete {
+            (self.complete, self.partial) = (self.complete_before_refetch, true);
+        }
+        self.complete_before_refetch = 0;
+    }
+
+    /// Whether the log holds no entries.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.last == 0
+    }
+
+    /// Returns the part of the state fingerprint that comes from this log.
+    #[must_use]
+    pub const fn sum(&self) -> u64 {
+        self.sum
+    }
+
+    /// Adds the hash of an entry to the sums of the log, or subtracts it. `apply` is the addition or the subtraction.
+    pub(super) fn update_sums(&mut self, entry: &Entry, apply: fn(u64, u64) -> u64) {
+        if entry.is_ephemeral() {
+            self.ephemeral_sum = apply(self.ephemeral_sum, entry.check);
+        }
+        if self.owner_is_up || !entry.is_ephemeral() {
+            self.sum = apply(self.sum, entry.check);
+        }
+    }
+
+    /// Sets whether the owner is up in this generation. Only then does the state fingerprint include the log's
+    /// ephemeral entries.
+    pub(in crate::state) const fn set_owner_up(&mut self, is_up: bool) {
+        self.sum = match (self.owner_is_up, is_up) {
+            (false, true) => self.sum.wrapping_add(self.ephemeral_sum),
+            (true, false) => self.sum.wrapping_sub(self.ephemeral_sum),
+            (false, false) | (true, true) => self.sum,
+        };
+        self.owner_is_up = is_up;
+    }
+}

@@ -1,0 +1,167 @@
+//! Identifies a log, and shows by the id alone what the log is for.
+//!
+//! The log of a member's name has the member's id and generation. The other logs hold shared keys. They have a
+//! generation that no member takes, and the lower half of their owner id is their *era*:
+//!
+//! | kind | upper half of the owner id | generation |
+//! |---|---|---|
+//! | values | a hash of the process | `0xf8000`, plus 13 more bits of the hash |
+//! | totals | a hash of the process | `0xfa000`, plus 13 more bits of the hash |
+//! | checkpoint | random | `0xfc000`, plus the number of members that were asked |
+//!
+//! Members that run an earlier build read these logs as those of writers that have gone.
+
+use super::stamp::Stamp;
+use crate::types::{MergeRule, NodeId, RESERVED_LIVES};
+
+const VALUES: u32 = RESERVED_LIVES.start;
+const TOTALS: u32 = VALUES + HASHED_LIVES;
+const CHECKPOINTS: u32 = TOTALS + HASHED_LIVES;
+/// The number of generations that each kind of a writer's log has.
+const HASHED_LIVES: u32 = 1 << 13;
+
+/// The id of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogId {
+    pub owner: NodeId,
+    pub life: u32,
+}
+
+/// The purpose of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogKind {
+    /// The keys of one generation of a member. While older members are up, also its contributions to shared keys.
+    Named,
+    /// Contributions of one process to keys with the rules *conflict*, *latest* and *set*.
+    Values,
+    /// Contributions of one process to *totals*: keys with the rules *counter*, *max* and *min*.
+    Totals,
+    /// The totals of all eras up to its own, and the list of the logs from which they were made.
+    Checkpoint,
+}
+
+impl LogKind {
+    /// Returns the kind of log in which a process writes keys with this rule.
+    #[must_use]
+    pub const fn for_rule(rule: MergeRule) -> Self {
+        match rule {
+            MergeRule::Conflict | MergeRule::Latest | MergeRule::Set => Self::Values,
+            MergeRule::Counter | MergeRule::Max | MergeRule::Min => Self::Totals,
+        }
+    }
+
+    /// Whether one process writes the log.
+    #[must_use]
+    pub const fn is_of_writer(self) -> bool {
+        matches!(self, Self::Values | Self::Totals)
+    }
+}
+
+impl LogId {
+    /// The length of an encoded id in bytes.
+    pub const LEN: usize = 12;
+
+    /// Returns the id of a log for values, or else for totals. `hash` must be different for each log of each process.
+    #[must_use]
+    pub fn of_writer(kind: LogKind, era: u32, hash: u64) -> Self {
+        let first = if kind == LogKind::Values { VALUES } else { TOTALS };
+        Self { owner: NodeId::from_u64(hash >> 32 << 32 | u64::from(era)), life: first + hash as u32 % HASHED_LIVES }
+    }
+
+    /// Returns the id of a checkpoint that this many members are asked to confirm.
+    #[must_use]
+    pub fn of_checkpoint(era: u32, members: u32, random: u32) -> Self {
+        let life = CHECKPOINTS.saturating_add(members).min(RESERVED_LIVES.end - 1);
+        Self { owner: NodeId::from_u64(u64::from(random) << 32 | u64::from(era)), life }
+    }
+
+    #[must_use]
+    pub const fn kind(self) -> LogKind {
+        match self.life {
+            life if life < VALUES || life >= RESERVED_LIVES.end => LogKind::Named,
+            life if life < TOTALS => LogKind::Values,
+            life if life < CHECKPOINTS => LogKind::Totals,
+            _ => LogKind::Checkpoint,
+        }
+    }
+
+    /// Returns the era. That of a member's named log is 0.
+    #[must_use]
+    pub const fn era(self) -> u32 {
+        if matches!(self.kind(), LogKind::Named) { 0 } else { self.owner.as_u64() as u32 }
+    }
+
+    /// Whether this checkpoint wins against another one: by its era, then by its members, then by its id.
+    #[must_use]
+    pub fn outranks(self, other: Self) -> bool {
+        (self.era(), self.life, self.owner) > (other.era(), other.life, other.owner)
+    }
+
+    /// Returns the stamp of a write in this log.
+    #[must_use]
+    pub const fn at(self, version: u64) -> Stamp {
+        Stamp { owner: self.owner, life: self.life, version }
+    }
+
+    /// Encodes an id. No log has the generation 0, so zeros stand for none.
+    #[must_use]
+    pub fn encode(id: Option<Self>) -> [u8; Self::LEN] {
+        let mut bytes = [0; Self::LEN];
+        if let Some(id) = id {
+            bytes.copy_from_slice(&id.at(0).to_bytes()[..Self::LEN]);
+        }
+        bytes
+    }
+
+    /// Reads the bytes that [`LogId::encode`] returns.
+    #[must_use]
+    pub fn decode(bytes: &[u8; Self::LEN]) -> Option<Self> {
+        let [owner @ .., a, b, c, d] = *bytes;
+        let life = u32::from_le_bytes([a, b, c, d]);
+        (life > 0).then_some(Self { owner: NodeId::from_u64(u64::from_le_bytes(owner)), life })
+    }
+}
+
+impl Stamp {
+    /// Returns the log of the write.
+    pub(crate) const fn log(&self) -> LogId {
+        LogId { owner: self.owner, life: self.life }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Incarnation;
+
+    #[test]
+    fn ids_show_kind_and_era() {
+        for hash in [0, 0x0123_4567_89ab_cdef, u64::MAX] {
+            for kind in [LogKind::Values, LogKind::Totals] {
+                let id = LogId::of_writer(kind, 77, hash);
+                assert_eq!((id.kind(), id.era(), LogId::decode(&LogId::encode(Some(id)))), (kind, 77, Some(id)));
+            }
+            let id = LogId::of_checkpoint(78, hash as u32, hash as u32);
+            assert_eq!((id.kind(), id.era()), (LogKind::Checkpoint, 78));
+            assert!(Incarnation::new(id.life, 0).plausible_after(Incarnation::new(0, 0)), "older members take it");
+        }
+        assert_eq!(LogId::decode(&LogId::encode(None)), None);
+    }
+
+    #[test]
+    fn members_skip_the_reserved_generations() {
+        let last = Incarnation::new(VALUES - 1, 0);
+        let next = last.next_life().expect("there is one");
+        assert!(next.plausible_after(last));
+        for life in [last.life(), next.life()] {
+            assert_eq!(LogId { owner: NodeId::from_u64(7), life }.kind(), LogKind::Named);
+        }
+    }
+
+    #[test]
+    fn the_era_ranks_checkpoints_before_the_members_do() {
+        assert!(LogId::of_checkpoint(2, 1, 0).outranks(LogId::of_checkpoint(1, 9, 9)));
+        assert!(LogId::of_checkpoint(2, 2, 0).outranks(LogId::of_checkpoint(2, 1, 9)));
+        assert!(!LogId::of_checkpoint(2, 2, 0).outranks(LogId::of_checkpoint(2, 2, 0)));
+    }
+}

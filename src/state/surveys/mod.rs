@@ -1,0 +1,4 @@
+//! Finds out which members hold a write.
+
+pub(crate) mod survey;
+mod survey_answers;

@@ -1,0 +1,316 @@
+//! The identity of nodes: their names, their instances and their incarnations.
+//!
+//! Neither an address nor a time of day identifies a node. A [`NodeId`] is the hash of a name that outlives restarts. A
+//! [`BootId`] identifies one instance: one run of a process under that name. An [`Incarnation`] orders the claims about
+//! the node.
+
+use core::fmt;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The maximum length of a name in bytes of UTF-8.
+pub const NAME_MAX: usize = 64;
+
+/// The name of a node or a zone: 1 to [`NAME_MAX`] bytes of UTF-8 without control characters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Name(arrayvec::ArrayString<NAME_MAX>);
+
+impl Name {
+    /// Returns the name, or `None` if the text is empty, too long or contains a control character.
+    #[must_use]
+    pub fn new(text: &str) -> Option<Self> {
+        if text.is_empty() || text.chars().any(char::is_control) {
+            return None;
+        }
+        arrayvec::ArrayString::from(text).ok().map(Self)
+    }
+
+    /// Converts a name from the profile of a member. Its characters were checked when the profile was accepted, and are
+    /// not checked again. Returns `None` if the name is longer than [`NAME_MAX`].
+    pub(crate) fn accepted(text: &str) -> Option<Self> {
+        debug_assert!(Self::new(text).is_some(), "only profiles with a valid name are accepted");
+        arrayvec::ArrayString::from(text).ok().map(Self)
+    }
+
+    /// Returns the name as text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns the id of the node with this name.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        NodeId::from_name(self.as_str())
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl fmt::Debug for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self.as_str(), f)
+    }
+}
+
+/// The id of a node: the XXH3-64 hash of its name. So it stays the same when the node restarts or gets another address.
+/// It is printed as 16 hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NodeId(u64);
+
+impl NodeId {
+    /// Returns the id of the node with this name.
+    #[must_use]
+    pub fn from_name(name: &str) -> Self {
+        Self(xxh3_64(name.as_bytes()))
+    }
+
+    /// Returns the id with this numeric value.
+    #[must_use]
+    pub const fn from_u64(n: u64) -> Self {
+        Self(n)
+    }
+
+    /// Returns the numeric value.
+    #[must_use]
+    pub const fn as_u64(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the upper half of the id. A suspicion contains only this half of its accuser's id.
+    #[must_use]
+    pub const fn tag(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+}
+
+/// The id of one instance of a node, which is one run of a process under the node's name: 64 random bits, drawn when
+/// the process starts. [`BootId::random`] draws them.
+///
+/// **Never give two nodes the same boot id**, not even one after the other. If they have [keys](crate::seal), it is the
+/// nonce of the cipher, and a repeated one lets an attacker read and forge datagrams. A node with keys reports
+/// [`Notice::UnsafeBootId`](crate::Notice::UnsafeBootId) if it notices such a mistake, but it cannot notice all.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BootId(u64);
+
+impl BootId {
+    /// Draws a new boot id, with randomness from the operating system.
+    #[must_use]
+    pub fn random() -> Self {
+        #[cfg(feature = "net")]
+        if let Ok(bits) = getrandom::u64() {
+            return Self(bits);
+        }
+        // The standard library takes the keys of this hash from the system, and changes them for each call. A forked
+        // process inherits them, but has another process id.
+        Self(core::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), std::process::id()))
+    }
+
+    /// Returns `false` for a small number, such as a counter, a process id or a time in seconds, and for a pattern of
+    /// few different digits. That happens to one of ten million random ids.
+    pub(crate) fn looks_random(self) -> bool {
+        let digits = (0..16).fold(0_u16, |seen, nth| seen | 1 << (self.0 >> (4 * nth) & 15));
+        self.0.leading_zeros() < 24 && digits.count_ones() > 3
+    }
+
+    /// Returns the boot id with this numeric value, for example one that was printed. For a new node, use
+    /// [`BootId::random`].
+    #[must_use]
+    pub const fn from_u64(n: u64) -> Self {
+        Self(n)
+    }
+
+    /// Returns the numeric value.
+    #[must_use]
+    pub const fn as_u64(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the lower half of the boot id, which is in the header of every datagram that the node sends.
+    #[must_use]
+    pub const fn tag(self) -> u32 {
+        self.0 as u32
+    }
+
+    /// Returns the upper half of the boot id. Only introductions contain it, which are datagrams that make their sender
+    /// known to the receiver.
+    #[must_use]
+    pub const fn high(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    /// Returns the lowest 16 bits. A datagram contains these bits of its receiver's boot id, and a claim (a statement
+    /// about the state of a member) contains those of this member. They distinguish the current instance of a node from
+    /// earlier ones.
+    #[must_use]
+    pub const fn short(self) -> u16 {
+        self.0 as u16
+    }
+}
+
+macro_rules! hex_display {
+    ($($t:ty),*) => {$(
+        impl fmt::Display for $t {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write!(f, "{:016x}", self.0)
+            }
+        }
+        impl fmt::Debug for $t {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Display::fmt(self, f)
+            }
+        }
+    )*};
+}
+hex_display!(NodeId, BootId, ClusterKey);
+
+/// A claim about a node is refused as corrupt if it says that the node has begun more than this number of generations
+/// since the last known one. Each restart begins a generation. A node that restarts once a second would need twelve
+/// days for so many. Without this limit, a single corrupt number could block a name for ever.
+pub const PLAUSIBLE_LIVES: u32 = 1 << 20;
+
+/// The generations that no node takes, because they mark the logs of shared keys.
+pub(crate) const RESERVED_LIVES: core::ops::Range<u32> = PLAUSIBLE_LIVES - (1 << 15)..PLAUSIBLE_LIVES;
+
+/// The incarnation of a node, by which claims about the node are ordered: first by generation, which is higher for each
+/// new instance of a name, then by the number of refutations within that generation.
+///
+/// It is a single number of 64 bits. Incarnations are compared, never subtracted. Only the node itself raises its
+/// incarnation. Its new generation is one more than the last generation of this name that the cluster knows. The
+/// generation never comes from a clock.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Incarnation(u64);
+
+impl Incarnation {
+    /// The incarnation at which a node starts if no member knows its name.
+    pub const FIRST: Self = Self::new(1, 0);
+
+    /// Returns the incarnation with this generation (high half) and refutation (low half).
+    #[must_use]
+    pub const fn new(life: u32, refutation: u32) -> Self {
+        Self(((life as u64) << 32) | refutation as u64)
+    }
+
+    /// Returns the incarnation as one number, as datagrams contain it: the generation in the high half, the refutation
+    /// in the low half.
+    #[must_use]
+    pub const fn as_u64(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the incarnation with this value.
+    #[must_use]
+    pub const fn from_u64(n: u64) -> Self {
+        Self(n)
+    }
+
+    /// Returns the generation. Each new instance of a name has a higher one than the last. A running node also begins a
+    /// new generation if it was removed from the cluster, if it gets another address, or if another process has used
+    /// its name.
+    #[must_use]
+    pub const fn life(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    /// Returns the number of refutations within this generation.
+    #[must_use]
+    pub const fn refutation(self) -> u32 {
+        self.0 as u32
+    }
+
+    /// Returns the lowest incarnation that refutes a claim with the incarnation `self`, or `None` at the end of the
+    /// range. This is the next refutation number. After the highest one, the next generation begins.
+    #[must_use]
+    pub fn above(self) -> Option<Self> {
+        self.0.checked_add(1).map(Self)
+    }
+
+    /// Returns the first incarnation of the next generation, or `None` at the end of the range.
+    #[must_use]
+    pub fn next_life(self) -> Option<Self> {
+        let life = self.life().checked_add(1)?;
+        Some(Self::new(if RESERVED_LIVES.contains(&life) { RESERVED_LIVES.end } else { life }, 0))
+    }
+
+    /// Returns whether a claim with the incarnation `self` is plausible if `known` is the last known incarnation of the
+    /// node. Its generation may be at most [`PLAUSIBLE_LIVES`] higher.
+    #[must_use]
+    pub fn plausible_after(self, known: Self) -> bool {
+        self.life() <= known.life().saturating_add(PLAUSIBLE_LIVES)
+    }
+}
+
+impl fmt::Display for Incarnation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.life(), self.refutation())
+    }
+}
+
+impl fmt::Debug for Incarnation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// The id of a cluster: the XXH3-64 hash of its label. Every datagram contains half of it, and all of it is part of
+/// every checksum.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ClusterKey(u64);
+
+impl ClusterKey {
+    /// Returns the id of the cluster with this label.
+    #[must_use]
+    pub fn from_label(label: &str) -> Self {
+        Self(xxh3_64(label.as_bytes()))
+    }
+
+    /// Returns the id with this numeric value.
+    #[must_use]
+    pub const fn from_u64(n: u64) -> Self {
+        Self(n)
+    }
+
+    /// Returns the numeric value.
+    #[must_use]
+    pub const fn as_u64(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the lower half of the cluster id, which is in the header of every datagram.
+    #[must_use]
+    pub const fn tag(self) -> u32 {
+        self.0 as u32
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refutations_overflow_into_the_next_generation() {
+        assert_eq!(Incarnation::new(3, u32::MAX).above(), Some(Incarnation::new(4, 0)));
+        assert_eq!(Incarnation::new(u32::MAX, u32::MAX).above(), None);
+        assert_eq!(Incarnation::new(u32::MAX, 0).next_life(), None);
+    }
+
+    #[test]
+    fn large_generation_jumps_are_implausible() {
+        let known = Incarnation::new(7, 9);
+        assert!(Incarnation::new(7 + PLAUSIBLE_LIVES, 0).plausible_after(known));
+        assert!(!Incarnation::new(8 + PLAUSIBLE_LIVES, 0).plausible_after(known));
+        assert!(Incarnation::new(1, 0).plausible_after(known));
+    }
+
+    #[test]
+    fn invalid_names_are_refused() {
+        assert!(Name::new("").is_none());
+        assert!(Name::new("a\nb").is_none());
+        assert!(Name::new(&"x".repeat(NAME_MAX + 1)).is_none());
+        assert_eq!(Name::new(&"x".repeat(NAME_MAX)).map(|n| n.as_str().len()), Some(NAME_MAX));
+    }
+}

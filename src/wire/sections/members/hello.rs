@@ -1,0 +1,77 @@
+//! Section kind 8, hello: a joining node asks to be let in, or a member asks which node runs at an address.
+//!
+//! ```text
+//!  0  nonce u64                             8  incarnation u64 (0 while joining)    16  uptime in milliseconds u64
+//! 24  phase u8 (0 joining, 1 joined)       25  zero [u8; 63]
+//! ```
+//! A hello is as long as its answer, so that an attacker cannot use a node to amplify traffic.
+
+use core::mem::offset_of;
+
+use zerocopy::little_endian::U64;
+use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
+
+use crate::types::Incarnation;
+use crate::wire::sections::body::Record;
+
+/// The content of a hello.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hello {
+    /// A random number that the answer (a cookie section) repeats.
+    pub nonce: u64,
+    /// The sender's incarnation; zero if it has none yet, or if it is a member that looks for a lost one.
+    pub incarnation: Incarnation,
+    /// The time in milliseconds for which the sender has been running. If two processes have the same name, and both or
+    /// neither are members, the one that has been running for longer keeps the name.
+    pub uptime_ms: u64,
+    /// Whether the sender is already a member. Members send hellos to find the other part of a partitioned cluster, or
+    /// to ask whether the table of another member has room for them.
+    pub joined: bool,
+}
+
+/// A hello on the wire.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C)]
+pub struct RawHello {
+    nonce: U64,
+    incarnation: U64,
+    uptime_ms: U64,
+    phase: u8,
+    zero: [u8; 63],
+}
+
+const _: () = {
+    assert!(size_of::<RawHello>() == size_of::<super::cookie::RawCookie>());
+    assert!(offset_of!(RawHello, uptime_ms) == 16 && offset_of!(RawHello, phase) == 24);
+};
+
+impl RawHello {
+    /// Returns the hello in its wire form.
+    #[must_use]
+    pub fn new(hello: &Hello) -> Self {
+        Self {
+            nonce: hello.nonce.into(),
+            incarnation: hello.incarnation.as_u64().into(),
+            uptime_ms: hello.uptime_ms.into(),
+            phase: u8::from(hello.joined),
+            zero: [0; 63],
+        }
+    }
+
+    /// Returns the content of the hello.
+    #[must_use]
+    pub fn get(&self) -> Hello {
+        Hello {
+            nonce: self.nonce.get(),
+            incarnation: Incarnation::from_u64(self.incarnation.get()),
+            uptime_ms: self.uptime_ms.get(),
+            joined: self.phase == 1,
+        }
+    }
+}
+
+impl Record for RawHello {
+    fn check(&self) -> bool {
+        self.phase <= 1 && self.zero == [0; 63]
+    }
+}
