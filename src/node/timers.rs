@@ -4,7 +4,7 @@ use super::Node;
 use crate::config::Standing;
 use crate::context::Timer;
 use crate::fences::Fences;
-use crate::types::{Instant, Phase, Span};
+use crate::types::{Instant, Span};
 
 impl Node {
     /// Runs the timers that are due.
@@ -84,7 +84,7 @@ impl Node {
         let (cx, members) = (&self.cx, &self.members);
         members.check_invariants();
         cx.check_timers();
-        if cx.phase() == Phase::Left {
+        if cx.phase() == crate::Phase::Left {
             assert_eq!(cx.next_due(), None, "a node that has left does nothing any more");
             return;
         }

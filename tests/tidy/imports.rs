@@ -29,10 +29,11 @@ fn segments(path: &str) -> ItemPath {
 impl Module {
     /// Reads the code of a file. Ignores its unit tests, which may use any module.
     fn read(text: &str) -> Self {
-        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let code = text.split("\nmod tests {").next().unwrap_or_default();
         let mut module = Self::default();
         let mut lines = code.lines().filter(|line| comment(line).is_none());
         while let Some(line) = lines.next() {
+            let is_nested = line.starts_with(' ');
             // `pub(in crate::a)` imports nothing.
             let line = if line.contains("pub(") { line.split_once(") ").map_or(line, |(_, rest)| rest) } else { line };
             if let Some(tree) = line.trim_start().trim_start_matches("pub ").strip_prefix("use ") {
@@ -40,7 +41,7 @@ impl Module {
                 while !tree.contains(';') {
                     tree.push_str(lines.next().expect("a declaration ends"));
                 }
-                module.add_tree(&tree);
+                module.add_tree(&tree, is_nested);
             } else {
                 let words = line.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
                 let paths = words.filter(|word| word.starts_with("crate::") || word.starts_with("super::"));
@@ -50,8 +51,8 @@ impl Module {
         module
     }
 
-    /// Adds the paths of a declaration such as `a::{b, c::{d as e}};`.
-    fn add_tree(&mut self, tree: &str) {
+    /// Adds the paths of a declaration such as `a::{b, c::{d as e}};`. A nested one defines no name of this module.
+    fn add_tree(&mut self, tree: &str, is_nested: bool) {
         let mut prefixes = Vec::new();
         for piece in tree.split_inclusive(['{', '}', ',', ';']) {
             let (text, delimiter) = piece.split_at(piece.len() - 1);
@@ -61,7 +62,9 @@ impl Module {
             } else if !text.trim().is_empty() {
                 let mut path = segments(&(prefixes.concat() + text));
                 path.retain(|segment| segment != "self");
-                self.imports.insert(alias.unwrap_or(&path[path.len() - 1]).to_owned(), path.clone());
+                if !is_nested {
+                    self.imports.insert(alias.unwrap_or(&path[path.len() - 1]).to_owned(), path.clone());
+                }
                 self.paths.push(path);
             }
             if delimiter == "}" {

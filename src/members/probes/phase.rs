@@ -1,4 +1,5 @@
-//! Times the probes of a node half an interval after the pings of its predecessor in the [ring](crate::members::table::ring).
+//! Times the probes of a node half an interval after the pings of its predecessor in the
+//! [ring](crate::members::table::ring).
 //!
 //! Two neighbours watch each member. The predecessor notices a crash when it sends its next ping. The successor notices
 //! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher adds

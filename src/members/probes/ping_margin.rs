@@ -1,4 +1,5 @@
-//! Decides how late a ping from the predecessor in the [ring](crate::members::table::ring) may be before a node probes the predecessor.
+//! Decides how late a ping from the predecessor in the [ring](crate::members::table::ring) may be before a node probes
+//! the predecessor.
 //!
 //! This time is the *margin*. If it is too short, the node sends needless probes. If it is too long, the node notices a
 //! crash later than it could. So the margin follows the jitter of the pings: it rises at once when a ping is early or

@@ -23,6 +23,7 @@ pub(crate) use ring::{Direction, first_from, neighbour};
 pub(crate) use roster::Roster;
 pub(crate) use tags::encode_tags;
 pub use tags::{TagKey, Tags, TagsError};
+#[cfg(any(feature = "net", feature = "sim"))]
 pub(crate) use view::MemberEntry;
 pub use view::MemberView;
 

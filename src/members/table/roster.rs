@@ -7,8 +7,8 @@
 //! A member that goes down has the latest time of all, so it usually stays at the end of the heap, where it is
 //! inserted.
 //!
-//! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near ones come first
-//! in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
+//! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near
+//! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
 use crate::bounded::{NONE, boxed_slice};
 use crate::types::{Instant, Rng};

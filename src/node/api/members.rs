@@ -1,6 +1,7 @@
 //! Reads the members and the zones, and removes lost zones.
 
 use crate::members::leave::removal::may_remove;
+#[cfg(any(feature = "net", feature = "sim"))]
 use crate::members::table::MemberEntry;
 use crate::members::{LOCAL_SLOT, MemberView, Members, ZoneView};
 use crate::node::Node;

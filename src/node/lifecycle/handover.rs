@@ -60,9 +60,9 @@ impl Node {
     /// Begins to make sure that other members hold all keys that this node holds. Call this before [`Input::Leave`], or
     /// before the node ends without leaving, and drive the node while [`Node::handover`] returns [`Handover::Running`].
     ///
-    /// This takes no time if the node holds no shared or durable keys, and usually two round trips otherwise. It takes at most the time
-    /// `within`, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s while nobody answers. The node stays a
-    /// member.
+    /// This takes no time if the node holds no shared or durable keys, and usually two round trips otherwise. It takes
+    /// at most the time `within`, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s while nobody answers.
+    /// The node stays a member.
     ///
     /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {

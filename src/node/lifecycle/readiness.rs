@@ -53,11 +53,11 @@ impl Node {
     /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the next
     /// member only then.
     ///
-    /// A node that has joined through a seed is usually ready as soon as it is a member and its seed is ready. A node that has founded a
-    /// cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s, in which the members
-    /// of an earlier instance would have found it. It can publish and write before that. If the state does not fit or no
-    /// member supplies it, the node becomes ready without it, and reports [`Notice::StateIncomplete`]. A node that
-    /// is [locked out](Node::missing_key) is not ready.
+    /// A node that has joined through a seed is usually ready as soon as it is a member and its seed is ready. A node
+    /// that has founded a cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s,
+    /// in which the members of an earlier instance would have found it. It can publish and write before that. If the
+    /// state does not fit or no member supplies it, the node becomes ready without it, and reports
+    /// [`Notice::StateIncomplete`]. A node that is [locked out](Node::missing_key) is not ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.cx.phase() == Phase::Joined && self.readiness.stage == Stage::Ready && self.missing_key().is_none()

@@ -455,8 +455,8 @@ impl States {
 /// state-wants, which ask for everything after a version.
 pub(in crate::state) const FETCH_SINCE: u8 = 2;
 
-/// Marks an entry, in [`Entry::sends`](crate::state::store::Entry::sends), that other members do not hold any more. Either its
-/// key was removed, or a later write has replaced it, which this node still lacks. So this node keeps the entry until
-/// all missing writes of the owner have arrived. The number of transmissions, which the field holds otherwise, never
-/// reaches this value.
+/// Marks an entry, in [`Entry::sends`](crate::state::store::Entry::sends), that other members do not hold any more.
+/// Either its key was removed, or a later write has replaced it, which this node still lacks. So this node keeps the
+/// entry until all missing writes of the owner have arrived. The number of transmissions, which the field holds
+/// otherwise, never reaches this value.
 pub(in crate::state) const MAYBE_REMOVED: u8 = SENDS_DONE - 1;
