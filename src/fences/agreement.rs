@@ -224,11 +224,7 @@ impl Fences {
     /// Whether this node may lead a ballot. It is the turn of the voter with the lowest id among those that can. If all
     /// led, voters that see the cluster differently would undo each other's changes.
     fn may_lead(&self, cx: &Context, members: &Members, may_step_in: bool) -> bool {
-        // A fence needs a majority of the proposed seats too. If that is gone, only a ballot can lead to a fence again.
-        let is_stuck = self.seating.has_proposal()
-            && self.electorate.has_majority_up(members, &self.seating.seats)
-            && !self.electorate.has_majority_up(members, &self.seating.proposal);
-        let is_able = self.ttl.is_none() || (self.is_valid(cx) || is_stuck) && self.given_votes.may_vote(cx.now());
+        let is_able = self.ttl.is_none() || self.is_valid(cx) && self.given_votes.may_vote(cx.now());
         let comes_first = |slot: &u32| {
             let member = members.table.get(*slot);
             let answers = self.ttl.is_none() || self.own_poll.has_informed_vote(member.id, cx.now());

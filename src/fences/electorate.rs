@@ -63,7 +63,7 @@ pub(super) struct Electorate {
     /// The voters with a seat. Without seats, the most voters that were up at the same time. They keep the majority
     /// from shrinking when dead voters are forgotten.
     remembered: Vec<Remembered>,
-    /// The voters with a proposed seat that have left. They may be forgotten before they get the seat.
+    /// The voters with a proposed seat that have left. The member table may have forgotten them.
     left_proposal: Seats,
     /// The number of voters if seats are ignored.
     counted: usize,
@@ -121,7 +121,7 @@ impl Electorate {
         self.remembered.retain(|voter| seating.has(voter.id));
         for id in &seating.seats {
             if !self.remembered.iter().any(|voter| voter.id == *id) {
-                self.remembered.push(Remembered { id: *id, is_gone: self.left_proposal.contains(id) });
+                self.remembered.push(Remembered { id: *id, is_gone: false });
             }
         }
     }
@@ -146,9 +146,10 @@ impl Electorate {
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
     }
 
-    /// Whether a majority of the voters with these seats is up.
-    pub fn has_majority_up(&self, members: &Members, seats: &Seats) -> bool {
-        self.up.iter().filter(|slot| seats.contains(&members.table.get(**slot).id)).count() >= majority_of(seats.len())
+    /// Whether so many of the proposed voters have left that the proposed seats can never have a majority.
+    pub fn is_proposal_lost(&self, seating: &Seating) -> bool {
+        let remaining = seating.proposal.iter().filter(|id| !self.left_proposal.contains(id)).count();
+        seating.has_proposal() && remaining < majority_of(seating.proposal.len())
     }
 
     /// Counts the voters again.

@@ -165,17 +165,37 @@ impl Fences {
             return;
         }
         self.count(cx, members);
-        let Seating { epoch, is_void, seats, .. } = &self.seating;
+        let Seating { is_void, seats, .. } = &self.seating;
         if cx.phase() == Phase::Joined && !is_void && !self.electorate.can_agree(members, seats) {
-            let remaining = seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
-            self.adopt(cx, members, Seating::new(*epoch, true, remaining));
+            self.void_seats(cx, members);
+        }
+    }
+
+    /// Declares the seats void, so that voters are only counted until they have agreed anew.
+    fn void_seats(&mut self, cx: &mut Context, members: &Members) {
+        let remaining = self.seating.seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
+        self.adopt(cx, members, Seating::new(self.seating.epoch, true, remaining));
+    }
+
+    /// Declares the seats void if a lost proposal keeps all members from their fences. A majority of the seats must hold
+    /// that proposal, so that no member elsewhere can still get a fence by the seats.
+    fn give_up_lost_proposal(&mut self, cx: &mut Context, members: &Members) {
+        let seats = &self.seating.seats;
+        let is_known = || self.own_poll.until_among(seats, seating::majority_of(seats.len()), false) > cx.now();
+        if !self.seating.is_void && self.electorate.is_proposal_lost(&self.seating) && is_known() {
+            self.void_seats(cx, members);
         }
     }
 
     /// Counts the voters, and drops the votes of members that are no voters any more.
     fn count(&mut self, cx: &mut Context, members: &Members) {
         let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
+        let was_proposal_lost = self.electorate.is_proposal_lost(&self.seating);
         self.electorate.update(members, &self.seating);
+        if self.electorate.is_proposal_lost(&self.seating) && !was_proposal_lost {
+            // From here on, only votes count that show the proposal to be known.
+            self.own_poll.clear();
+        }
         let (electorate, seating) = (&self.electorate, &self.seating);
         let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
         self.own_poll.retain(counts);
@@ -232,6 +252,7 @@ impl Fences {
         }
         let polls = self.ttl.is_some() && now >= self.poll_at;
         if polls {
+            self.give_up_lost_proposal(cx, members);
             self.poll_at = now + self.request_votes(cx, members, Vote::Fence, me);
         }
         if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
@@ -401,7 +422,7 @@ impl Fences {
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
             cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
             // The voter may know of seats among which this node has no majority.
-            if !self.digests.contains(&digest) {
+            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(&self.seating) {
                 self.has_missed_a_vote = true;
                 return;
             }
