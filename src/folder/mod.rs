@@ -1,14 +1,14 @@
 //! Keeps the snapshots of a node in two files that are replaced in turn. `docs/data-folder.md` specifies them.
 //!
-//! This module chooses, checks and writes the files, and a [`Disk`] does the I/O. With the feature `net`,
-//! `Builder::data_dir` does all of this on a thread of its own.
+//! This module chooses, checks and writes the files. The I/O is behind the trait [`Disk`], so the simulator runs the
+//! same code as a real node. With the feature `net`, `Builder::data_dir` does all of this on a thread of its own.
 //!
 //! ```text
 //!  0  "bruitdat"      8  format version u32      12  low half of the XXH3-64 of bytes 0..12
 //! 16  sequence u64   24  the snapshot            ..  XXH3-64 of everything before it
 //! ```
-//! A file gets its name only when it is complete and synced. So a crash never leaves a torn file under one of the two
-//! names, and a wrong checksum always means damage.
+//! A file is renamed into place only when it is complete and synced. So a crash never leaves a torn file under one of
+//! the two names, and a wrong checksum always means damage.
 
 use core::fmt;
 use std::io;
@@ -38,17 +38,17 @@ const PREAMBLE_LEN: usize = 16;
 pub trait Disk {
     /// Returns the content of a file, or `None` if there is no such file.
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>>;
-    /// Opens an empty file, in place of any file with this name.
+    /// Creates or truncates a file, and makes it the open file.
     fn create(&mut self, name: &'static str) -> io::Result<()>;
     /// Appends to the open file.
     fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
-    /// Makes the content of the open file survive a power cut, and closes it.
+    /// Flushes the open file to stable storage (`fsync`), and closes it.
     fn sync(&mut self) -> io::Result<()>;
-    /// Gives a file another name in one step, in place of any file with that name.
+    /// Renames a file atomically, replacing any file with the new name.
     fn rename(&mut self, from: &'static str, to: &'static str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&mut self, name: &'static str) -> io::Result<()>;
-    /// Makes the names of the files survive a power cut.
+    /// Flushes the directory to stable storage, so that renames survive a power cut.
     fn sync_folder(&mut self) -> io::Result<()>;
 }
 
@@ -121,7 +121,7 @@ fn check(disk: &mut impl Disk, name: &'static str) -> Result<Checked, FolderErro
     let file = match disk.read(name) {
         Ok(Some(file)) => file,
         Ok(None) => return Ok(Checked::Missing),
-        // The file may be intact, and newer than the other one.
+        // Do not treat this as damage: the file may be intact, and newer than the other one.
         Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::OutOfMemory) => {
             return Err(FolderError::Io(error));
         }
@@ -193,8 +193,8 @@ impl<D: Disk> Folder<D> {
         Ok(folder)
     }
 
-    /// Writes a part of a snapshot, whose bytes are the first `part.len` of `bytes`. If this succeeds for the last part,
-    /// the snapshot survives a power cut: call [`Node::snapshot_stored`].
+    /// Writes a part of a snapshot, whose bytes are the first `part.len` of `bytes`. If this succeeds for the last
+    /// part, the snapshot survives a power cut: call [`Node::snapshot_stored`].
     ///
     /// # Errors
     /// The error of the disk: call [`Node::snapshot_failed`]. Further parts of this snapshot fail too. The newest file
@@ -206,7 +206,7 @@ impl<D: Disk> Folder<D> {
         let written = self.try_write(part, &bytes[..part.len]);
         if written.is_err() {
             self.sum = None;
-            // A full disk needs the room. If the file stays, the next snapshot replaces it.
+            // Free the space, in case the disk is full. If that fails, the next snapshot overwrites the file.
             let _is_removed = self.disk.remove(NEW);
         }
         written
@@ -241,7 +241,7 @@ impl<D: Disk> Folder<D> {
         self.disk.append(bytes)
     }
 
-    /// Renames the older file if it is damaged, in place of the last damaged file with its name.
+    /// If the older file is damaged, renames it to its name in [`DAMAGED`].
     fn keep_damaged(&mut self) -> io::Result<()> {
         if self.is_older_damaged {
             match self.disk.rename(FILES[self.older], DAMAGED[self.older]) {
@@ -257,7 +257,7 @@ impl<D: Disk> Folder<D> {
         &self.disk
     }
 
-    /// Returns the disk for changes.
+    /// Returns a mutable reference to the disk.
     pub const fn disk_mut(&mut self) -> &mut D {
         &mut self.disk
     }

@@ -5,7 +5,7 @@ use core::fmt;
 use crate::members::TagsError;
 use crate::types::Name;
 
-/// The reason why a node did not take a snapshot back.
+/// The reason why a node could not be restored from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RestoreError {

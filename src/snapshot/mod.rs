@@ -16,7 +16,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 use crate::types::NAME_MAX;
 use crate::wire::{RawAddr, RawSequence};
 
-/// The length of the kind and the length in front of each body.
+/// The length of a record's header: its kind and the length of its body.
 pub(crate) const RECORD_HEAD: usize = 5;
 /// The lowest kind that a reader may skip if it does not know it.
 const FIRST_OPTIONAL: u8 = 128;
@@ -64,7 +64,7 @@ impl Kind {
     ];
 }
 
-/// Says whose snapshot this is, and with which limits it was written.
+/// Identifies the node and the cluster of a snapshot, and has the limits with which it was written.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawBegin {
@@ -99,7 +99,7 @@ pub(crate) struct RawLog {
     pub lost: u8,
 }
 
-/// An entry of a preceding page that is gone.
+/// Removes an entry of an earlier page, which was dropped while the snapshot was being written.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawRemoval {
@@ -109,15 +109,15 @@ pub(crate) struct RawRemoval {
     pub key_hash: U64,
 }
 
-/// The facts about the node itself.
+/// The node's own generation, key ids and recent boot ids.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawOwn {
     pub life: U32,
     pub was_handed_over: u8,
-    /// The id of the key with which the node sealed according to its configuration at the start, or 0.
+    /// The id of the encryption key that was configured for sending when the node started, or 0.
     pub configured_key: u8,
-    /// The id of the key with which the node sealed in the end, or 0.
+    /// The id of the encryption key that the node used for sending at the time of the snapshot, or 0.
     pub key: u8,
     pub instance_count: u8,
     /// The short boot ids of the last instances of the node, the latest last. Members recognize it by them.
@@ -137,7 +137,7 @@ pub(crate) fn put(out: &mut Vec<u8>, kind: Kind, parts: &[&[u8]]) {
     close(out, begin);
 }
 
-/// Makes the record that begins at `begin` reach to the end of `out`.
+/// Sets the length of the record at the offset `begin`, so that it extends to the end of `out`.
 pub(crate) fn close(out: &mut [u8], begin: usize) {
     let len = (out.len() - begin - RECORD_HEAD) as u32;
     out[begin + 1..begin + RECORD_HEAD].copy_from_slice(&len.to_le_bytes());

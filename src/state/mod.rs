@@ -1,13 +1,16 @@
-//! The replicated state. Each member owns a map of keys to values, and every member holds a copy of the maps of all
-//! members. *Shared* keys may be written by all.
+//! The replicated state. Each member owns a map of keys to values, and every member has a replica of all maps. Only the
+//! owner writes its map, and one version counter numbers all its writes (Scuttlebutt). All members may write
+//! [shared keys](shared).
 //!
-//! Only the owner writes its map, and one counter numbers the writes of all its keys (Scuttlebutt). The entries that one
-//! generation of an owner has written are its *log*. Its *watermark* is the version up to which no write is missing here
-//! that still matters (rule R8 in `docs/rules.md`).
-//!
-//! An entry is *settled* once it is so old that all members should have it. Every header carries 16 bits of a
-//! fingerprint, which is a sum over the hashes of all settled entries. If the fingerprints of two nodes differ, the
-//! nodes compare the sums of smaller groups of owners (buckets), and fetch the missing entries.
+//! # Terms
+//! - *Log*: the entries that one generation of an owner has written. An entry is *held* if the store has it.
+//! - *Watermark*: the version up to which a log has no gap at this node (rule R8 in `docs/rules.md`).
+//! - *Floor*: the version up to which the tombstones of a log may have been garbage-collected.
+//! - *Ephemeral* entry: valid only while its owner is up. All other entries are *durable*.
+//! - *Settle time*: the time in which an update reaches all members. Entries older than that are *settled*.
+//! - *Fingerprint* (root): the sum of the hashes of all settled entries. Every datagram header has 16 bits of it.
+//! - *Bucket*: a range of owner ids. Nodes with different fingerprints compare the sums of their buckets.
+//! - *Listing*: the digests of the logs in some buckets. *Page*: a delta, with all entries of a log in a version range.
 //!
 //! # Papers
 //! Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, LADIS 2008): owner-versioned maps and deltas. There are two
@@ -58,17 +61,15 @@ use spread::long_entries::Assembly;
 use store::Store;
 use surveys::survey::Survey;
 
-/// The maximum number of logs from which one datagram can have entries. A log has the entries of one generation of an
-/// owner, and needs a page of its own.
+/// The maximum number of logs with entries in one datagram. Each log needs a page of its own.
 const LOGS_IN_A_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawStatePage>();
 
 /// The replicated state of a node, and the work on it that is in progress.
 #[derive(Debug)]
 pub(crate) struct States {
-    /// The bucket whose sums of entry hashes the next check for memory errors computes anew. A bucket has the entries
-    /// of all owners whose ids are in one range.
+    /// The [bucket](self) whose sums the next check for memory errors recomputes.
     scrub_bucket: usize,
-    /// The slot from which on the next check for memory errors looks for an entry to verify.
+    /// The entry slot at which the next check for memory errors continues.
     scrub_slot: u32,
     /// The number of the current burst. A burst is one datagram, or several that are sent in succession to the same
     /// peer.
@@ -79,8 +80,7 @@ pub(crate) struct States {
     /// The number of further members with which this node compares its state after it has joined. It becomes 0 as soon
     /// as one of them has the same fingerprint.
     catch_up_left: u8,
-    /// `Some` while urgent changes wait to be pushed, which means that they are sent without waiting for the next
-    /// gossip round.
+    /// `Some` while urgent changes wait for the eager push.
     urgent_push: Option<UrgentPush>,
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
@@ -88,8 +88,7 @@ pub(crate) struct States {
     pub folds: Folds,
     /// The time since which a rate limit has kept this node from pushing its urgent changes.
     push_held_since: Option<Instant>,
-    /// The comparison of the replicated state that this node has begun with a peer. `None` if there is none in
-    /// progress.
+    /// The anti-entropy session that this node has begun with a peer, if one is in progress.
     comparison: Option<Comparison>,
     /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
     /// urgent entry that was added since it began to wait.
@@ -98,7 +97,7 @@ pub(crate) struct States {
     pub store: Store,
     /// The progress of copying the state of a member before joining.
     walk: Option<Walk>,
-    /// Whether this node had all state of another member when it last joined.
+    /// Whether the copy of a member's state was complete when this node last joined.
     pub is_copy_complete: bool,
     /// Whether the entries come from a snapshot, so that this node fetches only the changes when it joins.
     pub is_restored: bool,
@@ -111,24 +110,23 @@ pub(crate) struct States {
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
-    /// For each slot of the store, the time at which something is due: the entry settles (all members should hold it by
-    /// then) or expires, a replaced entry (a *ghost*) leaves the fingerprint, or a contribution to a shared key has to
-    /// be checked.
+    /// The next deadline of each entry slot: the entry settles or expires, its
+    /// [ghost](crate::state::store::EntryStage::Superseded) is released, or a [contribution](crate::state::shared) is
+    /// checked for being obsolete.
     deadlines: CompactTimers,
-    /// The pages that this node has sent to the peer with which it now compares its state, because the peer lacked
-    /// them.
+    /// The pages that this node has sent in the present `comparison`, in case they have to be sent again.
     sent_pages: SentPages,
     /// The writes that this node lacks, and its request for them.
     fetching: Fetching,
     /// The requests of other members that this node is answering.
     serving: Serving,
-    /// Room to mark logs, and entries, during one step.
+    /// Scratch bit sets, indexed by log slot and by entry slot.
     log_marks: Marks,
     slot_marks: Marks,
     survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
-    /// An entry that is too long for one datagram, and is being put together from its pieces.
+    /// The reassembly buffer for an entry that is too long for one datagram.
     assembly: Assembly,
     /// The parts of the state that were lost on the way while this node copied it before joining.
     missing_ranges: MissingRanges,
@@ -138,8 +136,7 @@ pub(crate) struct States {
     lottery: RepairLottery,
 }
 
-/// The progress of sending this node's own writes to its bridges. Bridges are members of other zones, which forward the
-/// writes there.
+/// The progress of sending this node's own writes to its [bridges](States::own_writes).
 #[derive(Clone, Debug)]
 pub(crate) struct OwnWrites {
     /// The logs with writes that this node has not sent to other zones yet, each with the version before these.
@@ -218,8 +215,7 @@ impl States {
         self.gossip_queue.is_empty()
     }
 
-    /// Returns the fingerprint of the state. Two nodes that hold the same settled entries have the same fingerprint.
-    /// The header of each datagram carries a part of it.
+    /// Returns the [fingerprint](self) of the state.
     pub(crate) const fn root(&self) -> u64 {
         self.store.root()
     }
@@ -231,7 +227,7 @@ impl States {
         core::mem::take(&mut self.scratch)
     }
 
-    /// Takes the empty marks for logs out of this struct. The caller must put them back.
+    /// Takes the cleared bit set `log_marks` out of this struct. The caller must put it back.
     fn take_log_marks(&mut self) -> Marks {
         self.log_marks.clear();
         core::mem::take(&mut self.log_marks)

@@ -1,7 +1,7 @@
-//! Snapshots: the data with which a node survives a restart. This file decides when one is due, and notes its fate.
+//! Snapshots: the data with which a node survives a restart. This file schedules them, and records their results.
 //!
-//! `src/snapshot` has the records, `src/state/disk` the side of the replicated state, and `src/members/join/recall.rs`
-//! that of the members.
+//! `src/snapshot` defines the records. `src/state/disk` copies the replicated state, and `src/members/join/recall.rs`
+//! the members.
 
 mod restore;
 pub(crate) mod write;
@@ -16,7 +16,7 @@ use crate::members::{LOCAL_SLOT, TagsError};
 use crate::seal::KeyId;
 use crate::types::{ClusterKey, Instant, Span};
 
-/// The shortest pause after a snapshot, unless somebody waits for the next one. Also the pause after a first failure.
+/// The shortest pause after a snapshot, unless the next one was requested. Also the pause after a first failure.
 const PAUSE_MIN: Span = Span::secs(1);
 /// The longest pause after a snapshot.
 const PAUSE_MAX: Span = Span::secs(30);
@@ -24,8 +24,7 @@ const PAUSE_MAX: Span = Span::secs(30);
 const BYTES_PER_MS: u64 = 500;
 /// The pause after a failure doubles at most this many times.
 const DOUBLINGS_MAX: u32 = 3;
-/// Failures in succession are reported when their number is a power of this, and then each time that
-/// [`REPORTED_EVERY`] more have happened.
+/// Consecutive failures are reported when their count is a power of this number, or a multiple of [`REPORTED_EVERY`].
 const REPORTED_POWER: u32 = 8;
 const REPORTED_EVERY: u32 = 512;
 
@@ -53,7 +52,7 @@ pub struct SnapshotStatus {
     pub restored_keys: u32,
 }
 
-/// Everything besides the replicated state whose change calls for a snapshot.
+/// The data outside the replicated state whose change makes a snapshot due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Facts {
     /// The number of changes of the membership and of the configured tags.
@@ -69,17 +68,17 @@ struct Facts {
 enum Stage {
     /// No snapshot is in progress.
     Idle,
-    /// The snapshot is being handed out.
+    /// The driver is reading the snapshot with [`Node::poll_snapshot`].
     Writing(write::Writing),
     /// The last part was handed out, and the driver has not reported the result yet.
     Storing(write::Writing),
 }
 
-/// The snapshots of a node that keeps them.
+/// The schedule, buffer and status of a node's snapshots.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     stage: Stage,
-    /// The records that are being handed out.
+    /// The encoded records that the driver reads next.
     records: Vec<u8>,
     /// The value for [`Facts::changes`].
     pub changes: u64,
@@ -87,7 +86,7 @@ pub(crate) struct Snapshots {
     stored_facts: Option<Facts>,
     /// The earliest time for the next snapshot.
     next_at: Instant,
-    /// The earliest time for the next snapshot if somebody waits for it.
+    /// The earliest time for the next snapshot if it was requested.
     urgent_at: Instant,
     /// The number of failures since the last snapshot that was stored.
     failures: u32,
@@ -101,12 +100,12 @@ pub(crate) struct Snapshots {
 }
 
 impl Node {
-    /// Makes this node hand out snapshots, from which [`Node::restore`] rebuilds it after a restart. Call this before
-    /// [`Node::join`]. It allocates the memory for snapshots, unless it was called before.
+    /// Enables snapshots, from which [`Node::restore`] rebuilds this node after a restart. Call this before
+    /// [`Node::join`]. The first call allocates the memory for snapshots.
     ///
     /// A snapshot has the shared keys and the durable keys of all owners, the addresses of the members, the generation,
-    /// the tags, and the id of the key that seals. It has no secret key, and is not encrypted. [`folder`](crate::folder)
-    /// keeps snapshots in files.
+    /// the tags, and the id of the key that seals. It has no secret key, and is not encrypted.
+    /// [`folder`](crate::folder) keeps snapshots in files.
     ///
     /// ```
     /// # use bruit::{BootId, Config, Identity, Instant, Node, Params};
@@ -167,11 +166,12 @@ impl Node {
         }
     }
 
-    /// Returns the time from which on [`Node::poll_snapshot`] has something to hand out, which may have passed. Returns
-    /// `None` if nothing has changed, or while a snapshot is being stored. Any input can change the result, and
-    /// [`Node::poll_timeout`] does not include it.
+    /// Returns the time, possibly in the past, at which [`Node::poll_snapshot`] has data. Returns `None` if nothing has
+    /// changed, or while a snapshot is being stored. Any input can change the result, and [`Node::poll_timeout`] does
+    /// not include it.
     ///
-    /// After a snapshot, the next one waits for 1 to 30 s, depending on the length. It does not if a member waits for it.
+    /// Snapshots are 1 to 30 s apart, depending on their length. The pause is shorter if a member waits for the next
+    /// one.
     #[must_use]
     pub fn snapshot_due(&self) -> Option<Instant> {
         let snapshots = self.snapshots.as_ref()?;
@@ -206,8 +206,7 @@ impl Node {
         self.request_snapshot();
     }
 
-    /// Tells the node that the snapshot whose last part it has handed out will survive a power cut. There may be
-    /// datagrams to send afterwards.
+    /// Tells the node that its last snapshot is on stable storage. There may be datagrams to send afterwards.
     pub fn snapshot_stored(&mut self, now: Instant) {
         self.set_now(now);
         let Some(snapshots) = &mut self.snapshots else { return };
@@ -245,7 +244,7 @@ impl Node {
         self.states.note_not_stored();
     }
 
-    /// Returns what has become of the snapshots so far, or `None` if this node keeps none.
+    /// Returns statistics about the snapshots so far, or `None` if this node keeps none.
     #[must_use]
     pub fn snapshot_status(&self) -> Option<SnapshotStatus> {
         let snapshots = self.snapshots.as_ref()?;

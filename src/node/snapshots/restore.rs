@@ -1,4 +1,4 @@
-//! Takes a snapshot back before the node joins.
+//! Restores a node from a snapshot, before it joins.
 
 use zerocopy::little_endian::U64;
 
@@ -14,7 +14,7 @@ use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::types::{BootId, Incarnation, Instant, Name, NodeId, Phase, Span};
 use crate::wire::StatePage;
 
-/// The records that a snapshot has once.
+/// The records that occur once in a snapshot.
 struct Frame<'a> {
     begin: RawBegin,
     own: RawOwn,
@@ -65,9 +65,9 @@ fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
 }
 
 impl Node {
-    /// Takes back a snapshot of an earlier node with this name, and [keeps snapshots](Node::keep_snapshots) from now
-    /// on. Call this before [`Node::join`]. `wall_ms` is the wall clock in milliseconds since 1970: times to live go on
-    /// while a node is down.
+    /// Restores this node from a snapshot of an earlier node with the same name, and
+    /// [keeps snapshots](Node::keep_snapshots) from now on. Call this before [`Node::join`]. `wall_ms` is the wall
+    /// clock in milliseconds since 1970: entries also age while a node is down.
     ///
     /// The node then looks for its cluster at the stored addresses as well as at its seeds, and founds a cluster if no
     /// member answers. It fetches only the keys that have changed. Changes of the tags that were made while running are
@@ -86,7 +86,7 @@ impl Node {
         self.restore_tags(&frame)?;
         self.restore_own(&frame.own);
         self.members.begin_recall(&self.cx);
-        // Pages are taken as from the member whose state a joining node copies. They do not count as received.
+        // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
         self.states.begin_restore(&mut self.cx, frame.pledges, frame.own.was_handed_over != 0);
@@ -104,7 +104,8 @@ impl Node {
         restored
     }
 
-    /// Checks name and cluster. While a label is being changed, one label in common is enough.
+    /// Checks that the snapshot has this node's name and cluster. While the cluster label is being changed, one common
+    /// label is enough.
     fn check_identity(&self, begin: &RawBegin) -> Result<(), RestoreError> {
         let me = &self.cx.me;
         let name = begin.name.get(..usize::from(begin.name_len)).and_then(|name| core::str::from_utf8(name).ok());
@@ -184,8 +185,8 @@ impl Node {
         })
     }
 
-    /// Makes the entries older by the time for which the node was down. They expire only when all of them are held,
-    /// because an entry takes those that it has overwritten with it.
+    /// Adds the node's downtime to the ages of the entries. This is a second pass, because an expiring entry drops the
+    /// entries that it has overwritten, which must all be restored by then.
     fn add_downtime(&mut self, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         let mut down = Span::ZERO;
         format::read(snapshot, |record| {

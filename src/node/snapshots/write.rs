@@ -1,4 +1,4 @@
-//! Hands a snapshot out in parts, between which the node goes on with its work.
+//! Produces a snapshot in parts, between which the node keeps running.
 
 use zerocopy::IntoBytes;
 
@@ -17,7 +17,8 @@ use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
 
 /// The upper bound on the length of the records at the beginning and at the end of a snapshot.
 const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512;
-/// A snapshot is behind when it has handed out this many times as much as the node holds.
+/// A snapshot [is behind](SnapshotPart::is_behind) once its output exceeds this multiple of the size of the node's
+/// data.
 const BEHIND_FACTOR: u64 = 2;
 
 /// A part of a snapshot: the first `len` bytes of the buffer that was passed to [`Node::poll_snapshot`].
@@ -42,7 +43,7 @@ pub(super) struct Writing {
     /// The facts at the beginning. If they change later, another snapshot follows.
     pub facts: Facts,
     pub began_at: Instant,
-    /// The last time that was written.
+    /// The wall clock in the last [`Kind::Clock`] record.
     pub wall_ms: u64,
     /// The number of bytes of the snapshot that were handed out.
     pub len: u64,
@@ -80,8 +81,9 @@ impl Node {
     /// Writes the next part of a snapshot into `buf`, which may have any length but 0. Returns `None` if no snapshot is
     /// [due](Node::snapshot_due). `wall_ms` is the wall clock in milliseconds since 1970.
     ///
-    /// The node may get inputs between two parts, unless one [is behind](SnapshotPart::is_behind). The finished snapshot
-    /// has the keys as they were at its last part. After that part, call [`Node::snapshot_stored`] or [`Node::snapshot_failed`].
+    /// The node may get inputs between two parts, unless a part [is behind](SnapshotPart::is_behind). The finished
+    /// snapshot has the keys as they were at its last part. After that part, call [`Node::snapshot_stored`] or
+    /// [`Node::snapshot_failed`].
     #[must_use]
     pub fn poll_snapshot(&mut self, now: Instant, wall_ms: u64, buf: &mut [u8]) -> Option<SnapshotPart> {
         self.set_now(now);
@@ -179,7 +181,7 @@ impl Node {
         }
     }
 
-    /// Ends a snapshot whose pages equal the store.
+    /// Writes the final records, once the pages of the snapshot equal the store.
     fn write_last_records(&mut self, snapshots: &mut Snapshots, wall_ms: u64) {
         let shorts = self.members.join.predecessors.with(self.cx.me.boot.short());
         let own = RawOwn {

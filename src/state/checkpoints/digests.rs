@@ -1,4 +1,4 @@
-//! Sums up what a checkpoint would be made from, so that the leader and a voter can compare it.
+//! Computes digests of the input of a [fold](super), by which the leader and a voter compare their data.
 
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -8,7 +8,7 @@ use crate::state::shared::values::Held;
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::wire::shared_hash;
 
-/// Returns the digest of the processes that are up.
+/// Returns a digest of the node ids and boot ids of all members that are up.
 pub(super) fn members_digest(members: &Members) -> u64 {
     let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
     up.map(|member| hash([member.id.as_u64(), member.boot.as_u64()].map(u64::to_le_bytes).as_flattened()))
@@ -19,22 +19,23 @@ fn hash(bytes: &[u8]) -> u64 {
     shared_hash(bytes).as_u64()
 }
 
-/// Whether a checkpoint of this era would stand for a write, if that is a total.
+/// Whether a checkpoint of this [era](LogId::era) would include a write, provided that the write is a
+/// [total](crate::state::shared).
 pub(super) fn is_covered(write: &Stamp, era: u32) -> bool {
     write.log().kind() != LogKind::Values && write.log().era() <= era
 }
 
 impl States {
-    /// Returns the digest of the writers' logs up to an era, with their versions, and of the totals in named logs. It
-    /// stays the same once all members have ended the era, unless one of them returns with further writes.
+    /// Returns a digest of the writer logs up to an era with their watermarks, and of the totals in named logs. It is
+    /// stable once all members have stopped writing in that era, unless an absent member returns with further writes.
     ///
     /// Returns `None` while this node lacks a part of these logs or of its checkpoint.
     pub(super) fn versions_digest(&self, era: u32) -> Option<u64> {
         self.digest_with(era, |log| self.store.log(log).complete)
     }
 
-    /// Returns the same as [`States::versions_digest`], but with the last entry that is held of each log. Members compare
-    /// this one. Their watermarks can differ for good, if the last entries of a log have ended before all had them.
+    /// Like [`States::versions_digest`], but uses the last stored version of each log. Members compare this digest,
+    /// because their watermarks can differ permanently if the last entries of a log expired before reaching everyone.
     pub(super) fn logs_digest(&self, era: u32) -> Option<u64> {
         let store = &self.store;
         self.digest_with(era, |log| store.entries_after(log, 0).last().map_or(0, |slot| store.get(slot).version()))
@@ -60,9 +61,9 @@ impl States {
         Some(digest)
     }
 
-    /// Returns the digest of the totals that a proposed checkpoint would stand for, of the unsets that name them, and of
-    /// the logs of values that it would fold. An unset that also names the proposal is left out: it takes effect whether
-    /// the leader has it or not.
+    /// Returns a digest of the [totals](crate::state::shared) that a proposed checkpoint would merge, of their unsets,
+    /// and of the empty logs of values that it would remove. An unset that has the proposal as a target is left out: it
+    /// takes effect whether or not the leader has it.
     pub(super) fn totals_digest(&self, proposal: LogId) -> u64 {
         let (store, era) = (&self.store, proposal.era());
         let matters = |held: &Held<'_>| {

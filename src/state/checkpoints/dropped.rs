@@ -1,7 +1,7 @@
-//! Reports the writes that a checkpoint was made without.
+//! Reports the writes that are lost because a [checkpoint](super) was made without them.
 //!
-//! This happens only if a member was away for longer than `down_retention`, a backup was restored, or clusters were
-//! founded apart. Such writes are never written again: a rival checkpoint that has them may still win.
+//! This happens only if a member was away for longer than `down_retention`, a backup was restored, or two clusters were
+//! founded separately. The writes are not repeated, because a concurrent checkpoint that includes them may still win.
 
 use crate::config::Limits;
 use crate::context::Context;
@@ -63,14 +63,14 @@ impl States {
         self.folds.dropped.pop()
     }
 
-    /// Reports the key of the entry in a slot.
+    /// Reports the write in a slot as dropped.
     fn report(&mut self, cx: &mut Context, slot: u32) {
         let writer = self.writer_of(self.stamp_of(slot).log()).map(|writer| writer.id);
         self.folds.dropped.push(self.store.key(slot), writer);
         cx.counters.state_writes_dropped += 1;
     }
 
-    /// Reports the contributions of a log after a version.
+    /// Reports the contributions of a log after a version as dropped.
     pub(super) fn report_after(&mut self, cx: &mut Context, log: u32, version: u64) {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
@@ -84,8 +84,9 @@ impl States {
     /// Reports the writes that a checkpoint is about to replace without containing them.
     pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
         let is_child = new.seal.parent == self.folds.checkpoint();
-        // A manifest does not list what earlier checkpoints have folded. But if a member has received all that this node
-        // holds, the cluster has folded it, or that member reports it. A newcomer holds only what members have sent.
+        // A manifest omits the logs that earlier checkpoints have folded, so an unlisted log need not be lost. After a
+        // handover, a member had all logs of this node, and has folded or reported them. A newcomer has only logs that
+        // came from members.
         let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.life() == 0;
         let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
         let mut from = 0;
@@ -101,14 +102,14 @@ impl States {
         if let Some(former) =
             self.folds.installed.filter(|former| !is_child && !trusts && !self.is_contained_in(former, new))
         {
-            // Either checkpoint may have a write, or lack an unset, of which this node knows nothing else any more.
+            // The two checkpoints may differ in any key, and the source logs are gone. So report the keys of both.
             self.report_after(cx, former.log, 0);
             self.report_after(cx, new.log, 0);
             self.folds.replaced_rival = Some((former.id.era(), cx.now()));
         }
     }
 
-    /// Whether a checkpoint has folded all that a rival with the same parent has.
+    /// Whether `new` has the same parent as `former`, and includes all writes that `former` has folded.
     fn is_contained_in(&self, former: &Checkpoint, new: &Checkpoint) -> bool {
         let store = &self.store;
         let is_in_new = |index| {
@@ -121,11 +122,11 @@ impl States {
         former.seal.parent == new.seal.parent && (0..former.seal.lines).all(is_in_new)
     }
 
-    /// Reports a contribution that the installed checkpoint leaves valid, but that does not have its whole effect:
+    /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
     ///
-    /// - It unsets totals that the checkpoint has added up without knowing of it.
-    /// - It adds to a set in a closed log, and may have an element whose removal is forgotten.
-    /// - It comes back, because a checkpoint that had folded its log has lost against a rival.
+    /// - It unsets [totals](crate::state::shared) that the checkpoint has merged without this unset.
+    /// - It adds to a set in a [closed](super) log, and may bring back an element whose removal was garbage-collected.
+    /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
     pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: u32) {
         let Some((installed, held)) = self.folds.installed.zip(self.held_at(slot)) else { return };
         let (id, record) = (held.stamp.log(), self.store.log(self.store.get(slot).log()));

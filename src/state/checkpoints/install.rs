@@ -1,4 +1,4 @@
-//! Takes a complete checkpoint in place of the logs that it replaces, in one step.
+//! Installs a complete [checkpoint](super), and atomically drops the logs that it replaces.
 
 use crate::context::Context;
 use crate::events::Key;
@@ -10,14 +10,14 @@ use crate::state::shared::values::is_set;
 use crate::state::store::{EntryStage, LogKind};
 
 impl States {
-    /// Installs the checkpoint in a log, if it is one and has just become complete. Slots of other logs may be released.
+    /// Installs the log in a slot if it is a checkpoint that has just become complete. This may release other logs.
     pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: u32) {
         if !self.is_pending(self.store.log(log).id()) {
             return;
         }
         let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
         let root = self.root();
-        // If this node has checked the proposal, and nothing else has happened, no value changes.
+        // No value changes if this node has verified the proposal's digests, and has the checkpoint's parent installed.
         let is_expected = self.folds.pledges.find(new.id).is_some_and(|pledge| pledge.is_checked)
             && new.seal.parent == self.folds.checkpoint();
         self.report_dropped_writes(cx, members, &new);
@@ -54,8 +54,9 @@ impl States {
         }
     }
 
-    /// Drops the totals that a checkpoint has folded out of named logs, and the targets of the unsets that it has folded.
-    /// Reports these changes unless the checkpoint `is_expected`.
+    /// Drops the folded [totals](crate::state::shared) from named logs, and the targets of contributions that are
+    /// folded away. Emits change events for the entries that the checkpoint replaces without including them. If it
+    /// `is_expected`, it does so only for writer logs.
     fn drop_folded_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
         let mut from = 0;
         while let Some(log) = self.store.first_log_from(from) {
@@ -110,7 +111,8 @@ impl States {
         self.note_root_change(cx.now(), root);
     }
 
-    /// Looks at the entries that a new checkpoint concerns: its totals, and the contributions that it has not folded.
+    /// Rechecks all contributions after a checkpoint was installed: reports late ones, emits change events for an
+    /// unexpected checkpoint, and schedules the removal of the targets of unsets.
     fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
         for slot in 0..self.store.slots_used() {
             let entry = *self.store.get(slot);

@@ -1,8 +1,8 @@
 //! Proposes a checkpoint, and collects the votes of all members.
 //!
-//! The leader asks in rounds. Once all members that are up have pledged, it notes the time: the *cutoff*. It then waits
-//! for the members that went before the cutoff. Those that go later have pledged, or have inherited a pledge when they
-//! joined. So a fold ends even in a cluster in which some member has always just died.
+//! The leader asks in rounds. The *cutoff* is the time at which all members that are up have [pledged](super). The
+//! leader waits only for members that became absent before the cutoff. All others have pledged, or have inherited a
+//! pledge when they joined. So a fold ends even under constant churn.
 
 use super::digests::members_digest;
 use crate::context::{Context, Sender, Timer};
@@ -17,13 +17,13 @@ use crate::types::{Instant, Name, NodeId, Span};
 
 /// The maximum number of members that are asked in a gossip interval.
 const ASKED_PER_INTERVAL: usize = 128;
-/// The time between two requests to all members, in settle times. They show that the leader is still there.
+/// The interval of *slow rounds*, in settle times. They ask all members, and serve as the leader's heartbeat.
 const SLOW_ROUND: u32 = 4;
-/// The number of quick rounds in succession, each to the members that have not pledged.
+/// The maximum number of *quick rounds* in succession. They ask only the members that have not pledged.
 const QUICK_ROUNDS: u32 = 32;
-/// A member leads after it has heard no leader for this many settle times, and as many for each member with a lower id.
+/// The time without a request, in settle times, after which a member assumes that the leader has failed.
 const SILENCE: u32 = 3 * SLOW_ROUND;
-/// The highest number of members with lower ids for which a member waits.
+/// A member delays leading for each member with a lower id, but for at most this many.
 const RANK_MAX: usize = 3;
 /// The time between two notices that a fold waits.
 const NOTICE_PAUSE: Span = Span::secs(60);
@@ -41,7 +41,7 @@ pub(super) enum Vote {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leading {
     proposal: LogId,
-    /// The digest of the versions that the checkpoint would stand for. If it changes, no vote counts.
+    /// The value of [`States::versions_digest`] at the proposal. If it changes, the leader makes a new proposal.
     versions: u64,
     /// The digests of the logs and of the totals, and the time at which they were computed.
     logs: u64,
@@ -49,7 +49,7 @@ pub(super) struct Leading {
     digests_at: Instant,
     members: u64,
     cutoff: Option<Instant>,
-    /// The absent member that a voter has named last.
+    /// The last absent member for which a voter has said that it waits.
     awaited: Option<NodeId>,
     /// The next slot to ask, while a round is under way.
     next_slot: Option<u32>,
@@ -57,14 +57,14 @@ pub(super) struct Leading {
     slow_round_at: Instant,
     is_slow_round: bool,
     quick_rounds: u32,
-    /// The number of members that have not pledged, as far as it has been counted.
+    /// The number of members that had not pledged at the last count.
     missing_votes: u32,
     /// The earliest time for the next notice that the fold waits.
     notice_from: Instant,
 }
 
 impl States {
-    /// Returns how long this node leaves a fold to other members.
+    /// Returns how long this node waits before it leads a fold. Members with lower ids wait less.
     pub(super) fn wait_before_leading(&self, cx: &Context, members: &Members) -> Span {
         let lower = members.roster.up().iter().filter(|slot| members.table.get(**slot).id < cx.me.id);
         let rank = lower.take(RANK_MAX).count() as u32;
@@ -73,7 +73,7 @@ impl States {
         rest + members.settle_time() / 2 + members.settle_time() * (rank * 2)
     }
 
-    /// Handles a member that has come up at a slot, or one that has gone.
+    /// Handles a change of the membership. `up` is the slot of a member that has come up, or `None` if one has gone.
     pub(crate) fn on_member_change(&mut self, cx: &mut Context, members: &Members, up: Option<u32>) {
         self.writers.note_member_change();
         if let Some(leading) = &mut self.folds.leading {
@@ -84,7 +84,7 @@ impl States {
         self.note_other_change(cx, members);
     }
 
-    /// Handles the return of a member that had been absent since a time.
+    /// Handles the return of a member that has been [absent](super) since the time `since`.
     pub(crate) fn on_member_return(&mut self, since: Instant) {
         self.folds.pledges.note_return(since);
         if let Some(leading) = &mut self.folds.leading {
@@ -92,8 +92,8 @@ impl States {
         }
     }
 
-    /// Begins to lead if a fold is needed, or takes the next step as the leader. `has_majority` is `false` if voters are
-    /// declared, and no majority of them is up.
+    /// Begins to lead if a fold is needed, or takes the next step as the leader. `has_majority` is `false` if voters
+    /// are declared, and no majority of them is up.
     pub(crate) fn on_fold_timer(&mut self, cx: &mut Context, members: &Members, has_majority: bool) {
         let leading = self.folds.leading.take().filter(|_| self.older_member(members).is_none());
         let leading = if cx.is_member() { leading.or_else(|| self.begin_to_lead(cx, members)) } else { None };
@@ -132,7 +132,7 @@ impl States {
         self.propose(cx, members, era.filter(|_| older.is_none())?)
     }
 
-    /// Makes a new proposal, for which no earlier vote counts. If writes are missing here, tries again later.
+    /// Proposes a new checkpoint, and discards all votes. If the logs to fold have gaps, sets the timer to try again.
     fn propose(&mut self, cx: &mut Context, members: &Members, era: u32) -> Option<Leading> {
         let Some((versions, logs)) = self.versions_digest(era).zip(self.logs_digest(era)) else {
             cx.arm(Timer::Fold, cx.now() + members.settle_time() * SLOW_ROUND);
@@ -162,7 +162,7 @@ impl States {
         })
     }
 
-    /// Returns whether all members that are up have confirmed the proposal, and no absent one is waited for.
+    /// Returns whether all members that are up have confirmed the proposal, and no [absent](super) member blocks it.
     fn count_votes(&mut self, cx: &mut Context, members: &Members, leading: &mut Leading) -> bool {
         let votes = &self.folds.votes;
         let with = |vote| members.roster.up().iter().copied().filter(move |slot| votes[*slot as usize] == vote);
@@ -195,7 +195,7 @@ impl States {
             .filter(is_up)
             .filter(is_asked)
             .enumerate();
-        // A request for which there is no budget, or no room in the outbox, is the first one next time.
+        // If the budget or the outbox refuses a request, the next call continues with that member.
         let rest = slots.find(|(nth, slot)| {
             let has_budget =
                 *nth < ASKED_PER_INTERVAL && cx.has_budget() && cx.budgets.datagrams.covers(cx.now(), *nth as u32 + 1);
@@ -222,7 +222,7 @@ impl States {
         ))
     }
 
-    /// Takes the vote of a member.
+    /// Records the vote of a member on this node's proposal.
     pub(crate) fn on_fold_vote(&mut self, cx: &mut Context, sender: Sender, vote: &RawFoldVote) {
         let leading = self.folds.leading.as_mut().filter(|leading| Some(leading.proposal) == vote.proposal());
         let Some((leading, slot)) = leading.zip(sender.slot) else {
@@ -232,7 +232,7 @@ impl States {
         leading.awaited = vote.waits_for().or(leading.awaited);
         let new = if vote.waits_for().is_some() { Vote::Waiting } else { Vote::Confirmed };
         match (core::mem::replace(&mut self.folds.votes[slot as usize], new), new) {
-            // The member that the voter has waited for may be back, and must not go again before it has voted.
+            // The absent member may be back. Reset the cutoff, so that it is awaited if it fails before voting.
             (Vote::Waiting, Vote::Confirmed) => leading.cutoff = None,
             (Vote::None, _) => leading.missing_votes = leading.missing_votes.saturating_sub(1),
             (Vote::Waiting | Vote::Confirmed, _) => return,

@@ -49,12 +49,13 @@ impl States {
         }
     }
 
-    /// Returns the logs whose totals a checkpoint of this era cannot stand for:
+    /// Returns the logs whose [totals](crate::state::shared) a checkpoint of this era cannot replace:
     ///
-    /// - A checkpoint has one entry for a key. If concurrent writes have given the key several rules, it takes one.
-    /// - An unset must stay as long as its target can count.
+    /// - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
+    ///   of one rule.
+    /// - An unset must stay as long as one of its targets can still be live.
     ///
-    /// The caller puts the marks back into `log_marks`.
+    /// The caller must put the result back into `log_marks`.
     pub(super) fn totals_to_keep(&mut self, era: u32) -> Marks {
         let mut kept = self.take_log_marks();
         let store = &self.store;
@@ -70,7 +71,7 @@ impl States {
             let rule = all().min_by_key(rank).map(|held| held.head.rule);
             all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
         }
-        // Each round keeps another log, or is the last.
+        // Iterate to a fixed point: keeping one log may require keeping the logs that unset its totals.
         loop {
             let has_target = |held: Held<'_>, kept: &Marks| {
                 held.named_stamps().any(|target| match target.log().kind() {
@@ -104,7 +105,7 @@ impl States {
         let is_folded = |store: &Store, held: &Held<'_>| {
             is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
         };
-        // The new entries are not found, because the checkpoint is not installed yet.
+        // Scans skip the new entries, because the checkpoint is not installed yet.
         let mut keys = core::mem::take(&mut self.slot_marks);
         keys.clear();
         let mut from = 0;
@@ -137,7 +138,7 @@ impl States {
         written
     }
 
-    /// Writes the lines about all logs in the order of their ids, and returns the seal that describes them.
+    /// Writes the manifest, sorted by log id, and returns the seal that describes it.
     fn write_manifest(&mut self, cx: &mut Context, members: &Members, log: u32, kept: &Marks) -> Result<Seal, Refusal> {
         let (parent, era) = (self.folds.installed, self.store.log(log).id().era());
         let lines_in_entry =
@@ -151,7 +152,7 @@ impl States {
         let (mut next_log, mut next_inherited) = (0, 0);
         let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
         let written = loop {
-            // The log of a name has no era. So the line about its folded totals stays in all later manifests.
+            // A named log has no era that would make it void. So all later manifests inherit its line.
             let inherited = parent.and_then(|parent| parent.line(&self.store, next_inherited));
             if inherited.is_some_and(|line| line.upto.log().kind() != LogKind::Named) {
                 next_inherited += 1;
@@ -191,7 +192,7 @@ impl States {
         written
     }
 
-    /// Returns the line of a manifest about a log, if it needs one.
+    /// Returns the manifest line for a log, or `None` if the log is not listed.
     fn line_about(&self, log: u32, era: u32, kept: &Marks) -> Option<Line> {
         let record = self.store.log(log);
         let (id, mut held) = (record.id(), self.store.entries_after(log, 0).filter_map(|slot| self.held_at(slot)));

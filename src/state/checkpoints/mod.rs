@@ -1,20 +1,19 @@
-//! *Folds* the logs of former writers into a checkpoint when the store needs their room.
+//! Compacts the logs of former writers of shared keys when the store runs short of room.
 //!
-//! A fold cannot be undone, so it does not depend on a timer or on one node's view. All members confirm it first. If the
-//! two sides of a partition fold all the same, one checkpoint replaces the other whole, and they are never added up.
-//! Every writer's log of an era up to that of the checkpoint is *void*, whoever brings it, unless the checkpoint keeps
-//! it. `models/` checks these rules, and `docs/protocol.md` specifies them.
+//! A sum cannot be taken apart again, so [totals](crate::state::shared) are added up only after all members have
+//! agreed. If both sides of a partition fold nevertheless, one checkpoint wins whole, and they are never added. Values
+//! and sets are not copied: their logs stay while they have content, which the number of keys bounds. So a fold is
+//! cheap, and these writes keep their writers. `models/` checks the rules, and `docs/protocol.md` specifies them.
 //!
-//! - `need`: decides whether a fold is needed, and up to which era
-//! - `digests`: sums up what a fold would be made from, so that members can compare it
-//! - `lead`: proposes a checkpoint, and collects the votes
-//! - `pledges`: remembers the proposals that this node has agreed to
-//! - `vote`: answers the leader
-//! - `removed`: ends the wait for a member that an operator has removed
-//! - `make`: writes the checkpoint
-//! - `room`: makes room for a checkpoint in a full store
-//! - `install`: takes a complete checkpoint in place of the logs that it replaces
-//! - `dropped`: reports the writes that came too late for it
+//! # Terms
+//! - *Fold*: the compaction of all writer logs up to an [era](LogId::era). One member, the *leader*, proposes it and
+//!   collects votes.
+//! - *Checkpoint*: the result. It is a log with one merged total for each key, and a manifest of its source logs.
+//! - *Pledge*: a member's promise to list a proposed checkpoint as a target in its unsets (see `pledges`).
+//! - *Closed* log: the installed checkpoint covers its era. *Void* log: that checkpoint has also replaced it.
+//! - *Absent* member: not up, but perhaps still running with writes that no other member has.
+//!
+//! A fold passes through `need`, `lead`, `vote`, `make` and `install`, in this order.
 
 mod digests;
 mod dropped;
@@ -35,24 +34,25 @@ use crate::bounded::boxed_slice;
 use crate::config::Limits;
 use crate::types::{Instant, NodeId};
 
-/// The state of the folding at a node: see [`Node::folding`](crate::Node::folding).
+/// The progress of folding, which compacts the logs of shared keys: see [`Node::folding`](crate::Node::folding).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Folding {
     /// The number of checkpoints that this process has installed.
     pub checkpoints: u64,
-    /// The member for which a fold waits. It is absent, runs an earlier build, or has not confirmed the fold for long.
+    /// The member for which a fold waits. It is unreachable, speaks a protocol version below 4, or has not confirmed
+    /// the fold for a long time.
     pub waits_for: Option<NodeId>,
 }
 
-/// The checkpoint of this node, and its part in making the next one.
+/// The installed [checkpoint](self) of this node, and its state as leader or voter of the next fold.
 #[derive(Debug)]
 pub(crate) struct Folds {
     installed: Option<Checkpoint>,
     pub status: Folding,
     pub pledges: pledges::Pledges,
-    /// The snapshot that has the last pledge.
+    /// The snapshot that will store the latest pledge on disk.
     pledge_ticket: Option<Ticket>,
     /// This node's proposal, if it leads a fold.
     leading: Option<lead::Leading>,
@@ -62,20 +62,19 @@ pub(crate) struct Folds {
     votes: Box<[lead::Vote]>,
     /// The time of the last request of another leader.
     asked_at: Option<Instant>,
-    /// The time before which this node does not compute the digests for a request again.
+    /// A rate limit: the earliest time at which this node computes digests for a leader again.
     checks_from: Instant,
     need: need::Need,
     /// For each log, the number of entries that a fold would free.
     gains: Vec<u32>,
     dropped: dropped::Dropped,
-    /// The era of a checkpoint that a rival has replaced here, and the time of that.
+    /// The era of the last checkpoint that lost here against a concurrent one, and the time at which it lost.
     replaced_rival: Option<(u32, Instant)>,
-    /// Whether everything that this node holds was handed over to members when its former process stopped.
+    /// Whether the previous process passed all its entries on to a member before it stopped.
     pub has_handed_over: bool,
     /// Whether this node has started from a snapshot.
     pub is_restored: bool,
-    /// Whether this node is [ready](crate::Node::is_ready), and so holds all that the folds before its join were made
-    /// from.
+    /// Whether this node is [ready](crate::Node::is_ready), and so has the results of all folds before its join.
     pub has_caught_up: bool,
 }
 
@@ -119,22 +118,23 @@ impl States {
         self.folds.checkpoint() == Some(log)
     }
 
-    /// Whether a log is that of a checkpoint which does not count yet, because it is not complete.
+    /// Whether a log is a checkpoint that is not installed here.
     pub(super) fn is_pending(&self, log: LogId) -> bool {
         log.kind() == LogKind::Checkpoint && !self.is_installed(log)
     }
 
-    /// Whether a log is that of a checkpoint which this node would install if it had all of it.
+    /// Whether a log is a checkpoint that this node would install once it is complete.
     pub(super) fn is_awaited(&self, log: LogId) -> bool {
         self.is_pending(log) && !self.is_void(log)
     }
 
-    /// Whether the installed checkpoint covers the era of a log. Its writer has finished it, unless it was long absent.
+    /// Whether a log is *closed*: the installed checkpoint covers its [era](LogId::era). Only a long absent writer
+    /// still writes to it.
     pub(super) fn is_closed(&self, log: LogId) -> bool {
         self.folds.installed.is_some_and(|installed| log.era() <= installed.id.era())
     }
 
-    /// Whether the installed checkpoint has replaced a log, so that this node takes nothing of it.
+    /// Whether a log is *void*: the installed checkpoint has replaced it, so its pages are ignored.
     pub(super) fn is_void(&self, log: LogId) -> bool {
         let Some(installed) = self.folds.installed.filter(|_| self.is_closed(log)) else { return false };
         match log.kind() {
@@ -147,7 +147,7 @@ impl States {
         }
     }
 
-    /// Whether the installed checkpoint stands for a write to a total.
+    /// Whether the installed checkpoint has replaced a write to a [total](crate::state::shared).
     pub(super) fn is_folded(&self, write: &Stamp) -> bool {
         match write.log().kind() {
             LogKind::Named => self.folds.installed.is_some_and(|installed| {
@@ -158,13 +158,13 @@ impl States {
         }
     }
 
-    /// Returns the version up to which the installed checkpoint stands for a log that is not held.
+    /// Returns the version up to which the installed checkpoint includes a void writer log, or 0 for other logs.
     pub(super) fn folded_version(&self, log: LogId) -> u64 {
         let installed = self.folds.installed.filter(|_| log.kind().is_of_writer() && self.is_void(log));
         installed.map_or(0, |installed| installed.version_of(&self.store, log))
     }
 
-    /// Returns the highest generation of a name whose totals the installed checkpoint has folded, or 0.
+    /// Returns the highest generation of a member in the manifest of the installed checkpoint, or 0.
     pub(super) fn last_folded_life(&self, owner: NodeId) -> u32 {
         let Some(installed) = self.folds.installed.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
         let lines = (0..installed.seal.lines).map_while(|index| installed.line(&self.store, index));

@@ -1,7 +1,7 @@
 //! Decides whether a fold is needed, and up to which era.
 //!
-//! A fold drops the writes of members that have been away for too long, so it comes as late as possible: when the store
-//! is three quarters full. It takes the oldest eras, which together hold half of what can be gained.
+//! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
+//! the store is three quarters full. It covers the oldest eras, enough of them to free half of the reclaimable entries.
 
 use crate::config::Limits;
 use crate::context::{Context, Timer};
@@ -26,7 +26,7 @@ pub(super) struct Need {
 }
 
 impl States {
-    /// Whether three quarters of any limit are used, or more logs are held than the limit of owners.
+    /// Whether three quarters of any limit are used, or the store has `limits.state_owners` logs.
     fn is_short_of_room(&self, limits: &Limits) -> bool {
         self.is_filling(limits) || self.store.log_count() >= limits.state_owners
     }
@@ -53,7 +53,7 @@ impl States {
         self.schedule_need_check(cx, members);
     }
 
-    /// Notes that a fold may gain more than before, although no entry has changed.
+    /// Notes a new checkpoint or membership change, after which a fold may free more entries.
     pub(super) fn note_other_change(&mut self, cx: &mut Context, members: &Members) {
         self.folds.need.has_changed = true;
         self.schedule_need_check(cx, members);
@@ -93,15 +93,15 @@ impl States {
             let middle = low + (high - low) / 2;
             (low, high) = if gain_up_to(middle) >= total.div_ceil(2) { (low, middle) } else { (middle + 1, high) };
         }
-        // The new checkpoint must win against all that this node knows, also against one that never became complete.
+        // The new checkpoint must outrank all known ones, including incomplete ones.
         let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
         let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
-        // Unsets that name writes of later eras keep their logs. Without these, the fold might free nothing.
+        // A log with an unset of a later era's write must stay. If that leaves too little to free, fold all eras.
         let era = high.max(lowest);
         Some(if self.gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
     }
 
-    /// Returns the number of entries that a fold up to an era frees, by the gains that were counted last.
+    /// Returns the number of entries that a fold up to an era would free, as of the last [`States::count_gains`].
     fn gain_of_fold(&mut self, era: u32) -> u32 {
         let kept = self.totals_to_keep(era);
         let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
@@ -110,8 +110,8 @@ impl States {
         gain
     }
 
-    /// Counts for each log the entries that a fold would free. The accounts of a writer that is up are left out, since
-    /// it would write them anew.
+    /// Counts for each log the entries that a fold would free. The [accounts](crate::state::shared) of a running writer
+    /// are left out, since it would write them again.
     fn count_gains(&mut self, members: &Members) {
         let kept = self.totals_to_keep(u32::MAX);
         let mut gains = core::mem::take(&mut self.folds.gains);

@@ -1,7 +1,8 @@
-//! Remembers the proposed checkpoints that this node has agreed to.
+//! Records the proposed [checkpoints](super) that this node has agreed to.
 //!
-//! From its *pledge* on, each of a node's unsets of a total also names the proposal. So the unset removes the sum too,
-//! even if the leader makes the checkpoint without having received the unset.
+//! After this *pledge*, each of the node's unsets of a [total](crate::state::shared) also lists the proposal as a
+//! target. So the unset removes the merged total even if the leader has not received it. Writes can thus go on during a
+//! fold, and a checkpoint needs no stamps of the writes that it has merged.
 
 use arrayvec::ArrayVec;
 
@@ -42,8 +43,8 @@ impl Pledges {
         self.list.retain(|pledge| !installed.outranks(pledge.proposal));
     }
 
-    /// Lets the waits begin anew that a member has held up which went at the time `since`, and has returned. It may go
-    /// again before it has voted.
+    /// Handles the return of a member that has been [absent](super) since `since`. Resets the cutoffs after that time,
+    /// so that the member is awaited again if it fails before voting.
     pub(super) fn note_return(&mut self, since: Instant) {
         for pledge in &mut self.list {
             pledge.cutoff = pledge.cutoff.filter(|cutoff| *cutoff < since);

@@ -1,7 +1,7 @@
 //! Tells all members that an operator has removed an absent member, so that no fold waits for it any more.
 //!
-//! The claim that it has left does not suffice. Members that know of the absence only from a seed or from their data
-//! folder do not have it in their tables, and pass on no claim about it.
+//! A membership update does not suffice. Members that know of the absence only from a seed or from their data folder do
+//! not have the member in their tables, and so do not forward updates about it.
 
 use crate::context::Context;
 use crate::members::Members;
@@ -10,7 +10,7 @@ use crate::state::keys::write::Room;
 use crate::types::{Class, NodeId, Refusal, Span};
 use crate::wire::Nature;
 
-/// The key of the entry begins with this, and goes on with the id of the member.
+/// The key of the announcement is this prefix, followed by the id of the member.
 const PREFIX: &[u8; 8] = b"\0removed";
 const TTL: Span = Span::secs(30);
 
@@ -18,7 +18,7 @@ impl States {
     /// Writes the entry that says that a member was removed.
     pub(crate) fn announce_removal(&mut self, cx: &mut Context, members: &Members, id: NodeId) -> Result<(), Refusal> {
         let nature = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };
-        // The store may be full, because a fold waits for this member.
+        // Exceed the write limits if necessary: the store may be full because a fold waits for this member.
         let (key, log) = ([*PREFIX, id.as_u64().to_le_bytes()], self.own_log(cx, members)?);
         self.append(cx, members, log, (key.as_flattened(), &[]), (nature, Some(TTL)), Room::ToHold)
     }

@@ -1,15 +1,15 @@
 //! Makes room for a checkpoint in a full store.
 //!
-//! After several partitions, a store can be full of logs that a checkpoint replaces. It must take the checkpoint all the
-//! same, because nothing else would ever free its room.
+//! After several partitions, a store can be full of logs that a [checkpoint](super) replaces. It must accept the
+//! checkpoint nevertheless, because nothing else would free these logs.
 
 use crate::context::Context;
 use crate::state::States;
 use crate::state::store::LogId;
 
 impl States {
-    /// Drops a writer's log of an era that the log `id` covers, if that is an awaited checkpoint. Returns whether there
-    /// was one. If the checkpoint turns out to keep the log, it is fetched again.
+    /// If `id` is an incomplete checkpoint that would be installed, evicts one writer log of an era that it covers.
+    /// Returns whether a log was evicted. If the checkpoint turns out to keep that log, it is fetched again.
     pub(in crate::state) fn make_room_for_checkpoint(&mut self, cx: &mut Context, id: LogId) -> bool {
         if !self.is_awaited(id) {
             return false;
@@ -23,7 +23,7 @@ impl States {
             return false;
         };
         match self.folds.pledges.find(id) {
-            // The checkpoint has all that this node had, but the values change until it is complete.
+            // The checkpoint includes the evicted writes, but values will differ until it is complete.
             Some(pledge) => pledge.is_checked = false,
             None => self.report_after(cx, log, 0),
         }

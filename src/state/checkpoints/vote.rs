@@ -1,4 +1,4 @@
-//! Answers the leader of a fold, and passes on to a joining node what it needs to know about folds.
+//! The voter's side of a [fold](super): verifies and pledges proposals, and inherits pledges from a seed or a snapshot.
 
 use super::digests::members_digest;
 use crate::context::{Context, Sender, Timer};
@@ -30,7 +30,7 @@ impl States {
         }
         (self.folds.leading, self.folds.asked_at, self.folds.status.waits_for) =
             (None, Some(cx.now()), request.waits_for());
-        // If the leader falls silent, this node looks whether the fold is still needed.
+        // If the leader falls silent, this node checks whether it has to lead the fold itself.
         cx.arm(Timer::Fold, cx.now() + self.wait_before_leading(cx, members));
         self.end_era(proposal);
         if request.members() != members_digest(members) || self.older_member(members).is_some() {
@@ -56,8 +56,8 @@ impl States {
         }
     }
 
-    /// Whether the last pledge is on the disk, or cannot be. A process that starts from the disk must hold what this one has
-    /// confirmed, and must keep its pledge.
+    /// Whether the latest [pledge](super) is on disk, or there is no working disk. After a restart, the node must still
+    /// have the pledge and the entries that it has confirmed.
     pub(super) fn is_pledge_stored(&self) -> bool {
         self.folds.pledge_ticket.is_none_or(|ticket| self.is_stored(ticket))
             || self.kept.as_ref().is_none_or(|kept| kept.is_failing)
@@ -72,7 +72,7 @@ impl States {
         self.logs_digest(proposal.era()) == Some(request.logs()) && self.totals_digest(proposal) == request.totals()
     }
 
-    /// Adds a pledge.
+    /// Records a [pledge](super) and finishes the logs that it covers, unless the proposal is outdated or known.
     pub(super) fn pledge(&mut self, pledge: Pledge) {
         let is_beaten = self.folds.checkpoint().is_some_and(|installed| installed.outranks(pledge.proposal));
         if !is_beaten && self.folds.pledges.add(pledge) {
@@ -80,8 +80,9 @@ impl States {
         }
     }
 
-    /// Finishes the logs that a checkpoint covers. Also finishes the log of unsets, unless all of them name
-    /// the checkpoint and it is still proposed. A later unset would repeat their targets, and would seem to be late.
+    /// Finishes this node's logs of the eras that a checkpoint covers. Also finishes its log of unsets, unless the
+    /// checkpoint is still pending and is a target of all of them. The next unset in that log would inherit their
+    /// targets, and would be [reported as late](States::report_if_late).
     pub(super) fn end_era(&mut self, checkpoint: LogId) {
         self.writers.end_era(checkpoint.era());
         let Some(id) = self.writers.open_log(Role::Unsets) else { return };
@@ -94,18 +95,19 @@ impl States {
         }
     }
 
-    /// Returns the proposals that this node's unsets name.
+    /// Returns the pledged proposals that are not installed. This node's unsets list them as
+    /// [targets](crate::state::shared).
     pub(in crate::state) fn open_proposals(&self) -> impl Iterator<Item = LogId> + '_ {
         self.folds.pledges.all().iter().map(|pledge| pledge.proposal).filter(|proposal| self.is_pending(*proposal))
     }
 
-    /// Returns the highest era in which this node does not write any more.
+    /// Returns the highest [era](LogId::era) in which this node does not write any more.
     pub(crate) const fn ended_era(&self) -> u32 {
         self.writers.ended_era
     }
 
-    /// Whether this node has joined during or after a fold, and may lack the checkpoint or a part of its totals. An unset
-    /// would then come too late for the checkpoint, or remove additions that this node has never held.
+    /// Whether this node has joined during or after a fold, and may still lack the checkpoint or some of its input. It
+    /// must not unset accounts then: the unset could miss the checkpoint, or remove additions that this node never saw.
     pub(in crate::state) fn is_behind_fold(&self) -> bool {
         let installed_era = self.folds.checkpoint().map_or(0, LogId::era);
         !self.folds.has_caught_up && (self.open_proposals().next().is_some() || self.writers.ended_era > installed_era)

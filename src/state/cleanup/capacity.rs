@@ -1,8 +1,8 @@
 //! Makes room for new entries, if necessary by forgetting tombstones early.
 //!
 //! A member may write a new key as long as fewer than `limits.state_keys` keys are held, and they take less than
-//! `limits.state_bytes`. Each writer of a shared key adds an entry, so such writes may exceed the limits by three eighths.
-//! A node accepts the writes of others until it holds three times the limits.
+//! `limits.state_bytes`. Each writer of a shared key adds an entry, so such writes may exceed the limits by three
+//! eighths. A node accepts the writes of others until it holds three times the limits.
 //!
 //! A tombstone is kept for `tombstone_retention`, so that it can be sent like any other change. If room is short, the
 //! tombstones that are at least half as old as the oldest one are forgotten earlier. The version of a forgotten
@@ -68,8 +68,8 @@ impl States {
         Ok(())
     }
 
-    /// Whether an entry overwrites or unsets a value of a shared key. That frees as much room as it takes, so the limits
-    /// do not apply.
+    /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
+    /// takes, so the limits do not apply.
     fn overwrites_value(&self, draft: &Draft<'_>) -> bool {
         let new = Contribution::read(draft.value).filter(|_| draft.nature.shared);
         new.is_some_and(|new| {
@@ -160,8 +160,8 @@ impl States {
         any
     }
 
-    /// Forgets a tombstone early. Raises the floor of the log to the version of the tombstone. An entry up to the floor
-    /// that is not held here counts as removed, so this node does not accept it again from another member.
+    /// Forgets a tombstone early, and raises the [floor](crate::state) of its log, so that the removed entry is not
+    /// accepted again.
     pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: u32) {
         let now = cx.now();
         let entry = *self.store.get(slot);

@@ -1,5 +1,4 @@
-//! Settles entries, removes expired ones, and checks that no memory error has changed the others. An entry *settles*
-//! once it is so old that all members should have it. From then on, the fingerprint includes it.
+//! Marks entries as [settled](crate::state), removes expired ones, and scrubs the store, since memory can fail.
 
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -9,8 +8,7 @@ use crate::types::Instant;
 use crate::wire::STATE_BUCKETS;
 
 impl States {
-    /// Settles an entry, which means that the fingerprint includes it from now on, if it is so old that all members
-    /// should have it. Then sets the deadline of its next step, such as its expiry.
+    /// Marks an entry as [settled](crate::state) if it is old enough. Then sets its next deadline, such as its expiry.
     pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: u32) {
         let now = cx.now();
         let settle = members.settle_time();
@@ -56,8 +54,8 @@ impl States {
         }
     }
 
-    /// Handles the entries whose deadline has come: adds them to the fingerprint, removes them or checks them. Also
-    /// removes ghosts that are due: superseded entries that still count in the fingerprint.
+    /// Handles the entries whose deadline has come: settles, removes or checks them, and releases
+    /// [ghosts](EntryStage::Superseded).
     pub(crate) fn on_state_ages_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         let root = self.root();
@@ -91,18 +89,18 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their slots.
+    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their
+    /// slots.
     pub(in crate::state) fn still_holds(&self, slot: u32, entry: &Entry) -> bool {
         self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
     }
 
-    /// Whether versions before an entry are missing here and will probably not arrive any more: the owner has gone, and
-    /// nothing of the log is being requested. Such an entry cannot be forwarded, because a page must contain all
-    /// entries in its range of versions (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison
-    /// brings the entry back.
+    /// Whether an entry follows a gap that will probably never be filled: the owner is not up, and the log is not being
+    /// fetched. Such an entry cannot be forwarded, because a page must have all entries in its range (rule R13 in
+    /// `docs/rules.md`). If a member has the whole log, a comparison brings the entry back.
     ///
-    /// In the log of a writer this is so even while the writer is up. The entry is held back but counts in the
-    /// fingerprint, so no comparison would find that this node lacks it.
+    /// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,
+    /// so no comparison would find the gap.
     fn is_stranded(&mut self, cx: &Context, slot: u32) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         let (owner, life) = (log.owner, log.life);
@@ -117,9 +115,8 @@ impl States {
         entry.version() > log.complete && !(log.owner == cx.me.id && log.owner_is_up)
     }
 
-    /// Removes an entry that has expired, or a tombstone whose retention time is over. All members do so at the same
-    /// age of the entry. For a tombstone, and in the log of a writer, also raises the floor to its version. An entry up
-    /// to the floor that is not held here counts as removed, so this node does not accept it again.
+    /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
+    /// writer logs and checkpoints, also raises the [floor](crate::state), so that the entry is not accepted again.
     fn end_entry(&mut self, cx: &mut Context, slot: u32, entry: &Entry) {
         if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named && !self.is_held_back(slot)
         {
@@ -132,8 +129,8 @@ impl States {
         self.store.remove(slot);
     }
 
-    /// Checks one entry, and the sums of one bucket (a range of owner ids), for memory errors (rule R20 in
-    /// `docs/rules.md`). This is called from time to time. A damaged entry is dropped, and then fetched again.
+    /// Checks one entry and the sums of one [bucket](crate::state) for memory errors (rule R20 in `docs/rules.md`).
+    /// Called periodically. A damaged entry is dropped, and then fetched again.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         self.scrub_sums(cx);
@@ -146,15 +143,14 @@ impl States {
         if !self.is_intact(slot) {
             self.drop_corrupt(cx, members, slot);
         } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
-            // The owner is not in the member table, and has been down for longer than dead members are remembered. So
-            // its ephemeral entries, which are valid only while it is up, are not needed any more.
+            // The owner has been down for longer than dead members are remembered, so drop its ephemeral entries.
             self.drop_ephemeral_entries(log);
         } else {
             self.clean_up_contribution(cx, members, slot);
         }
     }
 
-    /// Repairs the sums over the logs in the next range of owner ids (bucket), if a memory error has changed them.
+    /// Repairs the sums of the next [bucket](crate::state), if a memory error has changed them.
     fn scrub_sums(&mut self, cx: &mut Context) {
         let now = cx.now();
         let bucket = self.scrub_bucket;
@@ -166,7 +162,7 @@ impl States {
         }
     }
 
-    /// Whether an entry still is what its owner wrote.
+    /// Whether an entry still matches the hash that its owner gave it.
     pub(in crate::state) fn is_intact(&self, slot: u32) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         self.store.draft(slot).is_whole(log.owner, log.life)
@@ -185,7 +181,7 @@ impl States {
         self.store.remove_corrupt(slot);
         self.note_root_change(now, root);
         self.forget_gaps(log);
-        // A writer cannot go on with a log of which an account may be missing.
+        // The lost entry may have been an account, whose next write would lose the earlier additions. So use a new log.
         self.writers.finish(self.store.log(log).id());
         let life = members.table.get(LOCAL_SLOT).incarnation.life();
         let record = self.store.log_mut(log);
@@ -193,7 +189,8 @@ impl States {
         if is_own {
             record.lost = true;
         } else if record.id().kind() != LogKind::Named {
-            // A lower watermark would hide the other entries. Without a floor, this node takes the missing one again.
+            // A lower watermark would hold the other entries back. Resetting the floor suffices to accept the lost
+            // entry again.
             record.floor = 0;
         } else {
             (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);

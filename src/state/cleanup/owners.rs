@@ -1,5 +1,4 @@
-//! Handles owners that come up, go down or are forgotten, and their ephemeral entries: those that are valid only while
-//! their owner is up.
+//! Handles owners that come up, go down or are forgotten, and their [ephemeral](crate::state) entries.
 
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
@@ -8,10 +7,9 @@ use crate::state::store::{Log, LogId, Store};
 use crate::types::{Instant, NodeId};
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
-/// (In a settle time, a change reaches all members.) At first, other members may still send the owner's last entries,
-/// and only the log shows that they were dropped here.
+/// Other members may still send the owner's last entries, and only the log shows that they were dropped here.
 const EMPTY_LOG_SETTLE_TIMES: u32 = 2;
-/// The number of logs that the search for empty ones visits for each new log, at most and on average.
+/// The upper bound on the amortized number of logs that the search for empty logs visits for each new log.
 const SEARCHED_LOGS: u32 = 2_048;
 
 impl States {
@@ -30,7 +28,7 @@ impl States {
         if let Some(log) = self.store.find_log(owner, life) {
             return Some(log);
         }
-        // Each search passes all logs. So if there are many, only some of the new ones cause a search.
+        // The search scans all logs, so in a large store it runs only for some of the new logs.
         let count = self.store.log_count();
         if count % (count / SEARCHED_LOGS + 1).next_power_of_two() == 0 {
             self.release_old_logs(cx, members);
@@ -55,7 +53,7 @@ impl States {
         let recent = cx.now() - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
         // All restored logs are recent, and a search for each of them would take quadratic time.
         let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
-        // Only the floor of a log shows a member with an old copy that a key was removed. Such a log stays for longer.
+        // Logs with a floor stay longer, because only the floor shows a stale replica that a key was removed.
         let ample = Store::own_logs_max(&cx.params.limits) / 2;
         while self.store.log_count() >= owners_max {
             let is_short = self.store.log_count() as usize >= ample;

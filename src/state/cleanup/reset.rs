@@ -2,8 +2,8 @@
 //! entries again (rule R22 in `docs/rules.md`). Durable entries of owners that have gone are lost. The logs of shared
 //! keys stay, since most of their writers have gone.
 //!
-//! The command to reset travels as an urgent entry, under a key that embedders (programs that use this library) cannot
-//! write. Each member carries the command out if it receives it within [`RESET_TTL`].
+//! The command to reset travels as an urgent entry under a reserved key. Each member carries it out if it arrives
+//! within [`RESET_TTL`].
 
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -12,7 +12,7 @@ use crate::state::store::LogKind;
 use crate::types::{Class, Refusal, Span};
 use crate::wire::{KEY_MAX, Nature};
 
-/// The key of the command to reset. The keys of embedders may not begin with its first byte.
+/// The key of the command to reset. Keys that begin with a zero byte are reserved.
 const RESET_KEY: &[u8] = b"\0reset";
 const _: () = assert!(RESET_KEY[0] == 0 && RESET_KEY.len() <= KEY_MAX);
 /// The time for which the command to reset is valid. A member that receives it later was away, and gets its state by
@@ -20,16 +20,15 @@ const _: () = assert!(RESET_KEY[0] == 0 && RESET_KEY.len() <= KEY_MAX);
 const RESET_TTL: Span = Span::secs(30);
 
 impl States {
-    /// Resets the state of the whole cluster, by command of the embedder.
+    /// Resets the state of the whole cluster, at the request of the program.
     pub(crate) fn on_reset_command(&mut self, cx: &mut Context, members: &Members) -> Result<(), Refusal> {
         let now = cx.now();
         let nature = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };
         let nonce = cx.rng.next_u64().to_le_bytes();
         self.write_own(cx, members, RESET_KEY, &nonce, nature, Some(RESET_TTL))?;
         self.forget_other_owners(cx, members, None);
-        // The command to reset is in this node's log, and other members have to forward it. So they keep the log for
-        // half a settle time (the time in which a change reaches all members). Send this node's entries again only when
-        // they have dropped the log.
+        // Other members keep this node's log for half a settle time, to forward the command in it. Send this node's
+        // entries again only when they have dropped the log.
         cx.arm(Timer::StateResend, now + members.settle_time());
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! Knows which part of the replicated state is on disk.
+//! Tracks which part of the replicated state is on disk.
 //!
-//! Snapshots are numbered from 1 in the order in which they end. A snapshot has everything that the node holds when it
-//! ends. So the number of the next one is a *ticket*: once that snapshot or a later one is stored, the present state is.
+//! Snapshots are numbered from 1. A snapshot *ends* when its last record is produced, and equals the store at that
+//! moment. It is *stored* when the driver reports that it is on disk.
 
 use arrayvec::ArrayVec;
 
@@ -13,22 +13,22 @@ use crate::members::Members;
 use crate::state::States;
 use crate::types::NodeId;
 
-/// The maximum number of logs with gaps whose repair leads to another snapshot.
+/// The maximum number of logs in [`Kept::gapped`].
 const GAPPED_MAX: usize = 16;
 
-/// The relation between the store and the snapshots of a node that keeps them.
+/// The progress of snapshots, relative to the changes of the store.
 #[derive(Debug, Default)]
 pub(in crate::state) struct Kept {
     /// The number of the last snapshot that has ended.
     ended: u64,
     /// The number of the last snapshot that was stored.
     stored: u64,
-    /// The highest number of a snapshot for which somebody waits.
+    /// The highest [`Ticket`] that was handed out.
     awaited: u64,
     /// The number of changes of the store when the last snapshot ended.
     ended_changes: Option<u64>,
-    /// Logs of which the last snapshot has entries after a gap, with their watermarks. A gap can close without a new
-    /// durable entry.
+    /// The logs that had a gap in the last snapshot, with their watermarks. Filling a gap needs a new snapshot, even if
+    /// it adds no durable entry.
     gapped: ArrayVec<(NodeId, u32, u64), GAPPED_MAX>,
     /// Whether the last attempt to store a snapshot has failed.
     pub is_failing: bool,
@@ -81,12 +81,12 @@ impl States {
         Some(Ticket(kept.ended))
     }
 
-    /// Whether everything that this node held when it got a ticket is on disk.
+    /// Whether the snapshot for a ticket, or a later one, is on disk.
     pub(in crate::state) fn is_stored(&self, ticket: Ticket) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.stored >= ticket.0)
     }
 
-    /// Whether somebody waits for a snapshot.
+    /// Whether a requested snapshot is not on disk yet.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.awaited > kept.stored)
     }

@@ -1,9 +1,9 @@
-//! Copies the state into snapshots and back, and knows which part of it is on disk.
+//! Copies the state into snapshots and back, and tracks which part of it is on disk.
 
 pub(crate) mod kept;
 pub(crate) mod snapshot_pages;
 mod stored_surveys;
 
-/// The number of a snapshot for which somebody waits.
+/// The sequence number of a requested snapshot. The request is fulfilled once that snapshot or a later one is on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket(u64);

@@ -1,8 +1,9 @@
-//! Copies the store into the records of a snapshot, and applies these records after a restart.
+//! Copies the store into the records of a snapshot, and applies these records after a restart. A snapshot is a list of
+//! pages, so the disk is a replica like any other, and restoring uses the same code as receiving.
 //!
-//! The pages of a log follow each other without gaps, and leave out its ephemeral entries. Logs that change during the
-//! snapshot get further pages, and copied entries that are dropped get a removal. Floors and flags have records of their
-//! own, because a receiver asks for a log again if its floor rises between two pages.
+//! The pages of a log are contiguous, and leave out ephemeral entries. A log that changes during the snapshot gets
+//! further pages, and a copied entry that is dropped gets a removal record. Floors and flags have separate records,
+//! because a floor that rose between two pages would make the receiver fetch the log again.
 
 use zerocopy::{FromBytes, IntoBytes};
 
@@ -34,13 +35,13 @@ pub(crate) enum PageFault {
 }
 
 impl States {
-    /// Whether the copy of the store has to begin again.
+    /// Whether the snapshot in progress has to start over, because further records cannot express a change.
     pub(crate) fn is_copy_spoiled(&self) -> bool {
         self.store.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
     }
 
-    /// Takes one step to make the copy equal to the store, which appends at most one record to `out`. Returns `false`
-    /// if they are equal. Removals come first, so that no part of the copy needs more room than the store has.
+    /// Takes one step of copying the store, which appends at most one record to `out`. Returns `false` if the snapshot
+    /// is up to date. Removals come first, so that restoring never needs more room than the store has.
     pub(crate) fn copy_next(&mut self, cx: &mut Context, members: &Members, out: &mut Vec<u8>) -> bool {
         let Some(tracker) = &mut self.store.tracker else { return false };
         if let Some(removal) = tracker.removals.pop() {
@@ -66,8 +67,8 @@ impl States {
         true
     }
 
-    /// Appends the next record of a log. Returns `false` if the copy of the log lacks nothing, and the slot of an entry
-    /// if a memory error has damaged it.
+    /// Appends the next record of a log. Returns `Ok(false)` if the log is fully copied, and `Err` with the slot of an
+    /// entry that a memory error has damaged.
     fn copy_log(&mut self, now: Instant, log: u32, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, u32> {
         let Log { owner, life, complete, complete_before_refetch, floor, partial, lost, .. } = *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
@@ -97,7 +98,8 @@ impl States {
         Ok(false)
     }
 
-    /// Returns the first entry of a log after a version. A search from the end for each page would take quadratic time.
+    /// Returns the first entry of a log after a version. Uses a cursor, since a search for each page would be
+    /// quadratic.
     fn next_to_copy(&self, log: u32, after: u64) -> Option<u32> {
         let is_there = |slot: &u32| {
             let entry = self.store.get(*slot);
@@ -146,7 +148,8 @@ impl States {
                 break;
             }
             if entry.draft.nature.durable {
-                // An entry whose expiry is overdue must be restored too, since it takes others with it.
+                // Cap the age below the time to live: an overdue entry must be restored, since its expiry drops its
+                // targets.
                 entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
                 out.extend_from_slice(&entry.page_front(&StateHead { base: before, ..head })[HEAD..]);
                 out.extend_from_slice(entry.draft.key);
@@ -190,7 +193,7 @@ impl States {
         members: &Members,
         page: &StatePage<'_>,
     ) -> Result<(), PageFault> {
-        // An entry without a time to live may use that room too.
+        // The bytes for a time to live are also available to an entry without one.
         let len_max = TTL_LEN + Store::entry_len_max(&cx.params.limits);
         if page.drafts().any(|draft| draft.text_len() > len_max) {
             return Err(PageFault::TooLong);
@@ -228,7 +231,7 @@ impl States {
         }
     }
 
-    /// Makes the restored entries of a page older by the time `down`, and makes their next steps due.
+    /// Adds the downtime `down` to the ages of a page's restored entries, and makes their deadlines due.
     pub(crate) fn age_page(&mut self, cx: &mut Context, page: &StatePage<'_>, down: Span) {
         let StateHead { owner, life, .. } = page.head();
         for entry in page.unchecked_entries() {

@@ -1,7 +1,7 @@
-//! Answers surveys about several logs, and about the disk of this node.
+//! Answers surveys that ask about several logs, or whether writes are on this node's disk.
 //!
-//! A member that asks for the disk gets an answer at once. If the writes are held but not stored, a snapshot becomes
-//! due, and the member gets a second answer when that is stored.
+//! A question about the disk is answered at once. If the writes are only in memory, a snapshot is requested, and a
+//! second answer follows when it is on disk.
 
 use arrayvec::ArrayVec;
 
@@ -59,7 +59,8 @@ impl States {
         send(cx, sender, answer);
     }
 
-    /// Returns whether the writes of a survey, which are held, are on disk. If not, `confirmation` is sent later.
+    /// Returns the disk status of surveyed writes that are in memory. If they are not on disk yet, requests a snapshot,
+    /// after which `confirmation` is sent.
     fn store_for(&mut self, asker: Sender, confirmation: Answer) -> Status {
         let is_same =
             |waiting: &&WaitingSurvey| (waiting.asker.boot, waiting.answer.nonce) == (asker.boot, confirmation.nonce);
@@ -73,7 +74,7 @@ impl States {
         status
     }
 
-    /// Returns the status of writes that were held when this node got a ticket, or `None` in place of one.
+    /// Returns the status of the writes that a ticket covers. `None` means that this node keeps no snapshots.
     pub(in crate::state) fn status_of(&self, ticket: Option<Ticket>) -> Status {
         match ticket {
             None => Status::NoFolder,

@@ -1,11 +1,12 @@
 //! Reads the entries that describe a checkpoint: its manifest and its seal.
 //!
-//! The *manifest* lists the logs that the maker of the checkpoint held, in the order of their ids. It is divided among
-//! entries with the same number of lines. The *seal* is the last entry of the checkpoint.
+//! The *manifest* lists the logs from which the leader made the [checkpoint](crate::state::checkpoints), one *line* for
+//! each, sorted by id. It is split into entries with a fixed number of lines. The *seal* is the last entry, and marks
+//! the checkpoint as complete.
 //!
 //! ```text
-//! line   0  stamp of the last write that the maker held, 18 bytes    18  fate u8
-//! seal   0  id of the parent, or zeros, 12 bytes    12  lines u32    16  lines of named logs u32    20  lines in an entry u32
+//! line   0  stamp of the last write that the leader had, 18 bytes    18  fate u8
+//! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
 use crate::state::store::{LogId, Stamp, Store};
@@ -13,19 +14,19 @@ use crate::state::store::{LogId, Stamp, Store};
 /// The key of the seal.
 pub const SEAL_KEY: &[u8] = b"\0seal";
 
-/// The fate of a log in a checkpoint.
+/// Whether a checkpoint replaces a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The checkpoint replaces the log, or for a named log its totals.
+    /// The checkpoint replaces the log. Of a named log, it replaces only the [totals](crate::state::shared).
     Folded = 0,
     /// The log stays valid beside the checkpoint.
     Kept = 1,
 }
 
-/// A line of a manifest.
+/// The record of one log in the manifest of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// The log, and the version up to which the maker of the checkpoint held it.
+    /// The log, and the version up to which the leader had it when it made the checkpoint.
     pub upto: Stamp,
     pub fate: Fate,
 }
@@ -56,13 +57,13 @@ pub const fn manifest_key(index: u32) -> [u8; 6] {
     [0, b'm', a, b, c, d]
 }
 
-/// The content of a seal.
+/// The last entry of a checkpoint, which describes its manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seal {
-    /// The checkpoint that the maker had before.
+    /// The checkpoint that the leader had installed when it made this one.
     pub parent: Option<LogId>,
     pub lines: u32,
-    /// The number of lines that are about the logs of names.
+    /// The number of manifest lines for [named logs](crate::state::store::LogKind::Named).
     pub named_lines: u32,
     pub lines_in_entry: u32,
 }
@@ -99,7 +100,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Returns the checkpoint in a log, if nothing is missing up to its seal.
+    /// Returns the checkpoint in a log, if the seal and all earlier versions have arrived.
     #[must_use]
     pub fn in_log(store: &Store, log: u32) -> Option<Self> {
         let record = store.log(log);
@@ -108,7 +109,7 @@ impl Checkpoint {
         Some(Self { id: record.id(), log, seal: Seal::read(store.value(seal)).filter(|_| is_complete)? })
     }
 
-    /// Returns the line with this index.
+    /// Returns the manifest line with this index.
     #[must_use]
     pub fn line(&self, store: &Store, index: u32) -> Option<Line> {
         let (entry, nth) = (index / self.seal.lines_in_entry, index % self.seal.lines_in_entry);
@@ -116,7 +117,7 @@ impl Checkpoint {
         store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
     }
 
-    /// Returns the line about a log.
+    /// Returns the manifest line for a log, by binary search.
     #[must_use]
     pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
         let (mut low, mut high) = (0, self.seal.lines);
@@ -132,7 +133,7 @@ impl Checkpoint {
         None
     }
 
-    /// Returns the version up to which the maker of the checkpoint held a log.
+    /// Returns the version of a log in the manifest, or 0 if the log is not listed.
     #[must_use]
     pub fn version_of(&self, store: &Store, log: LogId) -> u64 {
         self.line_of(store, log).map_or(0, |line| line.upto.version)

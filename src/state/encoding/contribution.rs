@@ -1,5 +1,4 @@
-//! Reads and writes contributions to shared keys. A contribution is what one member has written to such a key. It is
-//! stored as the value of an entry.
+//! Encodes and decodes [contributions](crate::state::shared) to shared keys. A contribution is the value of an entry.
 //!
 //! ```text
 //!  0  merge rule u8      1  flags u8      2  number of stamps u8      3  zero u8      4  hybrid clock u64
@@ -7,16 +6,14 @@
 //! ..  content: a value, the amounts of a counter, or the elements of a set
 //! ```
 //!
-//! Flag 1 means that the writer has unset the key. Flag 2 only occurs together with flag 1. It means that the
-//! contribution says nothing about the key, and only overwrites the writes that it names.
+//! Flag 1 means that the writer has unset the key. Flag 2 occurs only with flag 1, and makes the contribution a
+//! *retraction*: it supersedes its [targets](crate::state::shared), but neither sets nor unsets the key.
 //!
-//! An *account* is everything that one log has contributed to the key. If a member has gone, a
-//! member of an earlier build keeps a copy of its account, and includes that in each of its own writes to the key. If
-//! the key is a counter, the content is the total in 8 bytes, and then the amount of each copy in 8 bytes. The total
-//! includes these amounts.
+//! Members of protocol versions below 4 take over the [accounts](crate::state::shared) of departed writers, and include
+//! an [`AccountCopy`] of each in their own writes to the key. The content of a counter is then the total in 8 bytes,
+//! followed by the amount of each copy in 8 bytes. The total includes these amounts.
 //!
-//! A stamp identifies a write. A stamp with version 0 is called a *mark*. It identifies no write, and its other bytes
-//! have a different meaning. The stamps have this order:
+//! A stamp with version 0 is a *mark*: it identifies no write, and carries other data. The stamps have this order:
 //!
 //! - For each copied account, the last write that the copy includes.
 //! - One mark, if there are copies. Its first byte is 1 if the contribution contains nothing but copies. The writer's
@@ -25,8 +22,8 @@
 //!   the writer first included the copy. Missing ages are 0.
 //! - The writes that this contribution has overwritten.
 //!
-//! In the log of a writer, the content of a counter is the total, and then the version at which the account began, in 8
-//! bytes. An unset puts a mark before the stamp of such an account, with the byte 2 first, and the total in bytes 4 to 11.
+//! In a writer log, the content of a counter is the total and then the first version of the account, 8 bytes each. An
+//! unset of such an account puts a mark before its stamp: byte 0 is 2, and bytes 4 to 11 are the total.
 //!
 //! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
 //! of date.
@@ -36,19 +33,18 @@ use crate::types::MergeRule;
 use crate::wire::RawSequence;
 
 const HEAD: usize = 12;
-/// The position of the byte that says how many stamps a contribution has. A stamp identifies a write.
+/// The offset of the number of stamps.
 const STAMP_COUNT_AT: usize = 2;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
-/// The first byte of a mark that has the total of the write after it. It is even, so it does not claim copies.
+/// The first byte of a mark that carries the counter total of the next stamp. It is even, because the lowest bit means
+/// [`Contribution::has_only_copies`].
 const TOTAL_MARK: u8 = 2;
-/// The length in bytes of each number in a contribution to a counter: the total, and the amounts that are copied from
-/// departed members.
+/// The length of a counter's total, and of the amount of each [`AccountCopy`], in bytes.
 const AMOUNT: usize = size_of::<i64>();
-/// A contribution can include copies of what departed members have contributed. It stores the age of each copy: how
-/// many versions ago the copy was first included. This many ages take the place of one stamp.
+/// The number of [ages](Contribution::ages) that fit in the place of one stamp.
 const AGES_IN_A_MARK: usize = 6;
-/// The length in bytes of the number that says how many versions ago a copied contribution was first included.
+/// The length of an [age](Contribution::ages) in bytes.
 const AGE: usize = size_of::<u16>();
 
 const _: () = {
@@ -56,22 +52,22 @@ const _: () = {
     assert!(AGES_IN_A_MARK * AGE + size_of::<RawSequence>() == Stamp::LEN, "ages leave the version of a mark at 0");
 };
 
-/// The fields at the beginning of a contribution, which is what one member has written to a shared key.
+/// The fixed fields at the beginning of a [contribution](crate::state::shared).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionHead {
     /// The rule by which the values of concurrent writes to the key are merged.
     pub rule: MergeRule,
     /// Whether the writer has unset the key.
     pub absent: bool,
-    /// Whether the contribution only overwrites the writes that it names. It then neither sets nor unsets the key.
+    /// Whether this is a *retraction*: it supersedes its targets, but neither sets nor unsets the key.
     pub retracts: bool,
     /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
     /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].
     pub clock: u64,
 }
 
-/// A copy of everything that one generation of a member has contributed to a key (its account), up to one of its
-/// writes. Another member keeps the copy after this member has gone.
+/// A copy of a departed writer's [account](crate::state::shared), which a member of a protocol version below 4 includes
+/// in its own contribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccountCopy {
     /// The last write that the copy includes.
@@ -82,12 +78,12 @@ pub struct AccountCopy {
     pub since: u64,
 }
 
-/// A write that a contribution overwrites.
+/// A write that a contribution supersedes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
     pub stamp: Stamp,
-    /// The total of its account, if it is a write to a counter. If the writer has gone on adding concurrently, this part
-    /// is removed.
+    /// For a counter: the sum that the target's log had added up to this write. If the writer has added more
+    /// concurrently, only this amount is subtracted.
     pub total: Option<i64>,
 }
 
@@ -119,13 +115,12 @@ impl<'a> Contribution<'a> {
         is_valid.then_some(Self { head, stamps, content })
     }
 
-    /// Returns the earlier writes to the same key that this contribution names: those that it has overwritten, and the
-    /// last write that each copied contribution in it includes.
+    /// Returns the causal context: the stamps of the overwritten writes, and of the last write in each [`AccountCopy`].
     pub fn named_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
         self.all_stamps().filter(|stamp| stamp.version > 0)
     }
 
-    /// Whether the contribution names any write.
+    /// Whether the contribution has any [targets](crate::state::shared) or marks.
     #[must_use]
     pub const fn has_stamps(&self) -> bool {
         !self.stamps.is_empty()
@@ -136,26 +131,23 @@ impl<'a> Contribution<'a> {
         self.stamps.chunks_exact(Stamp::LEN).filter_map(|stamp| stamp.first_chunk().map(Stamp::from_bytes))
     }
 
-    /// Returns the index of the first mark, and the mark itself. A mark is a stamp with version 0, which identifies no
-    /// write.
+    /// Returns the first mark (a stamp with version 0) with its index.
     fn first_mark(&self) -> Option<(usize, Stamp)> {
         self.all_stamps().enumerate().find(|(_, stamp)| stamp.version == 0)
     }
 
-    /// This contribution can contain copies of others. Returns the last write that each copy includes.
+    /// Returns the stamp of the last write in each [`AccountCopy`].
     pub fn copied_stamps(&self) -> impl Iterator<Item = Stamp> + use<'a> {
         self.all_stamps().take(self.first_mark().map_or(0, |(at, _)| at))
     }
 
-    /// Whether this contribution contains nothing but copies of what single generations of members have contributed.
-    /// The writer's own part may be one of these copies.
+    /// Whether the content consists only of [`AccountCopy`]s. The writer's own account may be one of them.
     #[must_use]
     pub fn has_only_copies(&self) -> bool {
         self.first_mark().is_some_and(|(_, mark)| mark.owner.as_u64() & 1 != 0)
     }
 
-    /// Returns the copies of accounts in this contribution. An account is everything that one generation of a member
-    /// has contributed to the key. `by` is the stamp of this contribution.
+    /// Returns the copied accounts. `by` is the stamp of this contribution.
     pub fn copies(&self, by: &Stamp) -> impl Iterator<Item = AccountCopy> + use<'a> {
         let version = by.version;
         let content = if self.head.rule == MergeRule::Counter { self.content } else { &[] };
@@ -165,8 +157,7 @@ impl<'a> Contribution<'a> {
         copies.map(move |((stamp, amount), age)| AccountCopy { stamp, amount, since: version.saturating_sub(age) })
     }
 
-    /// Returns the ages of the copies of other contributions in this one. The age says how many versions ago the writer
-    /// first included the copy. It is 0 if it is not stored.
+    /// Returns the *age* of each [`AccountCopy`]: how many versions ago the writer first included it, or 0 if unknown.
     fn ages(&self) -> impl Iterator<Item = u64> + use<'a> {
         let marks = self.stamps.chunks_exact(Stamp::LEN).skip(self.first_mark().map_or(usize::MAX, |(at, _)| at + 1));
         let marks = marks.take_while(|mark| mark[AGES_IN_A_MARK * AGE..].iter().all(|byte| *byte == 0));
@@ -175,14 +166,14 @@ impl<'a> Contribution<'a> {
         ages.chain(core::iter::repeat(0))
     }
 
-    /// Whether this contribution makes a write obsolete: it has overwritten the write or a later one of the same
-    /// generation, or has a copy that includes the write.
+    /// Whether the causal context of this contribution covers a write: it has that stamp or a later one of the same
+    /// log.
     #[must_use]
     pub fn supersedes(&self, stamp: &Stamp) -> bool {
         self.named_stamps().any(|seen| seen.covers(stamp))
     }
 
-    /// Returns the writes that this contribution names, each with the total that its account had, if it is given.
+    /// Returns the same writes as [`Self::named_stamps`], each with its counter total if one is encoded.
     pub fn targets(&self) -> impl Iterator<Item = Target> + use<'a> {
         let mut total = None;
         self.stamps.chunks_exact(Stamp::LEN).filter_map(move |raw| {
@@ -193,7 +184,7 @@ impl<'a> Contribution<'a> {
         })
     }
 
-    /// If this is an account of a counter in the log of a writer: returns the version of its first addition.
+    /// For a counter in a writer log: returns the version of the first addition to the [account](crate::state::shared).
     #[must_use]
     pub fn since(&self) -> Option<u64> {
         let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
@@ -234,7 +225,7 @@ impl<'b> ContributionWriter<'b> {
         Some(Self { buf, content: (HEAD, HEAD + len) })
     }
 
-    /// Does the same as [`Self::new`] with content that is at hand.
+    /// Like [`Self::new`], but copies the content from a slice.
     pub fn with(head: &ContributionHead, buf: &'b mut [u8], content: &[u8]) -> Option<Self> {
         Self::new(head, buf, |rest| {
             rest.get_mut(..content.len())?.copy_from_slice(content);
@@ -242,13 +233,13 @@ impl<'b> ContributionWriter<'b> {
         })
     }
 
-    /// Returns the maximum length of the content of a contribution of `len` bytes that names `stamps` writes.
+    /// Returns the room for content in a contribution of `len` bytes with `stamps` stamps.
     pub const fn content_len_max(len: usize, stamps: usize) -> usize {
         len.saturating_sub(HEAD + stamps * Stamp::LEN)
     }
 
-    /// Names one more write that this contribution has overwritten. Of several writes of the same generation, only the
-    /// latest is kept. Returns `None` if there is no room.
+    /// Adds the stamp of an overwritten write. Only the latest stamp of each log is kept. Returns `None` if there is no
+    /// room.
     pub fn add_stamp(&mut self, stamp: Stamp) -> Option<()> {
         debug_assert!(stamp.version > 0, "version 0 identifies a mark");
         let (begin, _) = self.content;
@@ -263,7 +254,7 @@ impl<'b> ContributionWriter<'b> {
         self.append(stamp)
     }
 
-    /// Names a write like [`Self::add_stamp`], with its total. Returns `None` and changes nothing if there is no room.
+    /// Like [`Self::add_stamp`], with a counter total. Returns `None` and changes nothing if there is no room.
     pub fn add_target(&mut self, Target { stamp, total }: Target) -> Option<()> {
         let Some(total) = total else { return self.add_stamp(stamp) };
         let is_known = |raw: &[u8]| {
@@ -272,7 +263,7 @@ impl<'b> ContributionWriter<'b> {
                 .is_some_and(|known| known.version > 0 && known.has_same_generation(&stamp))
         };
         if self.buf[HEAD..self.content.0].chunks_exact(Stamp::LEN).any(is_known) {
-            // The caller names the latest write of each log first.
+            // The caller adds the latest write of each log first.
             return Some(());
         }
         (self.len() + 2 * Stamp::LEN <= self.buf.len() && self.stamp_count() + 2 <= u8::MAX.into()).then_some(())?;
@@ -281,7 +272,7 @@ impl<'b> ContributionWriter<'b> {
         mark[4..4 + AMOUNT].copy_from_slice(&total.to_le_bytes());
         self.append(Stamp::from_bytes(&mark))?;
         self.append(stamp)?;
-        // Older members take the stamps before the first mark for copies.
+        // The mark goes first, because members of protocol versions below 4 read all stamps before it as copies.
         self.buf[HEAD..self.content.0].rotate_right(2 * Stamp::LEN);
         Some(())
     }
@@ -347,7 +338,7 @@ mod tests {
 
     #[test]
     fn continued_and_overwritten_stamps_are_distinct() {
-        // Two copies, the mark, the ages 0 and 2, and one overwritten write, as an older member encodes them.
+        // Two copies, the mark, the ages 0 and 2, and one overwritten write, as protocol version 2 encodes them.
         let marks = [1, 2 << 16].map(|owner| Stamp { owner: NodeId::from_u64(owner), life: 0, version: 0 });
         let stamps = [stamp(4, 2), stamp(5, 1), marks[0], marks[1], stamp(6, 9)].map(Stamp::to_bytes);
         let head = [4, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0];

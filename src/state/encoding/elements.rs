@@ -13,15 +13,15 @@
 //! identifies the addition. A member that removes an element removes only the additions that it knows of. So a
 //! concurrent addition stays (an observed-remove set).
 //!
-//! An older member takes over the elements of a member that has gone, and lists them after its own. The ids at the end
-//! say which member added each of these elements. The oldest builds do not read the ids, and treat the elements as the
-//! writer's own. So their removals name this writer. Later builds append the byte 1 to show that their removals name the
-//! member that added the element.
+//! A member of a protocol version below 4 takes over the elements of departed members, and lists them after its own.
+//! The ids at the end say who added each of them. Members of version 1 ignore the ids, so their removals refer to the
+//! member that has taken the element over. Later versions refer to the member that added it, and append the byte 1 to
+//! show this.
 
 use crate::state::store::LogId;
 use crate::types::NodeId;
 
-/// The last byte of a content whose removals are exact: each names the member that added the element.
+/// The last byte of the content if each removal refers to the member that added the element.
 const EXACT_REMOVALS: u8 = 1;
 
 /// Reads the elements of a contribution to a set, but not which members have added them.
@@ -107,8 +107,8 @@ impl<'a> Removals<'a> {
         content.get(1).is_some_and(|count| *count > 0)
     }
 
-    /// Returns the removals if an earlier build has written the content, and none otherwise. These may name the member
-    /// that has taken over an element, in place of the one that added it.
+    /// Returns the removals if they lack the byte [`EXACT_REMOVALS`], and none otherwise. Such removals may refer to
+    /// the member that has taken an element over, not to the one that added it.
     #[must_use]
     pub fn inexact_of(content: &'a [u8]) -> Self {
         let removals = Self::of(content);
@@ -163,7 +163,7 @@ impl<'b> ElementsWriter<'b> {
         if Removals::of(&self.buf[..self.len]).any(|other| other == dot) {
             return Some(());
         }
-        // One byte stays free for the end.
+        // One byte stays free for `EXACT_REMOVALS`.
         self.buf[1] = self.buf[1].checked_add(1).filter(|_| self.len + 16 < self.buf.len())?;
         self.append(&dot.owner.as_u64().to_le_bytes())?;
         self.append(&dot.life.to_le_bytes())?;
@@ -215,7 +215,7 @@ mod tests {
         for cut in 0..len {
             assert!(Elements::of(&content[..cut]).count() <= 2 && Removals::of(&content[..cut]).count() <= 1);
         }
-        // An older member has taken over the second element from the member 4.
+        // A member of protocol version 2 has taken over the second element from the member 4.
         let elements = [&b"\x02\x01"[..], b"\x01\0\0\0\x07\0\0\0\x03own", b"\x05\0\0\0\x06\0\0\0\x04of 4"].concat();
         let taken_over = [&elements[..], &content[len - 17..len - 1], &4_u64.to_le_bytes(), &[EXACT_REMOVALS]].concat();
         let len = taken_over.len();

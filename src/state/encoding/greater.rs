@@ -3,9 +3,9 @@
 use crate::types::MergeRule;
 
 impl MergeRule {
-    /// Whether a write of `new` changes a key with this rule that has the value `held`. Only [`MergeRule::Max`] and
-    /// [`MergeRule::Min`] compare values: two numbers as numbers, and other values as bytes, which are below all numbers.
-    /// With the other rules, this is `false`.
+    /// Whether writing `new` changes a key with this rule and the value `held`. Always `false` unless the rule is
+    /// [`MergeRule::Max`] or [`MergeRule::Min`]. Two numbers are compared numerically, other values bytewise, and a
+    /// number is greater than any other value.
     #[must_use]
     pub fn prefers(self, new: &[u8], held: &[u8]) -> bool {
         match self {

@@ -1,10 +1,9 @@
-//! Copies the replicated state of a member before this node joins. Once this node is a member, it receives changes like
-//! any other.
+//! Copies the whole replicated state of a member before this node joins. As a member, it then needs only the new
+//! writes.
 //!
-//! The node *walks* through the state of the member: each request names the point from which on it wants to continue.
-//! Lost parts are requested again while the walk goes on, as in TCP with selective acknowledgements. If the node went
-//! back to the first lost datagram instead, most of a window of 32 datagrams would be useless when one datagram in five
-//! is lost.
+//! This transfer is called a *walk*: each request has a cursor ([`StatePoint`]), and each datagram of the answer covers
+//! a *span* between two cursors. Lost spans are requested again while the walk goes on, as with selective
+//! acknowledgements in TCP. Go-back-N would waste most of a window of 32 datagrams if one in five is lost.
 
 use arrayvec::ArrayVec;
 
@@ -48,7 +47,7 @@ pub(crate) struct Walk {
     timeout: Span,
     /// The end of the span in the datagram that is being read.
     span_end: Option<StatePoint>,
-    /// Whether a span has lacked entries that it covers. The member skips those that are too long for one datagram.
+    /// Whether the member has skipped entries of a span, because they are too long for one datagram.
     has_skipped: bool,
     /// The number of entries that this node had refused when the walk began.
     refused_before: u64,
@@ -150,9 +149,9 @@ impl States {
         at_end && self.missing_ranges.is_empty()
     }
 
-    /// Handles a page of an owner's writes (its log) that has arrived although earlier writes are missing. If these
-    /// were lost on the way, they will be requested again. Then this page is requested again too, because a page
-    /// completes its log only if nothing before it is missing. `held` is the version up to which nothing is missing.
+    /// Handles a page of the walk that follows a gap in its log. `held` is the [watermark](crate::state). If the gap is
+    /// a lost span, the page is requested again with it, because only a page without a gap before it advances the
+    /// watermark.
     pub(in crate::state) fn refetch_in_walk(&mut self, head: &StateHead, held: u64) {
         let at = |after| StatePoint { owner: head.owner, life: head.life, after };
         if self.missing_ranges.any_between(at(held), at(head.base)) {
@@ -344,7 +343,8 @@ impl States {
             let same = (record.owner, record.life) == (at.owner, at.life);
             let later = (record.owner, record.life) > (at.owner, at.life);
             let after = if same { at.after } else { 0 };
-            // An empty log with a floor shows which entries are gone, should a member return with them.
+            // Include an empty log with a floor: it keeps the joiner from accepting removed entries from a returning
+            // member.
             (!record.is_empty() || record.floor > 0) && (later || same) && record.complete > after
         };
         // Search one range of owner ids after the other, so that not all logs are read. The first range has one log on

@@ -1,8 +1,9 @@
-//! Checks with one member that it holds the same state as this node, and repairs a difference at once. A node does this
-//! before it calls itself ready, and before it stops.
+//! Checks that one member has the same state as this node, and repairs a difference at once. A node does this before it
+//! reports that it is ready, and before it stops (the *handover*).
 //!
-//! The question is a survey, which members of all builds answer. The answer has the member's whole fingerprint, which
-//! covers the settled entries, and its watermark of one log, which also covers the young ones.
+//! The question is a survey, which members of all protocol versions answer. The answer has the member's full
+//! fingerprint, which covers the [settled](crate::state) entries, and its watermark of one log, which also covers
+//! unsettled ones.
 
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
@@ -16,7 +17,7 @@ use crate::wire::{Progress, RawSurvey, State, StateWant};
 pub(crate) enum Scope {
     /// Both nodes hold the same settled entries.
     Settled,
-    /// In addition, the member holds the young entries that no other owner could send it.
+    /// In addition, the member has the unsettled entries of this node and of owners that are not up.
     AlsoYoung,
 }
 
@@ -30,7 +31,7 @@ pub(in crate::state) struct PeerCheck {
     scope: Scope,
     step: Step,
     began_at: Instant,
-    /// The time of the member's last answer, or at which it was last found to wait for pages of a handover.
+    /// The time of the member's last sign of life: an answer, or an open request for pages during a handover.
     answered_at: Option<Instant>,
 }
 
@@ -45,8 +46,8 @@ enum Step {
 }
 
 impl States {
-    /// Asks the member at a slot, and begins a check with it unless one is in progress. Call this until
-    /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires as soon as it does.
+    /// Sends the member at a slot the next question, and begins a check with it if none is in progress. Call this until
+    /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires when the check succeeds.
     pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: u32, scope: Scope) {
         let peer = members.peer_at(slot);
         if self.peer_check.is_none_or(|check| check.peer != peer) {
@@ -57,8 +58,8 @@ impl States {
         let is_fetching = self.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some());
         let Some(check) = &mut self.peer_check else { return };
         if is_fetching {
-            // Its request shows that the member runs and lacks entries. A question, and the repair that the answer
-            // leads to, would only take the budget from the pages that it waits for.
+            // The member is fetching pages, so it is alive. A question and the resulting repair would only take budget
+            // from these pages.
             check.answered_at = Some(cx.now());
         } else {
             cx.push(members.outgoing(slot, Message::Survey { nonce: check.nonce }));
@@ -111,7 +112,7 @@ impl States {
         self.peer_check = None;
     }
 
-    /// Lets a check begin anew, because logs that it may ask about were folded.
+    /// Restarts the questions about logs, because a [fold](crate::state::checkpoints) may have removed the present one.
     pub(in crate::state) fn restart_peer_check(&mut self, cx: &Context) {
         let step = self.step_from(cx, 0);
         if let Some(check) = self.peer_check.as_mut().filter(|check| matches!(check.step, Step::Log { .. })) {
@@ -119,8 +120,8 @@ impl States {
         }
     }
 
-    /// Returns the step for the first log, from the slot `first` on, that has young entries of this node or of an owner
-    /// that has gone. After the last such log, the fingerprints are compared.
+    /// Returns the step for the next log, from the slot `first` on, that has unsettled entries and belongs to this node
+    /// or to an owner that is not up. Returns [`Step::Root`] if there is none.
     fn step_from(&self, cx: &Context, first: u32) -> Step {
         let store = &self.store;
         let mut logs = core::iter::successors(store.first_log_from(first), |log| store.first_log_from(log + 1));
@@ -145,7 +146,7 @@ impl States {
         }
     }
 
-    /// Takes an answer to a survey. Returns `false` if it does not belong to the check.
+    /// Handles an answer to a survey. Returns `false` if it does not belong to the check.
     pub(in crate::state) fn on_answer_to_check(
         &mut self,
         cx: &mut Context,

@@ -1,4 +1,4 @@
-//! Reads keys for the embedder (the program that uses this library), and reports their changes to it.
+//! Reads keys for the program, and reports their changes to it.
 
 use crate::context::Context;
 use crate::events::{Event, Key, StateRef};
@@ -36,22 +36,22 @@ pub struct StateView<'a> {
 debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
 
 impl States {
-    /// Returns the version up to which no write of one generation of an owner is missing here.
+    /// Returns the [watermark](crate::state) of a log. For a folded log, this is its version in the checkpoint.
     pub(crate) fn watermark(&self, owner: NodeId, life: u32) -> u64 {
         let held = self.store.find_log(owner, life).map(|log| self.store.log(log).complete);
         held.unwrap_or_else(|| self.folded_version(LogId { owner, life }))
     }
 
-    /// Whether programs see an entry. They see neither reserved keys nor a checkpoint that is not complete, nor an entry that
-    /// is held back.
+    /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints and entries that are
+    /// [held back](States::is_held_back) are not.
     fn is_shown(&self, slot: u32) -> bool {
         !self.store.key(slot).starts_with(&[0])
             && !self.is_pending(self.stamp_of(slot).log())
             && !self.is_held_back(slot)
     }
 
-    /// Returns the key and the value in a slot as the embedder sees them. Returns `None` if the entry has no value or a
-    /// reserved key, or does not count because its owner is not up.
+    /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an
+    /// [ephemeral](crate::state) entry whose owner is not up.
     pub(crate) fn view_of(&self, cx: &Context, members: &Members, now: Instant, slot: u32) -> Option<StateView<'_>> {
         let store = &self.store;
         let entry = store.try_get(slot)?;
@@ -80,8 +80,7 @@ impl States {
         })
     }
 
-    /// Reports to the embedder that a key has changed, if the embedder watches the key. `removed` says that the key has
-    /// no value any more.
+    /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: u32, removed: bool) {
         let store = &self.store;
         if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) || !self.is_shown(slot) {

@@ -1,5 +1,4 @@
-//! Keeps the watched keys and prefixes: the program that uses the node is told of changes to these keys, and to keys
-//! that begin with one of the prefixes.
+//! The keys and prefixes whose changes are reported to the program.
 
 use arrayvec::ArrayVec;
 

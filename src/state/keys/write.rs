@@ -28,21 +28,21 @@ pub struct Write<'a> {
     pub ttl: Option<Span>,
 }
 
-/// The room that an entry of this node may take.
+/// The limit that applies to a write of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) enum Room {
-    /// The room up to which members write.
+    /// The configured limits for new writes.
     ToWrite,
-    /// Also the room that is kept for the writes of others.
+    /// The whole capacity of the store, including the reserve for the writes of other members.
     ToHold,
 }
 
-/// Returns a time to live as an entry has it.
+/// Converts a time to live to milliseconds, where 0 means none.
 pub(in crate::state) fn ttl_ms(ttl: Option<Span>) -> u32 {
     ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1))
 }
 
-/// Checks that the embedder may write this key: it must have a valid length, and must not be reserved.
+/// Checks that the program may write this key: it must have a valid length, and must not be reserved.
 pub(in crate::state) fn check_key(key: &[u8]) -> Result<(), Refusal> {
     let (got, max) = (key.len(), KEY_MAX);
     match key.first() {
@@ -84,7 +84,7 @@ impl States {
         (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
     }
 
-    /// Writes an entry to the log of this node's name.
+    /// Writes an entry to this node's [named log](LogKind::Named).
     pub(in crate::state) fn write_own(
         &mut self,
         cx: &mut Context,
@@ -151,23 +151,22 @@ impl States {
         Ok(())
     }
 
-    /// Returns the version of this node's next write to the log of its name.
+    /// Returns the version of the next write to this node's [named log](LogKind::Named).
     pub(in crate::state) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
         self.next_stamp(Self::named_log(cx, members)).version
     }
 
-    /// Returns the last write of each log that this process has written lately: that of its name, and then the others
-    /// from the latest on.
+    /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
     pub(crate) fn last_writes(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<'_> {
         let logs = core::iter::once(Self::named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
         logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.life)?).complete)))
     }
 
-    /// Returns the latest generation in which a node with this node's name has written, according to the logs and the
-    /// contributions that are held here. The result is an incarnation with this generation and no refutations.
+    /// Returns the highest generation of this node's name that occurs in the stored logs, contributions or checkpoint,
+    /// as an incarnation without refutations.
     ///
-    /// `known` is the highest incarnation of the name that member tables show. A generation that a contribution names
-    /// is ignored if it is implausibly far above this.
+    /// `known` is the highest incarnation of the name in the member tables. A generation in a contribution or a
+    /// checkpoint is ignored if it is implausibly far above it.
     pub(crate) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
         let in_logs = Incarnation::new(self.last_life_of(me).unwrap_or(0), 0);
@@ -188,7 +187,7 @@ impl States {
         self.store.logs_in(owner, owner).map(|log| self.store.log(log).life).max()
     }
 
-    /// Returns the refusal of a write for whose log there is no room.
+    /// Returns the error for a write that needs a new log when no slot is free.
     pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
         Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
     }
@@ -234,8 +233,8 @@ impl States {
         });
     }
 
-    /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. `visit` may write,
-    /// although a write can make room by removing other entries.
+    /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. The iteration
+    /// stays valid if `visit` writes, and thereby evicts other entries.
     pub(in crate::state) fn for_each_own_entry(
         &mut self,
         log: u32,

@@ -1,4 +1,5 @@
-//! Section kind 76, fold-notes: what a joining node must know about folds. It comes with the first page of members.
+//! Section kind 76, fold-notes: the pledges and absent members that a joining node inherits from its seed. It comes
+//! with the first page of members.
 //!
 //! ```text
 //!  0  highest era that has ended u32
@@ -20,7 +21,7 @@ use crate::wire::{Body, Writer, head_and_records};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 76;
 
-/// The maximum number of absent members that are named. The latest of all stands for the others.
+/// The maximum number of absent members that are listed. If there are more, the latest absence represents the rest.
 const NAMED_MAX: usize = 48;
 const NO_CUTOFF: u32 = u32::MAX;
 
@@ -33,7 +34,7 @@ pub(crate) struct RawPledge {
     cutoff_age_ms: U32,
 }
 
-/// The ended era and the pledges of a node. A snapshot stores them in the same form.
+/// The highest era that a node has stopped writing in, and its pledges. A snapshot stores them in the same form.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawFoldNotes {
@@ -100,7 +101,7 @@ impl<'a> Body<'a> for FoldNotes<'a> {
 /// The number of leaders whose proposals a node remembers. Usually there is only one.
 pub(in crate::state) const PLEDGES_MAX: usize = 3;
 
-/// The agreement to one proposal.
+/// A node's agreement to a proposed checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pledge {
     pub proposal: LogId,
@@ -108,9 +109,10 @@ pub(crate) struct Pledge {
     pub leader: u32,
     /// The number of the proposal among those of its leader. A later one replaces it.
     pub number: u32,
-    /// The node waits for members that went before this time. `None` until it agrees with the leader on who is up.
+    /// The fold waits for members that became absent before this time. `None` until this node and the leader agree on
+    /// which members are up.
     pub cutoff: Option<Instant>,
-    /// Whether this process has compared the digests itself. A pledge from a seed or from the disk is no vote.
+    /// Whether this process has verified the digests itself. An inherited or restored pledge is not enough for a vote.
     pub is_checked: bool,
 }
 
@@ -125,7 +127,7 @@ impl States {
         };
         let has_more = absent().nth(NAMED_MAX).is_some() || members.has_unlisted_absences(cx);
         let latest = absent().max_by_key(|(_, since)| *since).filter(|_| has_more);
-        // A section needs a record, and this node is never absent to the joiner.
+        // A section needs at least one record, so list this node. The joiner never regards it as absent.
         let named = core::iter::once((cx.me.id, now)).chain(absent().take(NAMED_MAX));
         let records = latest.map(|latest| raw(latest, true)).into_iter().chain(named.map(|named| raw(named, false)));
         let _written = writer.push_extension(CODE, &RawFoldNotes::of(self, now), records);
@@ -137,7 +139,7 @@ impl FoldNotes<'_> {
         self.head
     }
 
-    /// Returns each absent member with the time at which it went, and whether it stands for further ones.
+    /// Returns each absent member with the start of its absence, and whether it also represents unlisted ones.
     pub(crate) fn absences(&self, now: Instant) -> impl Iterator<Item = ((NodeId, Instant), bool)> + '_ {
         self.absent.iter().map(move |raw| {
             let since = now - Span::millis(raw.age_ms.get().into());

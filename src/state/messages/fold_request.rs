@@ -91,7 +91,7 @@ impl Record for RawFoldRequest {
     }
 }
 
-/// A request that waits to be sent. Its content is taken when it is written.
+/// A placeholder in the outbox for a fold-request, whose content is read when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct Asking;

@@ -6,8 +6,8 @@
 //!      0  owner's node id u64       8  its generation u32
 //!     12  after, 6 bytes           18  upto, 6 bytes
 //! ```
-//! The section's count is the number of ranges. A range asks for everything that the owner has written in one
-//! generation (`life`) with a version above `after` and up to `upto`.
+//! The section's count is the number of ranges. A range asks for all entries of one generation of an owner with
+//! versions above `after` and up to `upto`.
 //!
 //! The answer consists of state pages. A page that is too long for one datagram is sent in pieces. Pages need no nonce,
 //! because each page names the versions that it covers. A node sends its next request when it has processed the last
@@ -124,8 +124,7 @@ impl<'a> Body<'a> for StateFetch<'a> {
     }
 }
 
-/// Stands in the outbox for a request for all replicated state that this node lacks and the receiver holds. The ranges
-/// are chosen when the datagram is written.
+/// A placeholder in the outbox for a state fetch. The missing ranges are chosen when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct MissingState;

@@ -8,7 +8,7 @@
 //!  5  zero, 3 bytes                           37  index of the first log that the sender lacks u8
 //!  8  logs, each:                             38  the sender's watermark of that log, 6 bytes
 //!      0  owner's node id u64
-//!      8  its life u32
+//!      8  its generation u32
 //!     12  version, 6 bytes
 //! ```
 //! `complete` in the answer is the watermark of the first log of the question.
@@ -105,13 +105,13 @@ impl<'a> SurveyOfLogs<'a> {
         writer.push_extension(QUESTION_CODE, &head, logs.iter().map(raw)) == logs.len()
     }
 
-    /// Returns the number that the answer returns.
+    /// Returns the nonce, which the answer echoes.
     #[must_use]
     pub const fn nonce(&self) -> u32 {
         self.head.nonce.get()
     }
 
-    /// Whether only writes on the disk of the receiver count.
+    /// Whether the receiver should confirm only writes that are on its disk.
     #[must_use]
     pub const fn asks_for_disk(&self) -> bool {
         self.head.flags & STORED != 0
@@ -139,7 +139,7 @@ impl<'a> Body<'a> for SurveyOfLogs<'a> {
     }
 }
 
-/// Stands in the outbox for the question of the present survey.
+/// A placeholder in the outbox for the question of the present survey.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct Question {
@@ -191,7 +191,7 @@ impl Record for RawLogsSurveyed {
     }
 }
 
-/// Stands in the outbox for an answer. The fingerprints are added when it is written.
+/// A placeholder in the outbox for an answer. The fingerprints are added when it is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct Answer {

@@ -1,9 +1,9 @@
-//! Compares the logs of two nodes. A *log* contains the entries that one generation of a member has written.
+//! Compares the logs of two nodes by their digests.
 //!
-//! A node sends a peer a listing of its logs in those parts of the id space (the buckets) in which the two nodes
-//! differ. A listing has one short record for each log, with only a part of the owner's id and of the generation. The
-//! peer compares the records with its own logs, requests the versions that it lacks, and sends those that it has in
-//! addition.
+//! A node sends a peer a *listing* with a digest of each log in the [buckets](crate::state) that differ. The peer
+//! requests the versions that it lacks, and sends those that the node lacks. A digest has only some bits of the owner
+//! id and the generation, because full ids would be most of a repair's traffic. If these bits collide, its hash tells
+//! the logs apart.
 
 use core::cmp::Ordering;
 
@@ -26,7 +26,7 @@ const RESPONSE_LOGS_MAX: usize = 128;
 
 /// The maximum number of logs in a listing.
 const LISTED_MAX: usize = u8::MAX as usize - 1;
-/// The slots of the logs in a listing.
+/// The slots of the logs in a [listing](crate::state).
 type Listed = ArrayVec<u32, LISTED_MAX>;
 /// The records of a listing.
 type Digests = ArrayVec<LogDigest, LISTED_MAX>;
@@ -125,9 +125,8 @@ const fn request_matching(theirs: &LogDigest) -> StateWant {
 }
 
 impl States {
-    /// Writes a listing of the logs in the buckets (ranges of owner ids) in which the two nodes differ, from the owner
-    /// id `first` on. If not all of them fit into the datagram, queues another listing for the rest. `back` says that
-    /// this answers a listing of the receiver.
+    /// Writes a listing of the logs in the [buckets](crate::state) that differ, from the owner id `first` on. If they
+    /// do not all fit, queues another listing for the rest. `back` says that this answers a listing of the receiver.
     pub(crate) fn write_state_listing(
         &mut self,
         cx: &mut Context,
@@ -153,8 +152,8 @@ impl States {
         }
     }
 
-    /// Adds as many buckets (ranges of owner ids) and their logs to a listing as fit into `room` bytes. Begins at the
-    /// first id that the head of the listing names. Returns the id at which the rest begins.
+    /// Adds as many [buckets](crate::state) with their logs to a listing as fit into `room` bytes, from the first id in
+    /// `head` on. Returns the id at which the next listing must begin, if any.
     fn add_buckets(&self, head: &mut RawStateListing, logs: &mut Listed, room: usize) -> Option<NodeId> {
         let (first, store) = (head.first(), &self.store);
         let (mut buckets, mut highest) = (0, 0);
@@ -194,14 +193,13 @@ impl States {
         None
     }
 
-    /// Returns the slots of the logs in a bucket (a range of owner ids), as far as a listing covers the bucket.
+    /// Returns the slots of the logs in a [bucket](crate::state), as far as a listing covers the bucket.
     fn logs_covered(&self, head: &RawStateListing, bucket: usize) -> impl Iterator<Item = u32> + '_ {
         let (first, last) = state_bucket_range(bucket);
         self.store.logs_in(first.max(head.first()), last.min(head.last()))
     }
 
-    /// Returns the short record that stands for a log in a listing. The record has a hash that depends on the listing's
-    /// `salt`.
+    /// Returns the digest of a log: shortened owner id and generation, watermark, and salted hash.
     fn log_digest(&self, log: u32, salt: u32) -> LogDigest {
         let log = self.store.log(log);
         LogDigest::of(log.owner, log.life, (log.complete, log.sum()), salt)
@@ -278,16 +276,15 @@ impl States {
         self.push_listing(cx, sender.addr, sender.receiver(), message);
     }
 
-    /// Finds the log that is equal to the one in a record of the peer's listing, and marks it as listed. Returns
-    /// whether there is one that no earlier record has matched.
+    /// Finds an unmatched local log with the same digest as `theirs`, and marks it as listed. Returns whether there is
+    /// one.
     fn match_equal_log(&self, response: &mut ListingResponse, salt: u32, theirs: &LogDigest) -> bool {
         let is_equal = |log: &u32| self.log_digest(*log, salt) == *theirs && !response.is_listed(*log);
         let log = self.logs_matching(theirs).find(is_equal);
         log.is_some_and(|log| response.mark_listed(log))
     }
 
-    /// Handles a record of a peer's listing that is equal to no log of this node. Finds the log that the record
-    /// describes, and exchanges the versions that one side lacks.
+    /// Handles a peer's digest that equals no local one: finds its log, and exchanges the versions that one side lacks.
     fn compare_log(
         &mut self,
         cx: &mut Context,
@@ -320,9 +317,8 @@ impl States {
         let record = self.store.log(log);
         let (owner, life, complete) = (record.owner, record.life, record.complete);
         let is_own = owner == cx.me.id && life >= members.table.get(LOCAL_SLOT).incarnation.life();
-        // Each log is complete up to a certain version. Request or send only the versions after the lower of the two.
-        // If the sender of a page has forgotten tombstones, the page shows this, and its receiver requests earlier
-        // versions too.
+        // Request or send only the versions above the lower watermark. If the sender of a page has forgotten
+        // tombstones, its floor shows this, and the receiver requests earlier versions too.
         match theirs.complete.cmp(&complete) {
             Ordering::Greater if is_own => {
                 self.sync.namesake_witness = peer;
@@ -343,8 +339,7 @@ impl States {
         }
     }
 
-    /// Returns the slots of the logs that a record of a listing can mean. The record has only a part of the owner's id
-    /// and of the generation.
+    /// Returns the slots of the logs that match the shortened owner id and generation of a digest.
     fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = u32> + '_ {
         let life = theirs.life;
         let alike = self.store.logs_listed_as(theirs.owner);
@@ -358,8 +353,7 @@ impl States {
             && theirs.is_as_late_as(members.table.get(LOCAL_SLOT).incarnation.life())
     }
 
-    /// Handles a record of a peer's listing that can mean several logs. Exchanges everything that both sides hold of
-    /// them.
+    /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
     fn exchange_matching(&self, response: &mut ListingResponse, theirs: &LogDigest) {
         let (first, last) = LogDigest::alike(theirs.owner);
         response.requests.retain(|want| !(first..=last).contains(&want.owner));

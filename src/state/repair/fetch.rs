@@ -1,11 +1,10 @@
 //! Requests missing versions of replicated state, one window at a time: each request asks for a limited number of
 //! datagrams, and the next request follows when these have arrived.
 //!
-//! A node learns that it lacks something from a listing, or from a page that begins after the versions that it holds.
-//! It asks the member that has shown this, and only one member at a time. So no more than one window of datagrams is
-//! ever on its way to a node. The window grows while most of it arrives, and shrinks when most of it is lost. If
-//! requests bring nothing new, another member is asked, and after some more requests this node gives up. The next
-//! comparison then finds the missing versions again.
+//! A [listing](crate::state), or a page that begins after a gap, shows that versions are missing. The node asks its
+//! sender (the *supplier*), and only one member at a time, so at most one window of datagrams is in flight. The window
+//! grows while most of it arrives, and shrinks when most of it is lost. If requests bring nothing new, the node changes
+//! the supplier, and in the end gives up. The next comparison then finds the gaps again.
 
 use super::missing_versions::Gaps;
 use super::serve::WINDOW_MAX;
@@ -30,7 +29,7 @@ const FRUITLESS_PER_SUPPLIER: u8 = 3;
 /// After this many requests in succession, to any members, that have brought nothing new, this node stops asking. The
 /// next comparison finds the missing versions again.
 const FRUITLESS_MAX: u8 = 12;
-/// This node waits for the next datagram this many times as long as the longest recent pause between two of them.
+/// The timeout for the next datagram, as a multiple of the longest recent pause between two datagrams.
 const WAIT_FACTOR: u32 = 4;
 
 const _: () = {
@@ -80,8 +79,7 @@ struct Request {
 }
 
 impl Request {
-    /// Updates the longest recent pause, because a datagram of the member has just arrived. Earlier pauses count less
-    /// and less.
+    /// Updates the decaying maximum of the pauses between datagrams, because one has just arrived from the supplier.
     fn note_datagram(&mut self, now: Instant) {
         let pause = now.since(self.active_at);
         self.longest_pause = Some(self.longest_pause.map_or(pause, |longest| pause.max(longest / 8 * 7)));
@@ -159,9 +157,9 @@ impl States {
     /// Requests the missing versions of the sender's own log, if this node holds later ones. This is called when the
     /// two compare their state.
     ///
-    /// Listings show only how far logs are complete. So they do not reveal entries that a former process has written
-    /// under the sender's name and generation, if these entries lie after a gap. The request reveals them: the sender
-    /// sees versions that it never wrote, and takes a higher generation.
+    /// Listings show only watermarks. So they do not reveal entries after a gap that a former process has written under
+    /// the sender's name and generation. The request does: the sender sees versions that it never wrote, and takes a
+    /// higher generation.
     pub(super) fn request_gap_from_owner(&mut self, members: &Members, sender: Sender) {
         let Some(life) = sender.slot.map(|slot| members.table.get(slot).incarnation.life()) else { return };
         let Some(log) = self.store.find_log(sender.id, life) else { return };
@@ -375,8 +373,8 @@ impl States {
         let mut last = None;
         for range in fetching.gaps.ranges(supplier) {
             let (owner, life, after) = (range.owner, range.life, range.after);
-            // A member that runs an earlier build sends everything after a version. So request each log only once, from
-            // its first gap on.
+            // A member of protocol version 1 sends everything after a version. So request each log once, from its first
+            // gap.
             if last.replace((owner, life)) == Some((owner, life)) {
                 continue;
             }
@@ -387,8 +385,7 @@ impl States {
         }
     }
 
-    /// Advances the watermark of a log (the version up to which nothing is missing) as far as the remaining gaps
-    /// permit, after a page of the log was applied.
+    /// Advances the [watermark](crate::state) of a log to its first remaining gap, after a page of the log was applied.
     pub(in crate::state) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: u32) {
         let record = *self.store.log(log);
         let gaps = &mut self.fetching.gaps;
@@ -406,7 +403,8 @@ impl States {
             gaps.forget(index);
         }
         self.advance_watermark(cx, members, log, reached);
-        // The successor of an entry that a page has lacked may be in the rest. Until then, that entry is not removed.
+        // Except in a named log, the floor rises only when no gap is left: a gap may hide the successor of an omitted
+        // entry.
         if is_filled || record.id().kind() == LogKind::Named {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
@@ -425,7 +423,7 @@ impl States {
         self.forget_gaps_of(self.store.log(log).owner, self.store.log(log).life);
     }
 
-    /// Does the same for a log that need not be held.
+    /// Like [`Self::forget_gaps`], for a log that need not be in the store.
     pub(in crate::state) fn forget_gaps_of(&mut self, owner: NodeId, life: u32) {
         if let Some(index) = self.fetching.gaps.find(owner, life) {
             self.fetching.gaps.forget(index);
@@ -444,9 +442,8 @@ impl States {
         }
     }
 
-    /// Schedules a check whether old contributions to shared keys can be removed. Entries of this log after the version
-    /// `after` have replaced them, but the old contributions had to stay while earlier versions of the log were
-    /// missing.
+    /// Schedules the removal of the contributions that the entries of a log after the version `after` supersede. They
+    /// had to stay while the log had gaps.
     fn recheck_superseded(&mut self, cx: &mut Context, log: u32, after: u64) {
         let mut next = self.store.first_after(log, after);
         while let Some(slot) = next {

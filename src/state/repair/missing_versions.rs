@@ -14,8 +14,7 @@ pub(super) const LOGS_MAX: usize = 128;
 /// The maximum number of gaps (ranges of missing versions) in all logs together.
 const GAPS_MAX: usize = 256;
 
-/// A log of which some versions are missing here. A log contains the entries that one generation of a member has
-/// written.
+/// A log of which some versions are missing here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) struct IncompleteLog {
     /// The owner of the log. If the log is known only from a listing, which has just the first bits of the id, this is
@@ -30,15 +29,14 @@ pub(in crate::state) struct IncompleteLog {
     pub held_upto: u64,
     /// The highest known version. Each version after `held_upto` and up to this one is either held or in a gap.
     pub known_upto: u64,
-    /// The lowest floor in the pages of this log that have arrived since the log was recorded here. A floor is the
-    /// version up to which tombstones may have been forgotten, see [`Log::floor`](crate::state::store::Log::floor).
+    /// The lowest [floor](crate::state) in the pages that have arrived since the gaps of this log were recorded.
     pub floor: u64,
     /// Whether entries of the log have the mark [`MAYBE_REMOVED`](crate::state::spread::gossip::MAYBE_REMOVED).
     pub has_maybe_removed: bool,
     fallback: Fallback,
 }
 
-/// Whether the owner of a log is asked as soon as the supplier does not answer.
+/// Whether to ask the owner of a log as soon as one request to the supplier times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fallback {
     /// No. The supplier has the missing versions, so the request or the answer was probably lost.

@@ -1,6 +1,5 @@
-//! Sends a peer the pages that it lacks according to a listing or an answer to a survey. Also sends single requests for
-//! entries, which are not repeated if they are lost. Most missing versions are instead requested again and again until
-//! they have arrived (see `fetch`).
+//! Sends a peer the pages that it lacks according to a listing or a survey. Also sends one-shot requests for entries.
+//! Most missing versions are instead requested by `fetch`, which retries.
 
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;

@@ -1,10 +1,9 @@
 //! Sends the pages that members have requested, as fast as they can receive them and as the limits on datagrams and
 //! bytes permit.
 //!
-//! A member that asks says how many datagrams it can receive, and asks again once it has them. So the receivers set the
-//! pace: a member that reads slowly, or that loses many datagrams, is sent less. The answers do not wait in the outbox,
-//! the queue of messages to send. The next one is written once nothing else waits there, so urgent messages overtake
-//! all requested pages.
+//! The receiver sets the pace: it says how many datagrams it can take, and asks again once it has them. So a slow or
+//! lossy member is sent less. The answers are not queued in the outbox. The next one is written only when the outbox is
+//! empty, so urgent messages overtake all requested pages.
 
 use core::net::SocketAddr;
 
@@ -35,9 +34,8 @@ const _: () = assert!(WANTS_WINDOW <= WINDOW_MAX);
 const DATAGRAMS_AT_ONCE: u32 = 64;
 /// The pause after which this node sends more datagrams, or checks the budgets again.
 const PAUSE: Span = Span::millis(1);
-/// Beyond their guaranteed share, requested pages are sent only while the budgets for bytes and datagrams still hold a
-/// reserve for all other traffic. The reserve is the permitted amount per second, divided by this number. For
-/// comparison: an unused budget saves up at most a fifth of the amount per second.
+/// Beyond their guaranteed share, requested pages must leave a reserve in the byte and datagram budgets for other
+/// traffic. The reserve is the rate per second divided by this number. A full budget has a fifth of that rate.
 const RESERVE_PART: u32 = 10;
 /// The guaranteed share of requested pages is the budget divided by this number. Without it, they would wait for as
 /// long as other traffic uses up the reserve.
@@ -186,9 +184,9 @@ impl States {
         self.begin_transfer(cx, transfer);
     }
 
-    /// Takes a higher generation if a member asks for writes that this node has never made. The member has heard of them
-    /// from somebody who writes in this node's name, and holds at least one of them. Entries of the next generation
-    /// replace it (rule R9 in `docs/rules.md`).
+    /// Takes a higher generation if a member asks for writes that this node has never made. Another process has then
+    /// written in this node's name, and the member has at least one of its entries. Entries of the next generation
+    /// replace them (rule R9 in `docs/rules.md`).
     fn raise_above_unwritten(&mut self, cx: &Context, members: &Members, range: &StateRange) {
         if range.owner != cx.me.id {
             return;
@@ -200,16 +198,16 @@ impl States {
         }
     }
 
-    /// Whether the id of another member or owner begins with the same bits as this node's. Listings have only these
-    /// bits, so a member may take the other's writes for this node's, and ask for them.
+    /// Whether another member or owner has the same id prefix as this node. Listings have only the prefix, so a peer
+    /// may mistake that owner's writes for this node's, and request them here.
     fn shares_id_prefix(&self, cx: &Context, members: &Members) -> bool {
         let (first, last) = LogDigest::alike(cx.me.id);
         members.table.range(first, last).any(|slot| slot != LOCAL_SLOT)
             || self.store.logs_listed_as(cx.me.id).any(|log| self.store.log(log).owner != cx.me.id)
     }
 
-    /// Handles requests for everything after a version. Earlier builds send only such requests, and then send another
-    /// one that begins where the answer ended. The present build sends them if it knows only a part of the owner's id.
+    /// Handles requests for everything after a version. Members of protocol version 1 send only these, and continue
+    /// where the answer ended. Later versions send them if they know only a prefix of the owner's id.
     pub(crate) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
         let now = cx.now();
         let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
@@ -266,7 +264,7 @@ impl States {
         }
         // Try again after a pause, even if nothing can be sent now.
         cx.arm_earlier(Timer::StatePush, now + PAUSE);
-        // One member with all keys is worth more to a node that stops than many members with a part of them.
+        // A node that stops prefers its handover peer: one complete replica is worth more than many partial ones.
         let handover = self.handover_peer().and_then(|boot| self.serving.open_to(boot));
         if !self.has_budget_to_serve(cx, if handover.is_some() { HANDOVER_SHARE_PART } else { SHARE_PART }) {
             return;
@@ -325,8 +323,8 @@ impl States {
                     let (written, ends) = first.map_or((0, true), |slot| self.write_piece(cx.now(), writer, slot, at));
                     let transfer = &mut self.serving.transfers[index];
                     if transfer.nonce.is_none() {
-                        // In answer to state-wants, a log ends with this first piece. The present build then requests
-                        // the other ones. Earlier builds ignore the piece, and do not accept pages after a gap.
+                        // In answer to state-wants, a log ends with this first piece, and the receiver fetches the
+                        // others. Members of protocol version 1 ignore the piece, and do not accept pages after a gap.
                         transfer.ranges.remove(0);
                         transfer.last_entry = None;
                         break;

@@ -1,6 +1,6 @@
-//! Finds out whether this node's state differs from that of a peer. The header of each datagram carries a fingerprint
-//! of the sender's state. If it differs from this node's for a while, the nodes compare the sums of all buckets. A
-//! bucket has the entries of all owners whose ids are in one range.
+//! Detects that this node's state differs from a peer's. Each datagram header carries the sender's
+//! [fingerprint](crate::state). If it differs from this node's for a while, the nodes begin a *comparison* (an
+//! anti-entropy session) with their bucket sums.
 
 use core::net::SocketAddr;
 
@@ -12,10 +12,9 @@ use crate::state::States;
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Header, RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_range};
 
-/// Each time that this many comparisons in succession have brought nothing new, the embedder gets [`Event::Diverged`].
+/// [`Event::Diverged`] is emitted each time that this many comparisons in succession have brought nothing new.
 const REPORT_AFTER: u32 = 5;
-/// If the repair budget (`repair_per_second`) is not used, it accumulates, but only up to the amount for one second
-/// divided by this number.
+/// The burst size of the repair budget is `repair_per_second` divided by this number.
 const SAVED_PART: u32 = 10;
 /// The wait before the next comparison doubles after each comparison that has brought nothing new, but at most this
 /// many times (rule R27 in `docs/rules.md`).
@@ -27,9 +26,9 @@ pub(in crate::state) struct SyncStatus {
     /// The time since which the fingerprints of all peers have differed from this node's. `None` if the last
     /// fingerprint that arrived was equal.
     differs_since: Option<Instant>,
-    /// The same, but only for the fingerprints of the predecessor in the ring.
+    /// Like `differs_since`, but only for the predecessor in the probe ring.
     predecessor_differs_since: Option<Instant>,
-    /// The same, but only for the fingerprints of far members, and only since the last comparison with one of them.
+    /// Like `differs_since`, but only for members in distant zones, and reset by each comparison with one of them.
     far_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
     agreed_at: Instant,
@@ -42,8 +41,8 @@ pub(in crate::state) struct SyncStatus {
     next_comparison_at: Instant,
     /// The owner of a log that differed in the last comparison although both sides held it up to the same version.
     pub diverged_owner: Option<NodeId>,
-    /// The buckets (ranges of owners' ids) in which this node's state differs from that of the peer that has last sent
-    /// its sums. This node sends that peer a listing of its logs in these buckets.
+    /// The [buckets](crate::state) that differ from those of the last peer that has sent its sums. This node lists
+    /// their logs for it.
     pub differing_buckets: StateBuckets,
 }
 
@@ -62,25 +61,22 @@ impl SyncStatus {
         }
     }
 
-    /// Makes the wait between comparisons short again, because new entries have arrived, or because a peer has the same
-    /// fingerprint as this node.
+    /// Resets the backoff between comparisons, because new entries have arrived or a peer has the same fingerprint.
     pub(in crate::state) const fn reset_wait(&mut self) {
         self.fruitless = 0;
         self.diverged_owner = None;
     }
 
-    /// Whether this node has asked `peer` for writes under its own name, to find out whether another process has made
-    /// them. Forgets this, so that only one answer counts.
+    /// Whether `peer` is the [`Self::namesake_witness`]. If so, clears that field, so that only one answer is accepted.
     pub(in crate::state) fn take_namesake_witness(&mut self, peer: Option<u32>) -> bool {
         self.namesake_witness.take_if(|slot| Some(*slot) == peer).is_some()
     }
 }
 
 impl States {
-    /// Compares the fingerprint in a peer's header with this node's. A new entry counts in the fingerprint only from a
-    /// certain age on, which is the same at all nodes. So the fingerprints of two healthy nodes differ only for
-    /// moments. If a difference lasts for an eighth of the settle time (the time in which a change reaches all
-    /// members), this node begins a comparison.
+    /// Compares the fingerprint in a peer's header with this node's. An entry [settles](crate::state) at the same age
+    /// everywhere, so the fingerprints of healthy nodes differ only for moments. If a difference lasts for an eighth of
+    /// the settle time, this node begins a comparison.
     ///
     /// An ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
     pub(crate) fn compare_state(
@@ -130,9 +126,9 @@ impl States {
         let stable = now.since(self.root_changed_at) >= settle / 2;
         let sync = &mut self.sync;
         let since = *sync.differs_since.get_or_insert(now);
-        // If keys change all the time, the fingerprint is never stable. So if no peer has had an equal fingerprint for
-        // a long time, a comparison begins although the fingerprint still changes. Members that lack the same entries
-        // agree with each other, so it is enough if the predecessor or the other zones have not had one.
+        // Under constant writes the fingerprint is never stable. So also compare if no peer has agreed for a long time.
+        // Members that lack the same entries agree with each other, so long disagreement with the predecessor or with
+        // other zones is enough.
         let witness_differs_since = if members.is_far(slot) {
             *sync.far_differs_since.get_or_insert(now)
         } else if members.probe_phase.is_predecessor(slot) {
@@ -179,9 +175,8 @@ impl States {
         self.begin_comparison(cx, members, slot);
     }
 
-    /// Returns a short hash for each bucket (all entries of the owners whose ids are in one range): a hash of the sum
-    /// over these entries. The salt is new each time. So if two different sums have equal hashes by chance, their
-    /// hashes most likely differ the next time.
+    /// Returns a short salted hash of the sum of each [bucket](crate::state). The salt is new each time, so a collision
+    /// is unlikely to repeat.
     pub(crate) fn state_sums(&mut self, cx: &mut Context) -> RawStateSums {
         let salt = cx.rng.next_u32();
         let hash = |bucket| salted(self.store.bucket_sum(bucket), salt).into();
@@ -214,8 +209,7 @@ impl States {
         sync.next_comparison_at = sync.next_comparison_at.max(now + pause);
     }
 
-    /// Returns the part of the repair budget that a listing must leave for the pages that are sent after it: half of
-    /// what an unused budget accumulates.
+    /// Returns the part of the repair budget that a listing must leave for the pages after it: half of the burst size.
     pub(super) fn budget_for_pages(&self, cx: &Context) -> u32 {
         cx.params.repair_per_second / SAVED_PART / 2
     }

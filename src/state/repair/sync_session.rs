@@ -1,6 +1,6 @@
-//! Follows a comparison that this node has begun with a peer, until both nodes have the same fingerprint. If a datagram
-//! of the comparison is lost, the step is repeated after the time that an answer takes. Otherwise the comparison would
-//! begin again only with the next ping that finds a difference.
+//! Drives a *comparison* (an anti-entropy session) that this node has begun, until both fingerprints are equal. Each
+//! step is retried after a timeout. Otherwise a lost datagram would delay the repair until the next ping finds a
+//! difference.
 //!
 //! This node first sends the sums of all buckets. The peer answers with a listing of the versions that it holds. This
 //! node requests those that it lacks (see `fetch`), and sends the peer those that the peer lacks. Each step waits as
@@ -29,10 +29,10 @@ const FRUITLESS_LISTINGS_MAX: u8 = 8;
 /// If more comparisons than this with a peer have not removed the difference, each further one ends after a single
 /// listing.
 const STUCK_AFTER: u8 = 3;
-/// A gossip interval divided by this number is the time that an answer may take in addition to the measured round trip.
+/// The slack that timeouts add to the measured round trip is a gossip interval divided by this number.
 pub(super) const GRAIN_PART: u32 = 32;
-/// The wait for an answer doubles each time that none arrives. Its maximum is a gossip interval divided by this number,
-/// or the time that an answer usually takes, if that is longer. Longer waits would not help against random loss.
+/// The timeout doubles after each miss, up to a gossip interval divided by this number, or up to its initial value if
+/// that is longer. Longer waits would not help against random loss.
 const WAIT_MAX_PART: u32 = 8;
 /// A gossip interval divided by this number is the wait for an answer if the round-trip time of the peer is unknown,
 /// and also the pause until the next attempt if the repair budget is spent.
@@ -98,8 +98,7 @@ impl SentPages {
 }
 
 impl States {
-    /// Begins a comparison: sends a peer the sums of all buckets, and waits for a listing of what it holds. A bucket
-    /// has the entries of all owners whose ids are in one range.
+    /// Begins a comparison: sends a peer the sums of all [buckets](crate::state), and waits for its listing.
     pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, peer: u32) {
         let boot = members.table.get(peer).boot;
         // If several comparisons could not remove a difference, lost datagrams are not the cause. Probably one of the
@@ -124,9 +123,8 @@ impl States {
         self.await_answer(cx, members, Comparison { step: Step::Pinged, ..comparison });
     }
 
-    /// Waits for the next datagram of the peer: as long as its answers take, and twice as long after each wait that
-    /// ended without an answer. If no version is missing here, only a further part of the listing may follow, and the
-    /// wait is short.
+    /// Sets the timeout for the peer's next datagram, with exponential backoff. If no version is missing here, only a
+    /// further part of the listing can follow, so the timeout is short.
     fn await_answer(&mut self, cx: &mut Context, members: &Members, comparison: Comparison) {
         let interval = cx.params.gossip_interval;
         let answer = self.answer_timeout(cx, members, comparison.peer);

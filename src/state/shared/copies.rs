@@ -1,8 +1,7 @@
-//! Reads the contributions of older members that have copies of other contributions.
+//! Evaluates the copies of [accounts](super) in the contributions of members of protocol versions below 4.
 //!
-//! A member of protocol version 2 or 3 takes over the accounts of writers that have gone. Its contribution then has a
-//! *copy* of each, with the stamp of the last write that the copy includes. Of several copies of an account only the
-//! latest counts, once. A copy is *outdated* if another contribution shows that it does not count any more.
+//! Such a member takes over the accounts of departed writers. Its contribution (the *holder*) then has an
+//! [`AccountCopy`] of each. Only the latest copy of an account is merged, and only once. The others are *outdated*.
 
 use super::values::Held;
 use crate::state::States;
@@ -10,12 +9,13 @@ use crate::state::encoding::AccountCopy;
 use crate::types::MergeRule;
 
 impl Held<'_> {
-    /// Whether this contribution outdates a copy of A's account in the contribution `holder`. It does in these cases:
+    /// Whether this contribution outdates `copy`, a copy of writer A's [account](super) in the contribution `holder`.
+    /// It does if:
     ///
-    /// - It has overwritten that write of A or a later one.
+    /// - It has overwritten the last write in the copy, or a later write of A.
     /// - It is a later write of A, or has a later copy of A's account.
-    /// - It has replaced a contribution of the holder that had the copy already, but has no copy of A's account itself.
-    ///   Its writer has then merged the account into its own, or another member has taken it over.
+    /// - It has overwritten a version of `holder` that included the copy, and has no copy of A's account itself. The
+    ///   account was then merged into another one, or taken over by another member.
     ///
     /// If the holder is A's own contribution, only the first case applies.
     pub(super) fn outdates(&self, holder: &Self, copy: &AccountCopy) -> bool {
@@ -33,14 +33,14 @@ impl Held<'_> {
 }
 
 impl States {
-    /// Whether a contribution has nothing but copies, and those that `is_evidence` selects outdate all of them.
+    /// Whether a contribution consists only of outdated copies. `is_evidence` selects the slots that may outdate them.
     pub(super) fn has_only_outdated_copies(&self, held: &Held<'_>, is_evidence: impl Fn(u32) -> bool) -> bool {
         let is_outdated = |copy| self.others(held).any(|other| is_evidence(other.slot) && other.outdates(held, &copy));
         held.has_only_copies() && held.copies(&held.stamp).all(is_outdated)
     }
 
-    /// Whether a copy counts in the value of the key. Of equal copies, the one in the contribution with the lowest
-    /// stamp does.
+    /// Whether a copy of an [account](super) is merged into the key's value. Among equal copies, the lowest holder
+    /// stamp wins.
     pub(super) fn copy_counts(&self, holder: &Held<'_>, copy: &AccountCopy) -> bool {
         let is_outdated = |holder, copy: &_| self.others(holder).any(|other| other.outdates(holder, copy));
         let is_first = |other: Held<'_>| {
@@ -54,8 +54,8 @@ impl States {
             && (copy.stamp.has_same_generation(&holder.stamp) || !self.others(holder).any(is_first))
     }
 
-    /// Returns the amount that a contribution adds to a counter: its total, less the part that was unset, or the copies
-    /// that do not count.
+    /// Returns the amount that a contribution adds to a counter: its total, minus any amount that was concurrently
+    /// unset, and minus outdated or duplicate copies.
     pub(in crate::state) fn counted_amount(&self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {

@@ -1,19 +1,22 @@
 //! Computes the values of shared keys, which every member may write.
 //!
-//! Each writer stores its own *contribution* to a shared key. The value of the key is computed from all contributions.
-//! So it does not matter in which order, how often or by which paths they arrived.
+//! The value of a key is merged from the contributions of all writers, so the order and number of deliveries do not
+//! matter. There is no version vector over members, since it would grow with every writer: a write lists only the
+//! writes that it replaces. If one is left out, a conflict shows, and nothing is lost silently.
 //!
-//! A contribution names the earlier writes that its writer had received and overwritten. These do not count any more.
-//! If one write is left, it gives the value. If members wrote concurrently, several writes are left, and the rule of
-//! the key merges them. With [`MergeRule::Conflict`], all values remain until a member
-//! overwrites them.
+//! # Terms
+//! - *Contribution*: the entry of one log for a shared key. The next write to the same log replaces it.
+//! - *Targets*: the causal context of a contribution, as a list of stamps. It *names* these writes, and supersedes
+//!   them.
+//! - A contribution is *live* (it *counts*) unless it is superseded. The key's [`MergeRule`] merges the live ones.
+//! - *Account*: a cumulative contribution, with all that its log has added to a counter, set, maximum or minimum.
+//! - *Total*: an account with the rule counter, max or min.
+//! - *Unset*: a contribution that removes the value. A *retraction* only supersedes its targets.
 //!
 //! # Papers
 //! Version vectors (Parker et al., IEEE TSE 1983), with dots (Preguiça et al., 2010): here a dot is a
-//! [`Stamp`](crate::Stamp), the
-//! identity of a write. Conflict-free replicated data types (Shapiro et al., SSS 2011): counters and observed-remove
-//! sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014): they decide which write is the last one, for keys whose
-//! last write wins.
+//! [`Stamp`](crate::Stamp). Conflict-free replicated data types (Shapiro et al., SSS 2011): counters and
+//! observed-remove sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014), for last-writer-wins keys.
 
 mod copies;
 mod obsolete;
@@ -56,8 +59,8 @@ pub struct SharedWrite<'a> {
     pub class: Class,
     /// The time that the writer's wall clock shows, in milliseconds since 1970, or 0 if there is no clock.
     ///
-    /// [`MergeRule::Latest`] orders concurrent writes by it. A write replaces the values that its node holds, whatever
-    /// the clocks show. With any rule, the time also shows a cluster that the writes of a node that has started alone
-    /// are not from its past. Without it, such writes may be [dropped](crate::Notice::WriteDropped) when the two meet.
+    /// [`MergeRule::Latest`] orders concurrent writes by it. A write always replaces the values that its node has seen.
+    /// With any rule, pass the time if the node may start alone: otherwise its writes can seem older than the cluster's
+    /// checkpoint, and are [dropped](crate::Notice::WriteDropped) when it joins.
     pub wall_ms: u64,
 }

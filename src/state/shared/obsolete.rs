@@ -1,9 +1,8 @@
-//! Removes contributions to shared keys that are *obsolete*: another one has overwritten them, or they only unset a key
-//! of which nothing is left.
+//! Garbage-collects *obsolete* [contributions](super): superseded ones, and unsets whose targets are all gone.
 //!
-//! This needs no agreement. The log of the contribution stays, and shows a member that returns with it that it is gone.
-//! A writer removes a contribution from its open log like any entry, by a tombstone. From other logs each member drops
-//! it by itself, all at the same age of the contribution that has overwritten it.
+//! This needs no agreement: the log stays, and its floor shows a returning member that the contribution is gone. A
+//! writer removes a contribution from an open log by a tombstone. From other logs, each member drops it locally, when
+//! the superseding contribution reaches a fixed age.
 
 use super::values::Held;
 use crate::context::Context;
@@ -17,13 +16,13 @@ use crate::wire::{Nature, State};
 
 /// The number of settle times within which a member that has come back should have compared its state with others.
 const CATCH_UP_SETTLE_TIMES: u32 = 8;
-/// The number of settle times after an overwrite for which members wait for the tombstone of a writer that is up. If none
-/// comes, the writer has finished that log.
+/// The time, in settle times, for which members wait for a running writer to replace its superseded contribution by a
+/// tombstone. If none comes, the writer no longer writes that log.
 const TOMBSTONE_SETTLE_TIMES: u32 = 4;
-/// The maximum number of contributions that are removed together with an expired one that had replaced them.
+/// The maximum number of superseded contributions that are removed when their successor expires.
 const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
-/// Whether a contribution is the unset of an account.
+/// Whether a contribution unsets an [account](super). Only a [fold](crate::state::checkpoints) removes such unsets.
 fn stays_until_folded(held: &Held<'_>) -> bool {
     held.stamp.log().kind() == LogKind::Totals && held.head.absent
 }
@@ -55,12 +54,12 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Removes a settled contribution if it is obsolete, or sets the time for that. Returns whether it has done either.
+    /// Removes a settled contribution if it is obsolete, or schedules its removal. Returns `false` if it does neither.
     pub(in crate::state) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
-        // A target that has not arrived must still be named when it does.
+        // The successor must also cover the targets of `held` that have not arrived, or they would be live on arrival.
         let replaces = |other: &Held<'_>| {
             held.named_stamps()
                 .all(|target| !self.is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target))
@@ -101,13 +100,13 @@ impl States {
         self.writers.is_open(log) || log == Self::named_log(cx, members)
     }
 
-    /// Whether all members should hold an entry: it has settled, and no earlier version of its log is missing here.
+    /// Whether all members should have an entry: it has settled, and its log has no gap before it.
     pub(super) fn is_at_all_members(&self, cx: &Context, slot: u32) -> bool {
         self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
     }
 
-    /// Drops the contributions that would count again when those in the slots `going` are gone, and `successor` has taken
-    /// their place. Those in the named logs of members that are up stay, since their owners remove them.
+    /// Drops the [targets](super) that would become live again once `successor` replaces the contributions in the slots
+    /// `going`. Targets in the named logs of members that are up stay, since their owners remove them.
     pub(in crate::state) fn drop_targets(
         &mut self,
         cx: &mut Context,
@@ -115,8 +114,8 @@ impl States {
         successor: Option<&Contribution<'_>>,
     ) {
         while let Some(mut slot) = self.named_only_by(going, successor, going) {
-            // This contribution may be the last to name another one, which has to be dropped first. The loop ends: a
-            // contribution that it has passed is named by the one before, so it is not found again.
+            // Drop the end of the chain first: this contribution may be the only one that supersedes another. The loop
+            // ends, because each visited contribution is superseded by the one before, and so is not found again.
             while let Some(named) = self.named_only_by(&[slot], successor, going) {
                 slot = named;
             }
@@ -124,8 +123,8 @@ impl States {
         }
     }
 
-    /// Returns the slot of a contribution that one in the slots `namers` supersedes, but neither `successor` nor any
-    /// other one. The result is none of the slots `going`.
+    /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
+    /// `successor`. The slots in `going` are skipped.
     fn named_only_by(&self, namers: &[u32], successor: Option<&Contribution<'_>>, going: &[u32]) -> Option<u32> {
         let namer = namers
             .iter()
@@ -161,7 +160,7 @@ impl States {
         cx.counters.state_obsolete += 1;
     }
 
-    /// Removes the contributions that an expired one had replaced, so that they do not count again.
+    /// Removes the contributions that an expired one had superseded, so that they do not become live again.
     pub(in crate::state) fn remove_replaced_by_expired(&mut self, cx: &mut Context, members: &Members, expired: u32) {
         let entry = *self.store.get(expired);
         self.retract_unseen_targets(cx, members, expired);
@@ -181,7 +180,7 @@ impl States {
         }
     }
 
-    /// Returns the slot of a contribution that the one in the slot `expired` has replaced.
+    /// Returns the slot of any contribution that the one in the slot `expired` has superseded or beaten by its clock.
     fn replaced_by_expired(&self, expired: u32) -> Option<u32> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
@@ -194,8 +193,8 @@ impl States {
         self.others(&by).find(is_replaced).map(|held| held.slot)
     }
 
-    /// Goes on overwriting those targets of an expired contribution that have not arrived here. No log shows yet that
-    /// they are gone. One member does this for all that it reaches.
+    /// Writes a [retraction](super) for the targets of an expired contribution that have not arrived here, so that they
+    /// stay superseded if they do. Only the reachable member with the lowest id writes it.
     fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: u32) {
         let Some(held) = self.held_at(expired) else { return };
         let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
@@ -220,8 +219,8 @@ impl States {
         cx.counters.state_refused += u64::from(written.is_err());
     }
 
-    /// Whether an entry only says that a key has no value, and nothing depends on it any more. This is so for each
-    /// tombstone, and for an unset whose targets are gone.
+    /// Whether an entry can be forgotten like a tombstone: it is one, or it is an [unset](super) whose targets are
+    /// gone.
     pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: u32) -> bool {
         let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
             return self.store.get(slot).is_tombstone();
@@ -233,8 +232,8 @@ impl States {
         !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
     }
 
-    /// Whether a write is in the named log of a member that may have missed later changes, and is in the same generation.
-    /// This is so if it is dead, or if its record has changed lately, because it may have just come back.
+    /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
+    /// in the same generation that is dead, or whose record has changed lately, as after a return.
     pub(super) fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
         members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
             let writer = members.table.get(writer);

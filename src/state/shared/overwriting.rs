@@ -1,8 +1,8 @@
-//! Chooses the writes that a new contribution names as overwritten: its *targets*.
+//! Chooses the [targets](super) of a new contribution: the writes that it supersedes.
 //!
-//! The unset of an account is written to a log of totals, and stays until it is folded. The writer of the account may have
-//! gone on adding to it concurrently, and the unset then says which part is removed. It is also the evidence if it came
-//! too late for a checkpoint.
+//! An unset of an [account](super) goes to a log of totals, and stays there until a [fold](crate::state::checkpoints).
+//! If the account's writer has added more concurrently, the unset says which part is removed. If a checkpoint was made
+//! without the unset, the stored unset reveals that.
 
 use super::SharedWrite;
 use super::values::{Held, has_part_upto};
@@ -14,36 +14,36 @@ use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
-/// If there is room, a write also names this many of the writes that its targets had overwritten. A member that has
-/// missed a few writes of a key then still sees that they followed each other, and were not concurrent.
+/// The number of indirect predecessors (targets of its targets) that a write also lists, if there is room. A member
+/// that has missed a few writes of a key then still sees that they were not concurrent.
 const EARLIER_WANTED: usize = 8;
 
-/// How much of what a write overwrites it has named.
+/// Says whether a write has listed all of its [targets](super).
 pub(in crate::state) struct Overwritten {
-    /// Whether there was room for all contributions that it may name.
+    /// Whether there was room for all targets that a write to this log is allowed to list.
     pub has_all: bool,
-    /// Whether no other contribution counts beside it.
+    /// Whether the write replaces all other live contributions, by stamp or by clock.
     pub is_whole: bool,
 }
 
-/// Whether a contribution has the value of a counter, a maximum or a minimum.
+/// Whether a contribution is a *total*: it has the value of a counter, a maximum or a minimum.
 pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
     !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
 }
 
-/// Whether a write with this rule wins against a contribution by its time alone.
+/// Whether the clock alone orders a write with this rule and the contribution `held` (last writer wins).
 fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
     rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
 }
 
-/// Names a contribution, and the writes of which it has copies.
+/// Adds a contribution and its copied accounts to the [targets](super) in `writer`. Returns whether there was room.
 fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
     writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
 
 impl States {
-    /// Names the contributions that the next one of a log overwrites, because it unsets the key or sets its whole value.
+    /// Adds the [targets](super) of the next contribution of `log`, which unsets the key or replaces its whole value.
     pub(super) fn name_overwritten(
         &self,
         members: &Members,
@@ -51,7 +51,7 @@ impl States {
         (key, head): (&[u8], &ContributionHead),
         writer: &mut ContributionWriter<'_>,
     ) -> Overwritten {
-        // The former contribution of the same log is replaced without being named.
+        // The previous contribution of the same log is replaced implicitly, and needs no stamp.
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
@@ -69,7 +69,7 @@ impl States {
             result.has_all &= is_named || !may_name(&held);
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
         }
-        // Those that were overwritten before must not count again when the former contribution of this log is gone.
+        // Inherit the targets of this log's previous contribution, so that they do not become live again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {
             result.has_all &= has_former;
@@ -91,7 +91,7 @@ impl States {
         result
     }
 
-    /// Names those targets of a log's contribution that its next one has to keep. Returns whether there was room.
+    /// Copies the targets that are still needed from a log's previous contribution. Returns whether there was room.
     pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
         let is_needed = |Target { stamp, .. }: &Target| {
@@ -101,27 +101,29 @@ impl States {
         former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
     }
 
-    /// Whether a write or a part of its account would count here, now or later, if nothing named it. This does not cover
-    /// what its writer may still add to the account.
+    /// Whether a write, or a part of its [account](super), would be live now or on arrival if no contribution
+    /// superseded it. Later additions to the account are not considered.
     pub(in crate::state) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
         self.is_unseen(write)
             || self.holds_write(key, write)
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
     }
 
-    /// Names the checkpoints that this node has pledged, and so overwrites the total that they will have for the key.
+    /// Adds the checkpoints that this node has [pledged](crate::state::checkpoints) as targets, which supersedes their
+    /// future total for the key.
     fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
         self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
     }
 
-    /// Whether an unset names a proposed checkpoint. Its targets then stay until the fold: a member that only saw them
-    /// vanish would still count their sum.
+    /// Whether an unset has a proposed [checkpoint](crate::state::checkpoints) as a target. Its other targets must then
+    /// stay until the fold: a member that saw them vanish, but lacked the unset, would still use their sum in the
+    /// checkpoint.
     pub(super) fn awaits_fold(&self, unset: &Held<'_>) -> bool {
         unset.named_stamps().any(|named| self.is_awaited(named.log()))
     }
 
-    /// Overwrites further contributions that this node's last write had to overwrite and did not name. Returns whether
-    /// none is left.
+    /// Writes a [retraction](super) for the live contributions that did not fit among the targets of this node's last
+    /// write. Returns `true` if no further retraction is needed.
     pub(super) fn retract_the_rest(
         &mut self,
         cx: &mut Context,
@@ -150,8 +152,7 @@ impl States {
         Ok(is_whole)
     }
 
-    /// Writes a contribution that only overwrites others, to a log of its own. `name` adds their stamps, and returns
-    /// `false` if there is no room for any.
+    /// Writes a [retraction](super) to a new log. `name` adds the targets, and returns `false` if none of them fits.
     pub(super) fn retract(
         &mut self,
         cx: &mut Context,
@@ -172,12 +173,12 @@ impl States {
         written
     }
 
-    /// Whether a write has not arrived here, and would be accepted.
+    /// Whether a write has not arrived here yet, and would be accepted if it did.
     pub(super) fn is_unseen(&self, stamp: &Stamp) -> bool {
         let id = stamp.log();
         let complete = self.store.find_log(id.owner, id.life).map(|log| self.store.log(log).complete);
         match id.kind() {
-            // The log of a name is released when it is empty.
+            // An empty named log is released, so a missing log does not show that the write is still to come.
             LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
             LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
                 complete.unwrap_or(0) < stamp.version && !self.is_void(id)
@@ -185,14 +186,14 @@ impl States {
         }
     }
 
-    /// Whether this node holds the write `stamp` of a key, or an earlier one of the same log, itself or as a copy.
+    /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(&self, key: &[u8], stamp: &Stamp) -> bool {
         self.contributions_to(key)
             .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }
 
-    /// Whether another member may still hold a contribution that was overwritten. This is so if its writer is not up, if
-    /// the write has not arrived here, or if this node still holds an entry of the same log for the key.
+    /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its
+    /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
     fn may_be_held_elsewhere(&self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
         let log = self.store.find_log(stamp.owner, stamp.life);
         let has_entry = || self.store.contributions(key).any(|slot| self.stamp_of(slot).has_same_generation(stamp));

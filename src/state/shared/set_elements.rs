@@ -1,7 +1,7 @@
-//! Decides which elements a shared set has, and writes this node's contribution to it.
+//! Computes the elements of a shared set (an observed-remove set), and writes this node's [contribution](super) to it.
 //!
-//! A contribution has the elements that its log has added, and removals of the elements of other logs. A removal is
-//! repeated for as long as the log with the element can be written, unless that log has given the element up itself.
+//! A contribution has the elements that its log has added, and removals of the elements of other logs. Each write
+//! repeats a removal until the element's log has dropped the element or is [closed](crate::state::checkpoints).
 
 use arrayvec::ArrayVec;
 
@@ -17,10 +17,10 @@ use crate::types::NodeId;
 /// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
 /// of a program that inserts its name would leave an entry.
 const DUPLICATES_REMOVED: usize = 8;
-/// The maximum number of rounds in which [`States::drop_spent_sets`] looks for contributions that have to stay.
+/// The maximum number of iterations in which [`States::drop_spent_sets`] searches for a fixed point.
 const PIN_ROUNDS: usize = 16;
 
-/// One addition of an element that is in a set.
+/// An element of a set, with the dot of its addition and the contribution that stores it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
     pub(in crate::state) holder: Held<'a>,
@@ -28,13 +28,13 @@ pub(crate) struct Element<'a> {
     pub element: &'a [u8],
 }
 
-/// Returns the number that stands for the addition of an element.
+/// Hashes the dot of an addition.
 fn dot_hash(dot: Dot) -> u64 {
     dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Whether `remover` removes the addition `dot`. Earlier builds name the member that holds the element, and not the one
-/// that added it.
+/// Whether `remover` removes the addition `dot`. Members of protocol version 1 refer to the element by `holder`, the
+/// member whose contribution stores it, and not by the member that added it.
 fn removes(remover: &Held<'_>, holder: NodeId, dot: Dot) -> bool {
     Removals::of(remover.content).any(|gone| gone == dot)
         || dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
@@ -45,7 +45,7 @@ fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
 }
 
 impl States {
-    /// Returns the additions that are in a set. Those of one contribution follow each other.
+    /// Returns the additions to a set that were not removed, grouped by contribution.
     pub(crate) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
         let (mut has_removals, mut has_inexact) = (false, false);
         for held in self.contributions_to(key).filter(|held| is_set(held) && Removals::any_in(held.content)) {
@@ -64,22 +64,22 @@ impl States {
                 || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
                 || has_inexact && self.contributions_to(key).any(is_remover);
             nth += 1;
-            // An older member may hold the element in a copy, or may have merged that into its own account.
+            // A member of a protocol version below 4 may have the element in a copy, or merged into its own account.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
             !is_removed
                 && (dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(holder, &copy)))
         })
     }
 
-    /// Returns the additions in all contributions to a set that count, also those that were removed.
+    /// Returns the additions in all [live](super) contributions to a set, including removed ones.
     fn additions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
         self.counting(key).filter(is_set).flat_map(|holder| {
             elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
         })
     }
 
-    /// Returns one bit for each of the next additions from `first` on, which says whether a removal names it. To search
-    /// the removals for each addition would take long in a set with many writers.
+    /// Returns a bit for each addition in the batch that begins at `first`, set if the addition was removed. A search
+    /// of all removals for each addition would be slow in a set with many writers.
     fn removed_in_batch(&self, key: &[u8], first: usize) -> BatchBits {
         let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
         batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
@@ -94,8 +94,8 @@ impl States {
         removed
     }
 
-    /// Writes the content of the contribution to a set that will have the stamp `next`. Returns its length, and whether
-    /// there was room for all new removals. Returns `None` if there is no room for any progress.
+    /// Encodes the content of the set contribution with the stamp `next`. Returns its length, and whether all new
+    /// removals fit. Returns `None` if the content cannot take the new element, or not even one new removal.
     pub(super) fn encode_set(
         &self,
         cx: &Context,
@@ -143,8 +143,9 @@ impl States {
         (inserts || removed > 0).then(|| (writer.finish(), is_whole || inserts))
     }
 
-    /// Repeats, as far as there is room, the removals of a contribution that concern contributions with elements. These
-    /// removals would keep it in the store, and its removed elements would keep the next contribution, without end.
+    /// Copies, as far as they fit, the removals of `from` whose targets are in contributions that still have elements.
+    /// Otherwise these removals would pin `from` in the store, whose removed elements would pin the next contribution,
+    /// and so on.
     fn adopt_removals(&self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
         for dot in Removals::of(from.content) {
             if self.elements(from.key).any(|found| has_dot(&found.holder, dot)) {
@@ -153,7 +154,8 @@ impl States {
         }
     }
 
-    /// Whether an element would return without its removal. `stays` selects the contributions that remain.
+    /// Whether the removal of `dot` is still needed to keep the element out. `stays` selects the contributions that
+    /// will remain in the store.
     fn needs_removal(
         &self,
         cx: &Context,
@@ -173,8 +175,9 @@ impl States {
         }
     }
 
-    /// Drops the contributions to a set that have no element left, unless their logs can still be written or their
-    /// removals are needed. They are dropped together, since two of them may remove each other's elements.
+    /// Drops the contributions to a set whose elements were all removed, unless their logs are not
+    /// [closed](crate::state::checkpoints) or their own removals are still needed. They are dropped together, since two
+    /// of them may remove each other's elements.
     pub(in crate::state) fn drop_spent_sets(&mut self, cx: &mut Context, members: &Members, key: &[u8]) {
         let mut spent = self.take_log_marks();
         let log_of = |held: &Held<'_>| self.store.get(held.slot).log();

@@ -1,7 +1,7 @@
 //! Merges the contributions of all writers of a shared key into its value.
 //!
-//! Any contribution may overwrite any other one. To compare all pairs would take long if a key has many writers. So a read
-//! sorts a batch of contributions by their logs, and looks up each write that any contribution names.
+//! Any contribution may supersede any other, and comparing all pairs would be slow for a key with many writers. So a
+//! read sorts a batch of contributions by log, and looks up each [target](super) in it by binary search.
 
 use core::ops::Deref;
 
@@ -22,7 +22,7 @@ pub(super) const BATCH: usize = 1_024;
 pub(in crate::state) struct BatchBits([u64; BATCH / 64]);
 
 impl BatchBits {
-    /// Sets the bit of an item. Items are numbered through all batches.
+    /// Sets the bit of an item. `nth` is its index in the whole sequence, not in the batch.
     pub(in crate::state) const fn set(&mut self, nth: usize) {
         self.0[nth % BATCH / 64] |= 1 << (nth % 64);
     }
@@ -52,33 +52,32 @@ pub enum SharedValue<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SharedContribution<'a> {
-    /// The writer, the generation in which it began to write shared keys, and the number of the write in one of its
-    /// logs. The owner is no member if the contribution is the sum of many former writers.
+    /// The writer, the generation in which it began to write shared keys, and the version of the write in one of its
+    /// logs. If the contribution is a checkpoint's sum over many former writers, the owner is not the id of a member.
     pub stamp: Stamp,
     /// The rule by which concurrent writes are merged.
     pub rule: MergeRule,
     /// Whether the contribution says that the key has no value.
     pub absent: bool,
-    /// Whether the contribution does not count any more. Another write has replaced it, or it only takes back an
-    /// earlier contribution of its own writer.
+    /// Whether the contribution has no part in the value: another write has replaced it, or it only retracts other
+    /// writes.
     pub dominated: bool,
     /// The time of the write by a hybrid clock, in milliseconds since 1970. It is 0 unless the rule is
     /// [`MergeRule::Latest`].
     pub wall_ms: u64,
-    /// The content. This is the value, or for a counter the sum of the amounts in this contribution (an `i64` in 8
-    /// bytes, little-endian). It can include amounts of members that have gone, and amounts that a concurrent
-    /// unset has removed. Use [`Node::shared_elements`](crate::Node::shared_elements) for a
-    /// set.
+    /// The value, or for a counter the sum of the amounts in this contribution (a little-endian `i64`). The sum can
+    /// include amounts of departed members, and amounts that a concurrent unset has removed. For a set, use
+    /// [`Node::shared_elements`](crate::Node::shared_elements).
     pub said: &'a [u8],
 }
 
-/// A contribution in the store.
+/// A decoded [contribution](super), with its place in the store.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Held<'a> {
     pub slot: u32,
     pub stamp: Stamp,
     pub key: &'a [u8],
-    /// The latest earlier write of the same log that an unset names. Only [`States::counting`] sets this.
+    /// The latest write of this [account](super) that a concurrent unset has removed. Only [`States::judged`] sets it.
     pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,
 }
@@ -91,7 +90,7 @@ impl<'a> Deref for Held<'a> {
     }
 }
 
-/// Returns the nearest number that fits into 64 bits.
+/// Converts to `i64`, saturating.
 pub(in crate::state) fn clamped(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
 }
@@ -102,8 +101,8 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 }
 
 impl States {
-    /// Returns the contribution in a slot, unless the entry is something else, is held back, or belongs to a checkpoint
-    /// that is not installed.
+    /// Decodes the contribution in a slot. Returns `None` for other entries, for tombstones, for entries that are
+    /// [held back](States::is_held_back), and for those of a checkpoint that is not installed.
     pub(in crate::state) fn held_at(&self, slot: u32) -> Option<Held<'_>> {
         let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
         if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
@@ -124,8 +123,8 @@ impl States {
         self.contributions_to(held.key).filter(move |other| other.slot != slot)
     }
 
-    /// Returns the first slot from `from` on with a contribution that `is_wanted` accepts, and that is the first such one
-    /// of its key. So a search through the store finds each key once.
+    /// Returns the next contribution from the slot `from` on that `is_wanted` accepts. Only the first accepted
+    /// contribution of each key is returned, so a scan of the store visits each key once.
     pub(in crate::state) fn next_key_with(&self, from: u32, is_wanted: impl Fn(&Held<'_>) -> bool) -> Option<Held<'_>> {
         let slots =
             core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot + 1));
@@ -134,7 +133,7 @@ impl States {
             .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
     }
 
-    /// Whether a contribution does not count any more, because another one names it or outdates all of its copies.
+    /// Whether another contribution has this one as a [target](super), or all of its copied accounts are outdated.
     pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
         self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
     }
@@ -160,8 +159,8 @@ impl States {
         })
     }
 
-    /// Returns for the next contributions from `first` on whether another one names them, and whether an unset names an
-    /// earlier write to their account.
+    /// Returns two bits for each contribution in the batch that begins at `first`: whether it is superseded, and
+    /// whether an unset has removed an earlier part of its [account](super).
     fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
         let mut batch = ArrayVec::<(LogId, u32, u16), BATCH>::new();
         batch.extend(
@@ -190,7 +189,7 @@ impl States {
         (named, partly_unset)
     }
 
-    /// Returns the contributions that count in the value of a key.
+    /// Returns the [live](super) contributions to a key, from which its value is merged.
     pub(in crate::state) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
@@ -232,8 +231,7 @@ impl States {
         Some((rule, value))
     }
 
-    /// Reports a conflict to the embedder, if concurrent writes to the key of the contribution in `slot` conflict.
-    /// Called when this contribution was stored.
+    /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
     pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: u32) {
         let key = self.store.key(slot);
         let rule = self.held_at(slot).map(|held| held.head.rule);
@@ -247,7 +245,7 @@ impl States {
         }
     }
 
-    /// Returns the contributions of all writers to a shared key, in the form for the embedder.
+    /// Returns all contributions to a shared key in their public form.
     pub(crate) fn shown_contributions<'a>(
         &'a self,
         key: &'a [u8],
@@ -264,18 +262,18 @@ impl States {
     }
 }
 
-/// Whether an account has an element or an amount that its log had added at or before a write.
+/// Whether an [account](super) still includes an element or an amount that was added by `write` or before it.
 pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
     has_element_upto(account, write) || account.since().is_some_and(|since| since <= write.version)
 }
 
-/// Whether a contribution has an element that its log had added at or before a write.
+/// Whether a set contribution has an element that its log added by `write` or before it.
 fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
     is_set(held)
         && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))
 }
 
-/// Whether a contribution has elements or removals, or could have some.
+/// Whether a contribution has the rule [`MergeRule::Set`] and is not an unset.
 pub(in crate::state) fn is_set(held: &Held<'_>) -> bool {
     held.head.rule == MergeRule::Set && !held.head.absent
 }

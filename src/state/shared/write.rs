@@ -1,7 +1,4 @@
-//! Writes this node's contributions to shared keys, which all members may write.
-//!
-//! A log has one contribution to a key, and the next write to the same log replaces it. For a counter, a set, a maximum
-//! or a minimum, the contribution therefore has everything that was written to the key in its log: its *account*.
+//! Writes this node's [contributions](super) to shared keys.
 
 use super::values::{Held, clamped, extreme};
 use super::writer_logs::Role;
@@ -15,14 +12,14 @@ use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
-/// The maximum time by which the hybrid clock follows a write that is ahead of this node's wall clock: one minute.
-/// Earlier builds refuse to write a key that is further ahead.
+/// The hybrid clock ignores writes that are further ahead of this node's wall clock than this. Members of protocol
+/// versions below 4 refuse to write such a key.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
-/// A contribution that was encoded.
+/// The result of encoding a contribution.
 struct Encoded {
     len: usize,
-    /// Whether it does all that the write demands. Otherwise it had no room to name all that it removes.
+    /// `false` if some targets or removals did not fit, so that a further contribution is needed.
     is_whole: bool,
 }
 
@@ -49,13 +46,13 @@ impl States {
         }
         let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
-            // The account in this log is full, so the writer begins another one.
+            // The contribution has reached the maximum length, so continue in a new log.
             Err(Refusal::ValueTooLong { .. }) if !rule.replaces() && self.contribution_in(log, write.key).is_some() => {
                 self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
             }
             written => written?,
         };
-        // Each round removes something, or is refused.
+        // The loop ends, because each iteration removes something or fails.
         while !is_whole {
             is_whole = match write.op {
                 SharedOp::Remove(_) => {
@@ -69,7 +66,8 @@ impl States {
         Ok(())
     }
 
-    /// Writes a value that overwrites nothing.
+    /// Writes a value without [targets](super), so that it is concurrent with the present values. Any write other than
+    /// a `Set` with the rule `Conflict` is handled as usual.
     pub(crate) fn on_write_beside(
         &mut self,
         cx: &mut Context,
@@ -96,7 +94,7 @@ impl States {
         .map(|_| ())
     }
 
-    /// Writes a contribution to a log of this node. Returns whether it does all that the write demands.
+    /// Writes a contribution to a log of this node. Returns [`Encoded::is_whole`].
     fn write_contribution(
         &mut self,
         cx: &mut Context,
@@ -198,7 +196,7 @@ impl States {
         }
         .ok_or(too_long(0))?;
         if !head.absent && !rule.replaces() {
-            // A named log cannot be given up for another one, so there the names are kept only as far as they fit.
+            // A named log cannot be continued in a new log, so it keeps only the targets that fit.
             if !self.name_former_targets(log, key, &mut writer) && log.kind() != LogKind::Named {
                 return Err(too_long(1));
             }
@@ -224,8 +222,8 @@ impl States {
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
     /// contributions to the key that are held here, and are at most `ahead_max_ms` ahead of the writer's wall clock.
     ///
-    /// If a contribution is further ahead, one of the two clocks is wrong. The write replaces it all the same, because
-    /// it names its stamp. To follow its time would pass the error on to all later writes of the key.
+    /// If a contribution is further ahead, one of the two clocks is wrong. The write still supersedes it by its stamp,
+    /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
     fn next_clock(&self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
         let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
         let clocks = self.contributions_to(write.key).map(|held| held.head.clock);
@@ -238,8 +236,8 @@ impl States {
         self.contributions_to(key).find(|held| held.stamp.log() == log)
     }
 
-    /// Returns the contributions that hold the account of a log and count: its own one, or that of an older member with
-    /// a copy.
+    /// Returns the live contributions that contain the [account](super) of a log: the log's own, or one with a copy of
+    /// it.
     fn account<'a>(&'a self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
         let has_account = move |held: &Held<'_>| {
             held.stamp.log() == log

@@ -1,15 +1,17 @@
-//! Opens and finishes the logs in which this process writes shared keys.
+//! Opens and finishes the *writer logs*, in which this process writes shared keys. A finished log gets no more writes.
 //!
-//! Their ids come from the boot id, so no two processes share a stamp, whatever their names and generations. The first
-//! entry of such a log is a *header*, which names the writer. The header also keeps the log from becoming empty. So
-//! every member and every disk holds the log until it is folded, and the log shows which of its entries are gone.
+//! A writer is a process, not a name: log ids derive from the boot id, so a restart, a clone or a restored backup
+//! cannot reuse a stamp. The first entry of a log is a *header*, which identifies the writer and keeps the log from
+//! becoming empty. So every member and disk keeps the log until a [fold](crate::state::checkpoints), and the log shows
+//! which of its entries are gone. That is why a timer suffices to drop overwritten values. The header is:
 //!
 //! ```text
 //!  0  node id u64     8  boot id u64     16  generation u32
 //! ```
 //!
-//! Older members take over what they find in the logs of unknown owners. So while one of them is up, this node writes
-//! shared keys to the log of its name, as they do.
+//! Writer logs have the format of all other logs, so members of protocol versions below 4 read them as those of
+//! departed writers, and take their accounts over. While such a member is up, this node therefore writes shared keys to
+//! its named log, as they do.
 
 use arrayvec::ArrayVec;
 
@@ -25,7 +27,8 @@ use crate::wire::{Nature, shared_hash};
 /// The protocol version from which on members write shared keys to logs of their own, and fold them.
 const FOLDS_SINCE: u8 = 4;
 const HEADER_KEY: &[u8] = b"\0writer";
-/// The latest era that a wall clock can give, in 2097. The numbers above it are left for the eras that follow.
+/// The highest [era](LogId::era) that is taken from a wall clock (the year 2097). Higher ones are left for folds to
+/// count up.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
 pub(in crate::state) const RECENT_LOGS: usize = 15;
@@ -35,8 +38,8 @@ pub(in crate::state) const RECENT_LOGS: usize = 15;
 pub(in crate::state) enum Role {
     Values,
     Totals,
-    /// The unsets of counters, sets, maxima and minima. They are a log of totals of their own, since they must stay when
-    /// the writer adds to the key again.
+    /// Unsets of [accounts](super). They have a separate log of totals, because the writer's next addition to the key
+    /// must not replace them.
     Unsets,
 }
 
@@ -64,36 +67,36 @@ pub(in crate::state) struct WriterLogs {
     open: [Option<LogId>; 3],
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
-    /// The log of the last write, unless that is the log of this node's name.
+    /// The log of the last write, or `None` if that was this node's named log.
     pub last: Option<LogId>,
-    /// The log of the last contribution that a program has asked for.
+    /// The log of the last contribution that the program has written, as opposed to tombstones and retractions.
     pub last_contribution: Option<LogId>,
     /// The number of logs that this process has opened.
     opened: u64,
     /// The wall clock at the last write, in seconds since 1970.
     clock_era: u32,
-    /// The same by the clock of the event loop, which does not depend on what the program passes.
+    /// The same time from the event loop's own clock, in case the program passes none.
     pub host_era: u32,
-    /// The highest era that a member has asked to fold. This process does not write in it any more.
+    /// The highest [era](LogId::era) that was proposed for a fold. This process writes only in later eras.
     pub ended_era: u32,
-    /// An older member that is up. The outer `None` means that members have changed since the last search.
+    /// The cached result of [`States::older_member`]. The outer `None` means that the membership has changed since.
     older_member: Option<Option<NodeId>>,
 }
 
 impl WriterLogs {
-    /// Lets the next log begin no earlier than the wall clock says. A node that has started alone knows no checkpoint, and
-    /// its cluster may have folded the low eras long ago.
+    /// Makes the wall clock the lower bound for the [era](LogId::era) of the next log. A node that has started alone
+    /// knows no checkpoint, and its cluster may have folded the low eras long ago.
     pub(super) fn note_clock(&mut self, wall_ms: u64) {
         self.clock_era = era_at(wall_ms).max(self.host_era);
     }
 
-    /// Finishes the logs of all eras up to this one.
+    /// Finishes the open logs of all eras up to `era`.
     pub(in crate::state) fn end_era(&mut self, era: u32) {
         self.ended_era = self.ended_era.max(era);
         self.open = self.open.map(|open| open.filter(|log| log.era() > era));
     }
 
-    /// Finishes a log, if it is open.
+    /// Finishes a log, so that later writes go to a new one.
     pub(in crate::state) fn finish(&mut self, log: LogId) {
         self.open = self.open.map(|open| open.filter(|open| *open != log));
     }
@@ -127,12 +130,12 @@ impl WriterLogs {
     }
 }
 
-/// Returns the era that a wall clock gives.
+/// Converts a wall clock to an [era](LogId::era).
 pub(crate) fn era_at(wall_ms: u64) -> u32 {
     (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
 }
 
-/// The content of a header.
+/// The process that writes a log, as the log's header states it.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Writer {
     pub id: NodeId,
@@ -147,7 +150,7 @@ fn header_of(store: &Store, owner: NodeId) -> Option<Writer> {
     Some(Writer { id, boot, life: u32::from_le_bytes(*life.first_chunk()?) })
 }
 
-/// Returns the id of the member that writes the logs with this owner id.
+/// Returns the member id in the header of the writer log with this owner id, or `owner` itself if there is no header.
 pub(in crate::state) fn member_behind(store: &Store, owner: NodeId) -> NodeId {
     header_of(store, owner).map_or(owner, |writer| writer.id)
 }
@@ -159,7 +162,7 @@ impl States {
         self.writers.host_era = era_at(wall_ms);
     }
 
-    /// Returns a member that is up and cannot fold, which may be this node in a simulation.
+    /// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
     pub(in crate::state) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
         *self.writers.older_member.get_or_insert_with(|| {
             let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
@@ -194,12 +197,12 @@ impl States {
         ids.find(|id| self.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
-    /// Whether no held log has the owner id of this one. Such logs would replace each other's headers and seals.
+    /// Whether no log in the store has the same owner id. Two such logs would replace each other's headers and seals.
     pub(in crate::state) fn is_unused(&self, id: LogId) -> bool {
         self.store.logs_in(id.owner, id.owner).next().is_none()
     }
 
-    /// Makes a log that was just written the one for the next writes of its kind.
+    /// Makes a log that was just written the open log for its [`Role`].
     pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
         self.writers.last_contribution = Some(log);
         let role = match log.kind() {
@@ -239,7 +242,7 @@ impl States {
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
     }
 
-    /// Returns the writer that the header of a log names.
+    /// Returns the writer from the header of a writer log.
     pub(in crate::state) fn writer_of(&self, log: LogId) -> Option<Writer> {
         log.kind().is_of_writer().then(|| header_of(&self.store, log.owner))?
     }
@@ -254,7 +257,7 @@ impl States {
         members.table.find(writer.id).filter(is_up)
     }
 
-    /// Returns the contributions that programs see with this stamp.
+    /// Returns the real stamps of the contributions whose [public stamp](States::shown_stamp) is `shown`.
     pub(in crate::state) fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
         let is_of_writer = move |id: LogId| {
             self.writer_of(id).is_some_and(|writer| (writer.id, writer.life) == (shown.owner, shown.life))
@@ -264,13 +267,13 @@ impl States {
         slots.filter(|slot| self.store.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
     }
 
-    /// Whether this process has written a log lately.
+    /// Whether a log is this node's named log, or one of its recent writer logs.
     pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
         log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
     }
 
-    /// Returns the stamp of an entry as programs see it: with the id and the generation of its writer, and with a
-    /// version that does not count the header.
+    /// Returns the public stamp of an entry. For a writer log, it has the member's id and generation instead of the
+    /// log's, and the version is one less, because the header is hidden.
     pub(in crate::state) fn shown_stamp(&self, slot: u32) -> Stamp {
         let stamp = self.stamp_of(slot);
         let version = stamp.version - 1;

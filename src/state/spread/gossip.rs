@@ -1,5 +1,4 @@
-//! Sends changes of the state to other members: urgent ones at once, and all of them in gossip rounds and with
-//! datagrams that leave anyway.
+//! Sends changes of the state to other members: urgent ones by eager push, and all in gossip rounds and piggybacked.
 
 use crate::config::Sends;
 use crate::context::{Context, Message, Timer};
@@ -43,16 +42,16 @@ pub(in crate::state) struct PageExtent {
 /// The reason for which changes are written into a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occasion {
-    /// The datagram belongs to a gossip round, or leaves anyway and has room.
+    /// The datagram belongs to a gossip round, or the changes are piggybacked.
     Gossip,
     /// The datagram was sent only because there are urgent changes.
     EagerPush,
 }
 
 impl States {
-    /// Returns how often this node sends each change. By default, this is so often that only one change in
-    /// [`Config::one_miss_in`](crate::Config::one_miss_in) misses a member. That member gets the entry by a comparison,
-    /// but only when the entry is so old that all members should have it.
+    /// Returns how often this node sends each change. By default, only one change in
+    /// [`Config::one_miss_in`](crate::Config::one_miss_in) then misses a member, which gets it by anti-entropy once it
+    /// has [settled](crate::state).
     pub(super) fn sends_per_entry(&mut self, cx: &mut Context, members: &Members) -> u32 {
         let sends = match cx.params.sends {
             Sends::Derived => members.timing.sends,
@@ -91,8 +90,7 @@ impl States {
         self.burst = self.burst.wrapping_add(1);
     }
 
-    /// Estimates the size in bytes of all changes that gossip rounds have to send: of all entries that are so new that
-    /// some members may lack them, and of a page head for each log.
+    /// Estimates the bytes that gossip rounds have to send: all unsettled entries, and a page head for each queued log.
     pub(crate) fn state_bytes_to_send(&self, cx: &Context) -> usize {
         if !self.has_state_to_send(cx) {
             return 0;
@@ -231,9 +229,8 @@ impl States {
         skipped_any
     }
 
-    /// Finds out how many of the last entries of a log fit into `room` bytes, among those from the entry `from` on and
-    /// up to the version `upto`. Returns the slot of the first of them. The last entry is always included, even if it
-    /// does not fit.
+    /// Returns the first slot of the longest suffix that fits into `room` bytes, among the entries from the slot `from`
+    /// up to the version `upto`. The last entry is always included, even if it does not fit.
     pub(in crate::state) fn first_of_last_that_fit(
         &self,
         now: Instant,
@@ -381,8 +378,8 @@ impl States {
         upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.life), (base, upto))
     }
 
-    /// Returns an entry in the form in which it is sent. Its age is left out if the receiver does not need it: if all
-    /// members should have the entry by now, and it will not expire.
+    /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never
+    /// expires.
     pub(in crate::state) fn wire_entry(&self, now: Instant, slot: u32) -> StateEntry<'_> {
         let entry = self.store.get(slot);
         let lasting = entry.stage() == EntryStage::Settled && !entry.has_ttl() && !entry.is_tombstone();
@@ -450,13 +447,11 @@ impl States {
     }
 }
 
-/// The protocol version from which on members answer a state-fetch (a request for ranges of versions), and accept pages
-/// that begin after a gap. The profile of each member says which version it speaks. Older members know only
-/// state-wants, which ask for everything after a version.
+/// The protocol version from which on members answer a state-fetch, and accept pages that begin after a gap. Members of
+/// version 1 know only state-wants, which ask for everything after a version.
 pub(in crate::state) const FETCH_SINCE: u8 = 2;
 
-/// Marks an entry, in [`Entry::sends`](crate::state::store::Entry::sends), that other members do not hold any more.
-/// Either its key was removed, or a later write has replaced it, which this node still lacks. So this node keeps the
-/// entry until all missing writes of the owner have arrived. The number of transmissions, which the field holds
-/// otherwise, never reaches this value.
+/// A sentinel in [`Entry::sends`](crate::state::store::Entry::sends) for an entry that a peer's page has omitted while
+/// the log has gaps here. Either the key was removed, or a write in a gap has replaced it. So the entry stays until all
+/// gaps are filled.
 pub(in crate::state) const MAYBE_REMOVED: u8 = SENDS_DONE - 1;

@@ -1,10 +1,9 @@
-//! Sends and receives entries that are too long for one datagram.
+//! Fragments and reassembles entries that are too long for one datagram.
 //!
-//! Entries travel in *pages*. A long entry has a page of its own, which is divided into *pieces*: one for each
-//! datagram. A piece has one or several *chunks* of a fixed length. Gossip sends only the first piece. It shows the
-//! receivers that they lack a version, and they request it like any other (see `fetch`). The answer has the pieces one
-//! after the other. If some are lost, the next request brings them again, and the receiver keeps the chunks that it
-//! has.
+//! A long entry has a [page](crate::state) of its own. The page is split into *chunks* of a fixed length, and each
+//! datagram carries a *piece* (fragment) of one or more chunks. Gossip sends only the first piece, which makes the
+//! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
+//! again.
 
 use crate::bounded::boxed_slice;
 use crate::config::Limits;
@@ -19,14 +18,13 @@ use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 /// The maximum length of the key and the value of an entry together, in bytes.
 pub(in crate::state) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
 
-/// Identifies a page: its log (the owner and its generation), the version after which the page begins, and the version
-/// with which it ends.
+/// Identifies a page: `((owner, generation), (base, upto))`.
 type PageId = ((NodeId, u32), (u64, u64));
 
-/// A long page that is being put together from its pieces. There is at most one at a time.
+/// The reassembly buffer for a long page. Only one page is reassembled at a time.
 #[derive(Debug)]
 pub(in crate::state) struct Assembly {
-    /// `None` if no page is being put together.
+    /// `None` if the buffer is unused.
     page_id: Option<PageId>,
     /// The length of the whole page in bytes.
     page_len: usize,
@@ -107,8 +105,7 @@ impl States {
         (written, usize::from(first + written) * CHUNK >= whole)
     }
 
-    /// Takes a piece of a long page. When all pieces have arrived, applies the page. Otherwise requests the missing
-    /// pieces.
+    /// Handles a fragment of a long page. Applies the page if it is complete, and otherwise requests the rest.
     pub(crate) fn on_state_piece(
         &mut self,
         cx: &mut Context,
@@ -139,8 +136,7 @@ impl States {
         }
         let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
         if is_other && now.since(self.assembly.active_at) < self.answer_timeout(cx, members, sender.slot.unwrap_or(0)) {
-            // Another long page is still arriving, and only one at a time is put together. So this one is requested
-            // later.
+            // The reassembly buffer is busy with another page, so request this one later.
             self.add_missing(now, sender, (owner, life), (complete, versions.1));
             return;
         }
@@ -151,8 +147,7 @@ impl States {
             self.add_missing(now, sender, (owner, life), (complete, versions.1));
             return;
         }
-        // Take the bytes of the page out of `self`, which is borrowed while the page is applied, and put them back
-        // afterwards.
+        // Move the buffer out of `self`, because applying the page borrows `self` mutably.
         let page = core::mem::take(&mut self.assembly.page);
         match StatePage::of_one_entry(&page[..self.assembly.page_len]) {
             Some(whole) => self.on_state_page(cx, members, sender, &whole),
@@ -167,7 +162,7 @@ impl States {
         }
     }
 
-    /// Returns the slot of the log to which a piece belongs. Returns `None` if the piece cannot be applied to any log.
+    /// Finds or adds the log for a fragment of a long entry. Returns `None` if the fragment must be ignored.
     fn log_of_piece(
         &mut self,
         cx: &mut Context,
@@ -186,8 +181,8 @@ impl States {
         held.or_else(|| self.log_for_page(cx, members, (owner, life)))
     }
 
-    /// Whether a long page with these versions has to be put together. This may be so even if its entry is held: the
-    /// page also shows which entries before it are gone, and lets the watermark advance.
+    /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
+    /// page also shows which earlier entries are gone, and advances the watermark.
     fn needs_long_page(&mut self, log: u32, versions: (u64, u64)) -> bool {
         let &Log { owner, life, complete, .. } = self.store.log(log);
         let gaps = &mut self.fetching.gaps;

@@ -16,11 +16,10 @@ impl States {
         owner == cx.me.id && cx.is_member() && life >= members.table.get(LOCAL_SLOT).incarnation.life()
     }
 
-    /// Handles a page with writes under this node's own name, from its present generation or a later one. If a peer
-    /// holds writes of the present generation that this node has not made, another process with its name has made them,
-    /// and no member remembered them when this node joined. This node then takes a higher generation (rules R1 and R9
-    /// in `docs/rules.md`), and writes its entries again. Otherwise the page can only supply entries that a memory
-    /// error has destroyed here (rule R20).
+    /// Handles a page under this node's own name, from its present generation or a later one. If the page has writes
+    /// that this node never made, another process with the same name has made them, and no member remembered that when
+    /// this node joined. This node then takes a higher generation and writes its entries again (rules R1 and R9 in
+    /// `docs/rules.md`). Otherwise the page can only restore entries lost to a memory error (rule R20).
     pub(super) fn on_own_generation(
         &mut self,
         cx: &mut Context,
@@ -47,9 +46,9 @@ impl States {
         }
     }
 
-    /// Returns whether a page in this node's name has versions that this node never wrote. `life` is the generation of
-    /// the page, which is the present or a later one, and `upto` is its last version. If so, asks for a higher
-    /// generation. For a page of a later generation, it does so only if this node has requested the page.
+    /// Returns whether a page in this node's name, with this generation and the last version `upto`, has versions that
+    /// this node never wrote. If so, asks for a higher generation, but for a later generation only if this node has
+    /// requested the page.
     pub(super) fn note_unwritten(
         &mut self,
         cx: &mut Context,
@@ -132,8 +131,7 @@ impl States {
         }
     }
 
-    /// Handles a page in which another member sends back entries that this node itself has written. Gives up two kinds
-    /// of entries that are missing in the page, because the sender has dropped them:
+    /// Handles the entries of this node's own log that a peer's page of this log omits. Drops two kinds of them:
     ///
     /// - Tombstones that the sender has forgotten because its store was full. Otherwise both nodes would differ until
     ///   this node forgets them too.

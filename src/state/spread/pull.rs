@@ -13,7 +13,8 @@ use crate::state::States;
 use crate::types::Phase;
 use crate::wire::Mode;
 
-/// Says whether this node requests entries, sends them, or both, if a peer's listing shows a difference.
+/// Says whether this node requests entries, sends them, or both, if a peer's [listing](crate::state) shows a
+/// difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) struct Directions {
     /// Whether this node requests the entries that it lacks.
@@ -23,9 +24,9 @@ pub(in crate::state) struct Directions {
 }
 
 impl Directions {
-    /// Decides by the modes of both nodes what this node does. It requests entries if it pulls, or if the peer does not
-    /// push them. It sends entries if it pushes, or if the peer does not pull them. So any two nodes can exchange all
-    /// entries.
+    /// Decides by the modes of both nodes what this node does. It requests entries if it pulls or the peer does not
+    /// push. It sends entries if it pushes or the peer does not pull. So any mixture of modes converges, even a node
+    /// that only pulls with one that only pushes.
     pub(in crate::state) const fn between(ours: Mode, theirs: Mode) -> Self {
         Self { requests: ours.pulls() || !theirs.pushes(), sends: ours.pushes() || !theirs.pulls() }
     }

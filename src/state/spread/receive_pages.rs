@@ -1,15 +1,14 @@
-//! Applies the pages that other members send. A page has all entries of one log between two versions. If this node
-//! holds an entry between them that the page does not have, the entry was superseded or removed, or has expired. The
-//! exception is a page whose head says that entries may be missing.
+//! Applies the pages that other members send. A page has *all* entries of one log in a range of versions, so it also
+//! shows what was removed, and pages can be applied in any order. A stored entry in the range that the page omits was
+//! superseded or removed, or has expired, unless the flags of the page say that entries may be missing.
 //!
-//! Each log has two limits. Up to its *watermark* ([`Log::complete`](crate::state::store::Log::complete)), no version is
-//! missing here. Up to its *floor*, tombstones may be forgotten. So if a version up to both limits is not held here,
-//! its entry was superseded or removed, or has expired, and this node does not accept it again.
+//! If a version at or below both the [watermark](crate::state) and the floor of its log is not stored here, it is not
+//! accepted again.
 //!
-//! The logs of writers and checkpoints are more careful. Every removal raises their floor. So an entry above the floor
-//! that a page lacks was only superseded, by a write that may never arrive. It stays until that write does, and a node
-//! that lacks both takes it. Otherwise the death of a writer could take all its earlier additions to a counter along.
-//! For the same reason, an entry after a gap in a writer's log is *held back*: see `store_entries`.
+//! Writer logs and checkpoints have a stricter rule, because every removal raises their floor. If a page omits an entry
+//! above the floor, that entry was only superseded, by a write that may never arrive. So the entry stays until its
+//! successor arrives, and a node that has neither accepts it. Otherwise the crash of a writer could lose all its
+//! earlier additions to a counter. For the same reason, entries after a gap are [held back](States::is_held_back).
 
 use arrayvec::ArrayVec;
 
@@ -22,27 +21,24 @@ use crate::state::store::{Born, Log, LogId, LogKind, SENDS_DONE, Stamp};
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
 
-/// The number of times that this node forwards an entry that arrives so late that all members should already hold it.
-/// The number is a compromise, because this node does not know whether half of the cluster lacks the entry, or hardly
-/// any member.
+/// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
+/// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
 pub(super) const SENDS_OF_OLD_ENTRIES: u32 = 2;
 const _: () =
     assert!(SENDS_DONE as u32 - SENDS_OF_OLD_ENTRIES < MAYBE_REMOVED as u32, "a count must not look like the mark");
 
-/// The maximum distance between the version of a received entry and the highest one up to which this node has all. A
-/// higher version is taken for corrupt: even an owner that writes a million keys a second needs 12 days to get so far
-/// ahead.
+/// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
+/// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
 
 /// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
 /// a shared key: it can replace several contributions from earlier generations of its writer.
 pub(in crate::state) type Replaced = ArrayVec<u32, 16>;
 
-/// The versions that two processes with the same name have both used, if the entry in a page has to replace the one
-/// that this node holds under the same version.
+/// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
 
-/// Whether the watermark of a log (the version up to which nothing is missing) advances when a page is applied.
+/// Whether the [watermark](crate::state) of a log advances when a page is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Watermark {
     /// The watermark advances to the end of the page, because no version before the page is missing.
@@ -71,8 +67,9 @@ pub(in crate::state) enum EntryResult {
     Old,
     /// The entry was not stored, because there is no room.
     NoRoom,
-    /// The entry was not stored, because it unsets a total of a checkpoint that has not arrived yet. If that never does,
-    /// the entry would count as received and have no effect.
+    /// The entry was not stored, because it unsets a total of a [checkpoint](crate::state::checkpoints) that has not
+    /// arrived yet. If the checkpoint never arrived, the unset would be below the watermark without having had any
+    /// effect.
     Early,
 }
 
@@ -85,8 +82,7 @@ impl States {
         if !cx.is_member() && !self.walks_state_with(sender) {
             return;
         }
-        // Create the buffer here, and let `whole` fill it in place. It is larger than most pages, so moving it would
-        // cost time.
+        // Filled in place: the buffer is larger than most pages, so moving it would cost time.
         let mut checks = Checks::new();
         let Some(page) = &page.whole(&mut checks) else {
             cx.counters.state_corrupt += 1;
@@ -97,14 +93,15 @@ impl States {
             self.handle_omitted_entries(cx, members, page);
             return;
         }
-        // A late datagram of a process that has ended must not add to logs whose fold this node may have confirmed.
+        // Ignore late pages from non-members for eras that are being folded: this node may have confirmed their
+        // digests.
         let id = LogId { owner: head.owner, life: head.life };
         if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
             cx.counters.state_void += 1;
             return;
         }
         let held = self.store.find_log(head.owner, head.life);
-        // A snapshot has only what this node has accepted before, perhaps in other pages.
+        // A snapshot needs no plausibility check, because this node has accepted its entries before.
         if !self.is_restoring() && !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
             return;
         }
@@ -115,7 +112,8 @@ impl States {
         }
     }
 
-    /// Returns the log for a page, and adds it if it is new. Returns `None` if the log is void, or there is no room.
+    /// Returns the log for a page, and adds it if it is new. Returns `None` if the log is
+    /// [void](crate::state::checkpoints), or there is no room.
     pub(super) fn log_for_page(
         &mut self,
         cx: &mut Context,
@@ -171,8 +169,8 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Whether the floor of a page is the version of an entry that will expire here too. The sender's clock is then only a
-    /// little ahead, and nothing has to be fetched again.
+    /// Whether a page's floor is higher only because an entry has expired at the sender a little earlier than here. The
+    /// log need not be fetched again then.
     fn is_about_to_end(&self, log: u32, floor: u64) -> bool {
         let record = self.store.log(log);
         floor > record.floor
@@ -181,9 +179,9 @@ impl States {
     }
 
     /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
-    /// this node has it. If the page cannot be true, counts it, and notes that its sender is to be reported.
+    /// this node has it. An implausible page is counted, and its sender is reported.
     ///
-    /// This stops only gross untruths. The owner corrects the others, see `raise_above_unwritten`.
+    /// This catches only gross errors. The owner corrects the others: see [`States::raise_above_unwritten`].
     pub(super) fn is_plausible_page(
         &self,
         cx: &mut Context,
@@ -319,8 +317,8 @@ impl States {
             .any(|draft| draft.version > complete && draft.key == held && draft.nature.shared == shared)
     }
 
-    /// Applies those entries of a page that are later than the watermark (the version up to which nothing is missing),
-    /// or whose version is one of `reused_versions`. Returns whether there was room for all.
+    /// Applies the entries of a page that are above the [watermark](crate::state) or in `reused_versions`. Returns
+    /// `false` if an entry had to be refused.
     fn apply_page(
         &mut self,
         cx: &mut Context,
@@ -353,8 +351,7 @@ impl States {
                     return false;
                 }
                 EntryResult::NoRoom => {
-                    // There is no room for this entry. The watermark (the version up to which nothing is missing) stays
-                    // before it. So later comparisons request it again, less and less often.
+                    // The watermark stays below this entry, so later comparisons request it again, with backoff.
                     cx.counters.state_refused += 1;
                     self.stop_fetching(members, now, head.owner, head.life);
                     return false;
@@ -422,9 +419,8 @@ impl States {
         }
         let Some(replaced) = self.replaced_by(log, draft) else { return EntryResult::Old };
         let record = self.store.log(log);
-        // The floor of a log is the version up to which tombstones may have been forgotten. So if a version up to the
-        // floor is not held, it was superseded or removed. This is true only up to the watermark, because later
-        // versions may not have arrived yet.
+        // A version at or below the floor that is not stored was superseded or removed. This is true only up to the
+        // watermark, because later versions may not have arrived yet.
         let is_gone = draft.version <= record.floor.min(record.complete);
         // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender
         // has forgotten the same tombstones and still holds the entry, the entry was not removed.
@@ -436,7 +432,7 @@ impl States {
             return EntryResult::NoRoom;
         }
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
-        // If this process has the log open, it is not the only writer, and its next version may be taken.
+        // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.writers.finish(id);
         cx.counters.state_new += 1;
         if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
@@ -455,10 +451,9 @@ impl States {
         EntryResult::New
     }
 
-    /// Returns the slots of the entries that a new entry of a log replaces, or `None` if the new entry itself is held
-    /// or superseded already. A key that only its owner writes has one entry, from the latest generation. A
-    /// contribution to a shared key replaces the one of the same generation, and those of earlier generations that it
-    /// names as replaced.
+    /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
+    /// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
+    /// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
     pub(in crate::state) fn replaced_by(&self, log: u32, draft: &Draft<'_>) -> Option<Replaced> {
         let store = &self.store;
         let record = store.log(log);
@@ -480,7 +475,7 @@ impl States {
             if other.owner != owner {
                 continue;
             }
-            // An entry that is held back neither replaces one that counts, nor keeps it out.
+            // An entry that is held back neither replaces a visible one, nor is replaced by it.
             if is_held_back != self.is_held_back(slot) && other.has_same_generation(&stamp) {
                 continue;
             }

@@ -1,8 +1,8 @@
 //! Stores the entries that this node has received or written, queues them for gossip, and drops the entries that they
 //! replace.
 //!
-//! An entry after a gap in a writer's log is *held back*: it neither counts nor replaces anything until the gap is filled.
-//! If that never happens, the entry cannot be passed on and is dropped, and the account that it would have replaced stays.
+//! An entry after a gap in a writer log is *held back*: it is invisible and replaces nothing until the gap is filled.
+//! If that never happens, the entry cannot be forwarded and is dropped, and its predecessor stays valid.
 
 use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
 use crate::context::{Context, Sender};
@@ -14,9 +14,8 @@ use crate::types::{Class, Instant};
 use crate::wire::Draft;
 
 impl States {
-    /// Handles an entry that was just stored. Queues it for gossip rounds and for the eager push, includes it in the
-    /// fingerprint if it is old enough (otherwise schedules this), and reports it to the embedder. `from` is the
-    /// sender, or `None` if this node has written the entry.
+    /// Handles an entry that was just stored: queues it for gossip and the eager push, settles it or schedules that,
+    /// and reports it to the program. `from` is the sender, or `None` if this node has written the entry.
     pub(in crate::state) fn on_entry_stored(
         &mut self,
         cx: &mut Context,
@@ -60,7 +59,7 @@ impl States {
         }
     }
 
-    /// Handles a contribution that counts from now on.
+    /// Handles a contribution that has become visible: it was stored, or is no longer held back.
     fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: u32, is_received: bool) {
         self.emit_conflict(cx, slot);
         self.note_contribution(cx, members);
@@ -69,13 +68,14 @@ impl States {
         }
     }
 
-    /// Whether an entry lies after a gap in the log of a writer.
+    /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
     pub(in crate::state) fn is_held_back(&self, slot: u32) -> bool {
         let (entry, log) = (self.store.get(slot), self.store.log(self.store.get(slot).log()));
         entry.version() > log.complete && log.id().kind().is_of_writer()
     }
 
-    /// Raises the watermark of a log. The entries that were held back up to there replace their predecessors.
+    /// Raises the [watermark](crate::state) of a log to `to`. Held-back entries up to that version now replace their
+    /// predecessors.
     pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: u32, to: u64) {
         let record = self.store.log(log);
         if to <= record.complete {
@@ -99,7 +99,7 @@ impl States {
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
             }
-            // The former contribution may have named this one, which no writer does.
+            // A malformed predecessor may have had this entry as a target, so that it was just dropped.
             if !self.still_holds(slot, &entry) {
                 continue;
             }
@@ -149,9 +149,9 @@ impl States {
         Ok(slot)
     }
 
-    /// Handles the replacement of an entry: the write `old_version` of the log `old_log`, which was in `slot`. The new
-    /// entry is in `new_log`, and was written at `new_born`. If the fingerprint included the old entry, it still does,
-    /// as a *ghost*, until it includes the new one.
+    /// Handles the replacement of the write `old_version` of `old_log`, which was in `slot`, by an entry in `new_log`
+    /// that was written at `new_born`. Schedules the release of the old entry's [ghost](EntryStage::Superseded), if it
+    /// has left one.
     fn on_superseded(
         &mut self,
         cx: &mut Context,

@@ -12,8 +12,7 @@ use crate::types::{Instant, Span};
 /// The greatest age that can be stored: ages are sent as milliseconds in 32 bits.
 const OLDEST: Span = Span::millis(u32::MAX as u64);
 
-/// The time at which an entry (a key with its value) was written, by this node's clock. It may lie up to 49 days before
-/// the clock began.
+/// The time at which an entry was written, by this node's clock. It may lie up to 49 days before the clock began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Born(u64);
 

@@ -9,8 +9,7 @@ use crate::wire::{Draft, KEY_MAX, Nature, RawSequence};
 /// gets this high.
 pub const SENDS_DONE: u8 = u8::MAX;
 
-/// Whether a slot holds an entry, and whether the state fingerprint, by which nodes compare their entries, includes it.
-/// The stages follow each other in this order.
+/// The stage of an entry slot. A slot passes through the stages in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryStage {
     /// The slot holds no entry.
@@ -21,8 +20,8 @@ pub enum EntryStage {
     /// The entry is stored, and is so old that all members should have it. The state fingerprint includes it, unless
     /// the entry is ephemeral (valid only while its owner is up) and the owner is down.
     Settled,
-    /// A later write has replaced the entry, and its key and value are gone. The state fingerprint still includes its
-    /// hash, until the later entry is so old that the fingerprint includes that one instead.
+    /// A *ghost*: a later write has replaced the settled entry, and its key and value are gone. The state fingerprint
+    /// keeps its hash until the later write has settled.
     Superseded,
 }
 
@@ -32,23 +31,21 @@ pub enum EntryStage {
 pub struct Entry {
     /// The hash that the owner gave the entry. It shows whether the entry is intact.
     pub check: u64,
-    /// The time of the write, by this node's clock. It is computed from the age that the entry had when it arrived. An
-    /// entry that is so old that all members should have it arrives without an age. It is treated as if it had reached
-    /// this age just now.
+    /// The time of the write by this node's clock, computed from the age with which the entry arrived. A
+    /// [settled](crate::state) entry may arrive without an age, and is then treated as if it had just settled.
     pub born: Born,
     /// The offset of the key and the value in the arena.
     pub(in crate::state) text_offset: u32,
-    /// The entry with the next lower version in the same log (the entries of one generation of an owner): its slot plus
-    /// one, or 0 for none.
+    /// The entry with the next lower version in the same log: its slot plus one, or 0 for none.
     pub(in crate::state) previous: u32,
     /// If this slot holds an entry: the entry with the next higher version in the same log. If it is free: the next
     /// free slot. In both cases, this is the number of a slot plus one, or 0 for none.
     pub(in crate::state) next: u32,
-    /// The slot of the log, which links all entries that one generation of the owner has written.
+    /// The slot of the entry's log.
     log: [u8; 3],
-    /// The number of times that gossip rounds have sent the entry, or have left it out because the receiver had it.
-    /// Answers to requests do not count. Two values are marks and not numbers: [`SENDS_DONE`], and `MAYBE_REMOVED` in
-    /// `src/state/repair/fetch.rs`.
+    /// The number of times that gossip rounds have sent the entry, or have skipped it because the receiver had it.
+    /// Answers to requests are not counted. Two values are sentinels: [`SENDS_DONE`], and `MAYBE_REMOVED` in
+    /// `src/state/spread/gossip.rs`.
     pub sends: u8,
     version: RawSequence,
     pub(in crate::state) key_len: u8,
@@ -114,7 +111,7 @@ impl Entry {
         self.version.get()
     }
 
-    /// Returns the slot of the entry's log, which links all entries of one generation of an owner.
+    /// Returns the slot of the entry's log.
     #[must_use]
     pub const fn log(&self) -> u32 {
         let [a, b, c] = self.log;

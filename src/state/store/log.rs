@@ -6,22 +6,16 @@ use crate::types::{Instant, NodeId};
 
 /// A log: all entries that one generation of an owner has written, linked in the order of their versions. An owner
 /// begins a new generation with each restart.
-///
-/// The first fields are read for many logs in succession when two nodes compare their state. They have 32 bytes and lie
-/// in one cache line. The fields that change when entries arrive follow, so that storing these entries touches only two
-/// cache lines of the log.
 #[derive(Clone, Copy, Debug)]
 #[repr(C, align(32))]
 pub struct Log {
     /// The id of the owner.
     pub owner: NodeId,
-    /// No write up to this version is missing: each one is held here, or was superseded or removed, or has expired. The
-    /// only exceptions are ephemeral entries, which may be missing if `partial` is set. Some later writes may be held
-    /// as well.
+    /// The *watermark*: each write up to this version is stored here, or was superseded or removed, or has expired.
+    /// Only ephemeral entries may be missing, if `partial` is set. Some later writes may be stored as well.
     pub complete: u64,
-    /// The part of the state fingerprint that comes from this log: the sum of the hashes of its settled entries (so old
-    /// that all members should have them) and of its superseded ones. Ephemeral entries are included only while the
-    /// owner is up.
+    /// The part of the state fingerprint that comes from this log: the sum of the hashes of its [settled](crate::state)
+    /// entries and its ghosts. Ephemeral entries are included only while the owner is up.
     pub(in crate::state) sum: u64,
     /// The generation of the owner, which increases with each restart.
     pub life: u32,
@@ -38,11 +32,10 @@ pub struct Log {
     /// The part of `sum` that comes from ephemeral entries. While the owner is down, `sum` does not include it, but it
     /// is still kept up to date.
     pub(in crate::state) ephemeral_sum: u64,
-    /// The version up to which tombstones may have been forgotten. If this node does not hold a write whose version is
-    /// neither above this one nor above `complete`, the key was removed or written again.
+    /// The *floor*: the version up to which tombstones may have been forgotten. If a write at or below both the floor
+    /// and `complete` is not stored here, its key was removed or written again.
     pub floor: u64,
-    /// The number of ghosts: superseded entries whose hashes are still part of the state fingerprint, because the
-    /// entries that replaced them are too young.
+    /// The number of [ghosts](crate::state::store::EntryStage::Superseded) of this log.
     pub ghosts: u32,
     /// The member that sent the latest new entries of this log, so they need not be sent back to it. This is its slot
     /// in the member table plus one, or 0 for none.
@@ -54,8 +47,7 @@ pub struct Log {
     /// The entry with the lowest version: its slot plus one, or 0 for none. If this slot holds no log, the next free
     /// slot plus one.
     pub(in crate::state) first: u32,
-    /// The number of the last burst in which a datagram had no room for all entries of this log that were to be sent. A
-    /// burst is one datagram, or several in succession to the same peer.
+    /// The last [burst](crate::state::States::burst) in which the entries to send did not fit into one datagram.
     pub burst: u32,
     /// If the entries to send did not fit into one datagram: the version after which the next datagram continues the
     /// log.

@@ -1,7 +1,8 @@
-//! Identifies a log, and shows by the id alone what the log is for.
+//! Identifies a log. The id also encodes the kind of the log and its era.
 //!
-//! The log of a member's name has the member's id and generation. The other logs hold shared keys. They have a
-//! generation that no member takes, and the lower half of their owner id is their *era*:
+//! A *named log* has the id and the generation of a member. *Writer logs* (values and totals) and checkpoints store
+//! shared keys. They use generations that no member takes, and the lower half of their owner id is their
+//! [era](LogId::era):
 //!
 //! | kind | upper half of the owner id | generation |
 //! |---|---|---|
@@ -9,7 +10,7 @@
 //! | totals | a hash of the process | `0xfa000`, plus 13 more bits of the hash |
 //! | checkpoint | random | `0xfc000`, plus the number of members that were asked |
 //!
-//! Members that run an earlier build read these logs as those of writers that have gone.
+//! Members of protocol versions below 4 read these logs as those of departed writers.
 
 use super::stamp::Stamp;
 use crate::types::{MergeRule, NodeId, RESERVED_LIVES};
@@ -17,7 +18,7 @@ use crate::types::{MergeRule, NodeId, RESERVED_LIVES};
 const VALUES: u32 = RESERVED_LIVES.start;
 const TOTALS: u32 = VALUES + HASHED_LIVES;
 const CHECKPOINTS: u32 = TOTALS + HASHED_LIVES;
-/// The number of generations that each kind of a writer's log has.
+/// The number of generations that are reserved for each kind of writer log.
 const HASHED_LIVES: u32 = 1 << 13;
 
 /// The id of a log.
@@ -30,13 +31,14 @@ pub struct LogId {
 /// The purpose of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogKind {
-    /// The keys of one generation of a member. While older members are up, also its contributions to shared keys.
+    /// A *named log*: the keys of one generation of a member. While a member of a protocol version below 4 is up, it
+    /// also takes the owner's contributions to shared keys.
     Named,
     /// Contributions of one process to keys with the rules *conflict*, *latest* and *set*.
     Values,
     /// Contributions of one process to *totals*: keys with the rules *counter*, *max* and *min*.
     Totals,
-    /// The totals of all eras up to its own, and the list of the logs from which they were made.
+    /// A [checkpoint](crate::state::checkpoints): the merged totals of all eras up to its own, and a manifest.
     Checkpoint,
 }
 
@@ -50,7 +52,7 @@ impl LogKind {
         }
     }
 
-    /// Whether one process writes the log.
+    /// Whether this is a *writer log*, in which one process writes shared keys.
     #[must_use]
     pub const fn is_of_writer(self) -> bool {
         matches!(self, Self::Values | Self::Totals)
@@ -61,14 +63,14 @@ impl LogId {
     /// The length of an encoded id in bytes.
     pub const LEN: usize = 12;
 
-    /// Returns the id of a log for values, or else for totals. `hash` must be different for each log of each process.
+    /// Returns the id of a writer log. `hash` must be different for each log of each process.
     #[must_use]
     pub fn of_writer(kind: LogKind, era: u32, hash: u64) -> Self {
         let first = if kind == LogKind::Values { VALUES } else { TOTALS };
         Self { owner: NodeId::from_u64(hash >> 32 << 32 | u64::from(era)), life: first + hash as u32 % HASHED_LIVES }
     }
 
-    /// Returns the id of a checkpoint that this many members are asked to confirm.
+    /// Returns the id of a proposed checkpoint. `members` is the number of members that are asked to confirm it.
     #[must_use]
     pub fn of_checkpoint(era: u32, members: u32, random: u32) -> Self {
         let life = CHECKPOINTS.saturating_add(members).min(RESERVED_LIVES.end - 1);
@@ -85,13 +87,14 @@ impl LogId {
         }
     }
 
-    /// Returns the era. That of a member's named log is 0.
+    /// Returns the *era*: the logical time at which the log was opened, usually the wall clock in seconds. A checkpoint
+    /// covers the logs of all eras up to its own. Named logs have the era 0.
     #[must_use]
     pub const fn era(self) -> u32 {
         if matches!(self.kind(), LogKind::Named) { 0 } else { self.owner.as_u64() as u32 }
     }
 
-    /// Whether this checkpoint wins against another one: by its era, then by its members, then by its id.
+    /// Whether this checkpoint wins against `other`. The era decides, then the number of members, then the owner id.
     #[must_use]
     pub fn outranks(self, other: Self) -> bool {
         (self.era(), self.life, self.owner) > (other.era(), other.life, other.owner)

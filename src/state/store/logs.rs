@@ -1,4 +1,4 @@
-//! Finds, adds and removes logs. A log has the entries of one generation of an owner.
+//! Finds, adds and removes logs.
 
 use super::Store;
 use super::log::Log;
@@ -23,8 +23,8 @@ impl Store {
         near.into_iter().flatten().filter(inside)
     }
 
-    /// Returns the slots of the logs of `owner`, and of all other owners whose ids begin with the same bits. A peer's
-    /// listing has only these bits of each id.
+    /// Returns the slots of the logs whose owner ids have the same prefix as `owner`. A [listing](crate::state) has
+    /// only this prefix.
     pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = u32> + '_ {
         let (first, last) = LogDigest::alike(owner);
         let alike = move |at: &u32| (first..=last).contains(&self.records.logs[*at as usize].owner);
@@ -94,7 +94,7 @@ impl Store {
         (0..self.records.logs.len() as u32).filter(|at| self.records.logs[*at as usize].in_use)
     }
 
-    /// Returns the number of logs in one bucket, which is a range of the ids of owners.
+    /// Returns the number of logs in a [bucket](crate::state).
     #[must_use]
     pub fn bucket_log_count(&self, bucket: usize) -> u32 {
         self.bucket_logs[bucket]

@@ -1,14 +1,13 @@
-//! Stores the keys and values of all members. `logs` finds and manages the logs, `order` links the entries of a log,
-//! and `sums` maintains the fingerprint over settled entries.
-//! `tracking` records changes for snapshots.
+//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `sums`
+//! maintains the [fingerprint](crate::state), and `tracking` records changes for snapshots.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
 //!
-//! An entry counts in the fingerprint once it has *settled*: once it is so old that all members should have it. The age
-//! of the entry decides, not the time of its arrival, so all nodes count it from the same time on. If a settled entry
-//! is superseded, it stays as a *ghost*, without key or value, and counts until the new entry has settled. Otherwise
-//! the fingerprints of two nodes would differ if one of them received the new entry a moment earlier.
+//! The fingerprint includes an entry once it has [settled](crate::state). The age of the entry decides, not the time of
+//! its arrival, so all nodes change their fingerprints at nearly the same time, and healthy nodes agree while others
+//! write. For the same reason, a superseded entry stays in the fingerprint as a [ghost](EntryStage::Superseded) until
+//! its successor has settled.
 
 mod born;
 mod entry;
@@ -34,11 +33,9 @@ use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, KEY_MAX, MAX_MAX_DATAGRAM, STATE_BUCKETS, TTL_LEN, key_hash, shared_hash};
 
-/// For each group of this many entries, there is one additional slot for a ghost: a superseded entry whose hash is
-/// still part of the state fingerprint.
+/// For each group of this many entries, there is one additional slot for a [ghost](EntryStage::Superseded).
 const ENTRIES_PER_GHOST: usize = 32;
-/// For each byte written, the [`Arena`] goes through at most about this many stored bytes, to free the room of removed
-/// keys and values.
+/// For each byte written, the compaction of the [`Arena`] scans at most about this many stored bytes.
 const PACE: usize = 64;
 
 /// The number of bits of an entry that its hash protects, not counting the bits of its key and value.
@@ -98,13 +95,13 @@ impl Records {
 pub struct Store {
     /// The state fingerprint: the sum of `bucket_sums`.
     root: u64,
-    /// The part of the state fingerprint that comes from each bucket. A bucket is a range of the ids of owners.
+    /// The part of the state fingerprint that comes from each [bucket](crate::state).
     bucket_sums: Box<[u64]>,
     log_count: u32,
     /// The number of entries held, without superseded ones.
     held_count: u32,
-    /// The number of those that are no further key: all but one contribution to each shared key, and the entries that
-    /// describe the log of a writer or a checkpoint.
+    /// The number of entries that [`Store::key_count`] leaves out: all but one contribution to each shared key, and the
+    /// headers, manifests and seals of logs.
     extra_count: u32,
     /// The number of entries that belong to shared keys.
     shared_count: u32,
@@ -114,26 +111,25 @@ pub struct Store {
     key_index: Index,
     /// Finds the slots of logs by the id of their owner.
     owner_index: Index,
-    /// The first slot in the list of slots whose entries were removed, plus one. 0 if the list is empty.
+    /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
     free_entry: u32,
-    /// The first slot in the list of slots whose logs were removed, plus one. 0 if the list is empty.
+    /// The head of the free list of log slots, in the same form.
     free_log: u32,
-    /// The slot at which the search for a ghost (a superseded entry) begins, if one has to be removed early to make
-    /// room.
+    /// The slot at which the search for a [ghost](EntryStage::Superseded) begins, if one has to be evicted.
     next_ghost: u32,
-    /// The number of entries that are still too young to count in the state fingerprint.
+    /// The number of entries that have not [settled](crate::state) yet.
     settling_count: u32,
     /// The maximum number of entries, without superseded ones.
     entries_max: u32,
-    /// The number of logs in each bucket, which is a range of the ids of owners.
+    /// The number of logs in each [bucket](crate::state).
     bucket_logs: Box<[u32]>,
     /// The changes that snapshots need to know. `None` if the node keeps no snapshots.
     pub tracker: Option<Box<tracking::Tracker>>,
 }
 
-/// The capacity of the store, as a multiple of the limits up to which members may write new keys. A shared key has an
-/// entry for each writer, and these may exceed the limits by three eighths. Members write without asking each other, so
-/// the two sides of a partition may each fill that room. The store accepts the writes of both, and a checkpoint.
+/// The capacity of the store, as a multiple of the configured limits. A shared key has an entry for each writer, so its
+/// writes may exceed the limits by three eighths. Writers do not coordinate, so each side of a partition may use that
+/// much. The store has room for the writes of both sides, and for a checkpoint.
 const CAPACITY_FACTOR: usize = 3;
 
 /// Returns the maximum number of entries, without superseded ones.
@@ -155,9 +151,9 @@ const fn bytes_max(limits: &Limits) -> usize {
 /// length is at most the size of the store divided by this number.
 const LONG_ENTRY_PART: usize = 96;
 
-/// Returns how many bytes of keys and values fit into the [`Arena`], the buffer that holds them. The arena also
-/// allocates spare room for five of the longest entries. If other members may write longer entries than this node, more
-/// spare room is needed. The capacity is then reduced by as much, so that the arena does not become larger.
+/// Returns the capacity of the [`Arena`] for keys and values, in bytes. The arena adds spare room for five entries of
+/// maximum length. If that length is above this node's own limit, the capacity is reduced by the extra spare room, so
+/// that the allocation does not grow.
 const fn arena_capacity(limits: &Limits) -> usize {
     bytes_max(limits) - 5 * (Store::entry_len_max(limits) - KEY_MAX - limits.state_value as usize)
 }
@@ -217,7 +213,7 @@ impl Store {
         2 * Self::own_logs_max(limits)
     }
 
-    /// Returns the number of logs up to which a node opens another one. Each key can have a different owner.
+    /// Returns the number of logs from which on this node opens no more of its own. Each key can have another owner.
     #[must_use]
     pub const fn own_logs_max(limits: &Limits) -> usize {
         let (owners, keys) = (limits.state_owners as usize, limits.state_keys as usize);
@@ -266,8 +262,8 @@ impl Store {
         self.records.entries.len() as u32
     }
 
-    /// Returns what an entry adds to `shared_count` and `extra_count`. `is_other` selects the other contributions that
-    /// make it an extra one.
+    /// Returns the increments of `shared_count` and `extra_count` for an entry. A contribution is extra if `is_other`
+    /// accepts any contribution to the same key.
     fn counts_of(&self, slot: u32, is_other: impl Fn(u32) -> bool) -> (u32, u32) {
         let entry = self.get(slot);
         if entry.is_shared() {
@@ -283,7 +279,7 @@ impl Store {
         self.held_count >= self.entries_max
     }
 
-    /// Returns the number of entries that are still too young to count in the state fingerprint.
+    /// Returns the number of entries that have not [settled](crate::state) yet.
     #[must_use]
     pub const fn settling_count(&self) -> u32 {
         self.settling_count
@@ -413,8 +409,7 @@ impl Store {
     }
 
     /// Replaces an entry by a later write to the same key, and returns the slot of the new entry. If the old entry has
-    /// settled, its slot stays in use as a ghost, because the state fingerprint still includes its hash. If no other
-    /// slot is free, one ghost is removed early.
+    /// settled, it stays in its slot as a [ghost](EntryStage::Superseded). If no slot is free, a ghost is evicted.
     ///
     /// # Errors
     /// If there is no room. Nothing has changed then.
@@ -463,8 +458,7 @@ impl Store {
                 self.records.entries.len() as u32 - 1
             }
             0 => {
-                // No slot is free. There are more slots than entries that may be held, so at least one slot has a
-                // ghost, which is a superseded entry.
+                // No slot is free. There are more slots than entries, so at least one slot has a ghost.
                 let (before, from) = self.records.entries.split_at(self.next_ghost as usize);
                 let ghost = from.iter().chain(before).position(|entry| entry.stage() == EntryStage::Superseded);
                 let ghost = ghost.expect("there are more slots than entries that may be held") as u32 + self.next_ghost;
@@ -487,8 +481,8 @@ impl Store {
         self.free_entry = slot + 1;
     }
 
-    /// Removes the key and the value of an entry. If the entry has settled, the rest of it stays in its slot as a
-    /// ghost, because the state fingerprint still includes its hash. Returns whether there is a ghost now.
+    /// Removes the key and the value of an entry. A settled entry stays in its slot as a
+    /// [ghost](EntryStage::Superseded). Returns whether it does.
     pub fn supersede(&mut self, slot: u32) -> bool {
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
         self.shared_count = self.shared_count.saturating_sub(shared);
@@ -500,9 +494,8 @@ impl Store {
         is_ghost
     }
 
-    /// Takes an entry out of its log, because it is removed or replaced. The caller must update the index of keys, and
-    /// remove the key and the value from the arena. Returns whether a ghost (an entry without key and value) stays in
-    /// the slot, and the offset of the key and the value.
+    /// Unlinks an entry that is removed or replaced. The caller must update the key index and free the bytes in the
+    /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
     fn retire(&mut self, slot: u32) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
         self.track_removed(slot);

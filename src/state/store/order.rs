@@ -1,5 +1,4 @@
-//! Links the entries of each log in the order of their versions. Also records from which entry on gossip rounds send a
-//! log: they send only entries that have not been sent often enough yet.
+//! Links the entries of each log in version order, and tracks the first entry that gossip rounds still have to send.
 
 use super::Store;
 use super::entry::Entry;
@@ -85,8 +84,7 @@ impl Store {
         }
     }
 
-    /// Makes gossip rounds stop sending the earliest entries of a log, one after the other, until `is_done` returns
-    /// `false` for an entry.
+    /// Advances the first entry that gossip rounds send of a log, for as long as `is_done` accepts that entry.
     pub fn end_gossip_while(&mut self, log: u32, is_done: impl Fn(&Entry) -> bool) {
         let mut first = self.records.logs[log as usize].first_to_gossip;
         while let Some(entry) = self.linked(first).filter(|entry| is_done(entry)) {

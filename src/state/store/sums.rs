@@ -1,9 +1,6 @@
-//! Maintains sums over the hashes of all settled entries: those that are so old that all members should have them.
-//! There is a sum for each log (the entries of one generation of an owner), a sum for each bucket (a range of the ids
-//! of owners), and a sum over everything: the state fingerprint, or root. Two nodes compare these sums to find out
-//! whether they hold the same entries.
-//!
-//! A superseded entry remains in the sums as a *ghost* until the entry that supersedes it has settled.
+//! Maintains the sums over the hashes of all [settled](crate::state) entries and [ghosts](EntryStage::Superseded): one
+//! for each log, one for each bucket, and the fingerprint over all. Two nodes compare these sums to find out whether
+//! they have the same entries.
 //!
 //! From time to time the node computes the sums of one bucket anew, because a memory error could have changed a sum.
 //! The node would then seem to differ from others although it holds the same entries.
@@ -14,20 +11,19 @@ use super::log::Log;
 use crate::wire::{state_bucket_of, state_bucket_range};
 
 impl Store {
-    /// Returns the state fingerprint. It is equal at two nodes that hold the same entries. Entries that are too young
-    /// to have reached all members do not count.
+    /// Returns the state [fingerprint](crate::state).
     #[must_use]
     pub const fn root(&self) -> u64 {
         self.root
     }
 
-    /// Returns the part of the state fingerprint that comes from one bucket, which is a range of the ids of owners.
+    /// Returns the part of the state fingerprint that comes from one [bucket](crate::state).
     #[must_use]
     pub const fn bucket_sum(&self, bucket: usize) -> u64 {
         self.bucket_sums[bucket]
     }
 
-    /// Frees the slot of a ghost (a superseded entry), and removes its hash from the state fingerprint.
+    /// Frees the slot of a [ghost](EntryStage::Superseded), and removes its hash from the state fingerprint.
     pub fn release_ghost(&mut self, slot: u32) {
         debug_assert_eq!(self.records.entries[slot as usize].stage(), EntryStage::Superseded);
         self.update_sums(slot, u64::wrapping_sub);
@@ -36,8 +32,7 @@ impl Store {
         self.free_slot(slot);
     }
 
-    /// Marks an entry as settled, which means that all members should have it by now. From now on, the state
-    /// fingerprint includes it.
+    /// Marks an entry as [settled](crate::state), and adds its hash to the state fingerprint.
     pub fn settle(&mut self, slot: u32) {
         debug_assert_eq!(self.records.entries[slot as usize].stage(), EntryStage::Settling);
         self.records.entries[slot as usize].set_stage(EntryStage::Settled);
@@ -68,8 +63,8 @@ impl Store {
     /// Repairs the sums of one bucket, in case a memory error has changed them. The call for the last bucket also
     /// repairs the state fingerprint. Returns whether any sum was wrong.
     ///
-    /// Does not check the sums of a log with ghosts. These are superseded entries, which count in the sums, but are no
-    /// longer in the log.
+    /// Skips logs with [ghosts](EntryStage::Superseded), because these are part of the sums but are not linked into the
+    /// log.
     pub fn repair_sums(&mut self, bucket: usize) -> bool {
         let (first, last) = state_bucket_range(bucket);
         let first_wrong =

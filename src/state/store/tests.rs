@@ -78,7 +78,7 @@ impl Both {
         (len > 0).then(|| all[self.dice.below(len) as usize])
     }
 
-    /// Returns a random entry for which `is` returns `true`: the id of its log, and its version.
+    /// Returns the log id and the version of a random entry that the predicate `is` accepts.
     fn any(&mut self, is: impl Fn(&Held) -> bool) -> Option<((NodeId, u32), u64)> {
         let fitting = |(id, log): (&(NodeId, u32), &Model)| {
             log.entries.iter().filter(|(_, held)| is(held)).map(|(version, _)| (*id, *version)).collect::<Vec<_>>()
@@ -396,8 +396,7 @@ fn only_a_full_store_refuses_writes() {
             full += u32::from(room.is_err());
             inserted.into_iter().for_each(|slot| store.settle(slot));
         }
-        // A ghost is a superseded entry that is still part of the fingerprint. Some ghosts are removed early, others
-        // only when a new entry needs their slots.
+        // Some ghosts are released early, others only when a new entry needs their slots.
         if dice.below(2) == 0 {
             let ghost = ghosts.pop_front().filter(|slot| store.get(*slot).stage() == EntryStage::Superseded);
             ghost.into_iter().for_each(|slot| store.release_ghost(slot));

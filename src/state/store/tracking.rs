@@ -1,5 +1,6 @@
-//! Tracks the changes of the store for snapshots. A snapshot copies the store a few pages at a time, and must equal it
-//! when it ends. So the store records which logs have changed in the meantime, and which copied entries are gone.
+//! Tracks the changes of the store for snapshots. A snapshot in progress (the *copy*) is written a few pages at a time,
+//! and must equal the store at its end. So the store records the logs that change meanwhile, and the copied entries
+//! that are removed.
 
 use super::Store;
 use super::stamp::Stamp;
@@ -10,7 +11,7 @@ use crate::types::NodeId;
 /// The maximum number of removals that wait to be copied. If there are more, the copy begins again.
 const REMOVALS_MAX: usize = 4_096;
 
-/// A copied entry that is gone.
+/// An entry that was removed from the store after the snapshot had copied it.
 #[derive(Clone, Copy, Debug)]
 pub struct Removal {
     /// The log and the version of the entry.
@@ -19,7 +20,7 @@ pub struct Removal {
     pub key_hash: NodeId,
 }
 
-/// The part of a log that the copy has.
+/// The state of a log in the snapshot that is being written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopiedLog {
     /// The copy has all durable entries up to this version.
@@ -98,7 +99,7 @@ impl Store {
         self.tracker.as_ref().map_or(0, |tracker| tracker.changes)
     }
 
-    /// Begins a new copy, which lacks everything.
+    /// Begins to track a new, empty snapshot. All logs are marked as not copied.
     pub fn begin_copy(&mut self) {
         let Some(tracker) = &mut self.tracker else { return };
         (tracker.is_copying, tracker.is_spoiled) = (true, false);
@@ -110,7 +111,7 @@ impl Store {
         }
     }
 
-    /// Whether a slot that was used for a log still has one.
+    /// Whether a log slot is in use. Panics if it was never used.
     #[must_use]
     pub fn has_log(&self, log: u32) -> bool {
         self.log(log).in_use

@@ -1,8 +1,9 @@
-//! Finds out which members hold a write, with a *survey*: this node asks every member that is up. For a limited time,
-//! it repeats the question to the members that do not hold the write yet.
+//! Finds out which members have a write, with a *survey*: this node asks every member that is up, and for a limited
+//! time repeats the question to those that lack the write. So acknowledgements cost nothing while nobody waits for
+//! them.
 //!
-//! A survey of one of this node's own writes also covers its other logs, and so all its earlier writes. A survey may
-//! ask for the disks of the members. Both need the section `survey_of_logs`, which `stored_surveys` answers.
+//! A survey of this node's own write also covers its other logs, and so all its earlier writes. A survey may also ask
+//! whether the writes are on disk. Both need the section `survey_of_logs`, which `disk::stored_surveys` answers.
 
 use super::survey_answers::Answers;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
@@ -23,7 +24,7 @@ const INTERVALS_MAX: u32 = 600;
 /// The protocol version from which on members answer a survey of logs.
 const LOGS_VERSION: u8 = 4;
 
-/// The marks of answers that confirm nothing, whatever their watermark is.
+/// The values for [`Answers::set_mark`]. A marked answer is no confirmation, whatever its watermark.
 const UNCONFIRMED: u8 = 1;
 const NO_FOLDER: u8 = 2;
 const DISK_FAILS: u8 = 3;
@@ -57,9 +58,9 @@ struct SurveyRequest {
     life: u32,
     /// The version up to which members should hold all writes.
     version: u64,
-    /// Whether a member counts only when it has the writes on disk.
+    /// Whether a member confirms only when it has the writes on disk.
     asks_for_disk: bool,
-    /// The snapshot with which this node itself has the writes on disk. `None` until it holds them.
+    /// The snapshot that will put the writes on this node's own disk. `None` until it has received them.
     own_ticket: Option<Ticket>,
     /// The slot of the member with which the next round of requests begins.
     next_slot: u32,
@@ -81,8 +82,8 @@ pub struct Coverage {
     /// The number of members that are up and hold everything up to this version. This node is counted too, if it holds
     /// everything itself.
     pub held: u32,
-    /// The number of members that are up. While a [restored](crate::Node::restore) node is alone, its stored members that
-    /// have not left count too, for 60 [`revive_interval`](crate::Config::revive_interval)s.
+    /// The number of members that are up. While a [restored](crate::Node::restore) node is alone, its stored members
+    /// that have not left count too, for 60 [`revive_interval`](crate::Config::revive_interval)s.
     pub of: u32,
     /// The number of datagrams in which this survey has asked members. Each answer is one datagram, too.
     pub asked: u64,
@@ -119,7 +120,7 @@ impl States {
             Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
         }
         let nonce = cx.rng.next_u32();
-        // A program knows a contribution by the id and generation of its writer, and not by those of its log.
+        // The program passes a public stamp, with the writer's member id. Map it to the stamps in the writer logs.
         let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
         if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
             logs.insert(0, write);
@@ -323,10 +324,9 @@ impl States {
         }
     }
 
-    /// Sends a page to a member that lacks writes according to its answer, although its fingerprint equals this node's.
-    /// Such a member lacks only entries that had ended before they reached it: expired ones, and tombstones that were
-    /// forgotten. Fingerprints do not include these entries, and no member sends them any more. The page tells the
-    /// member that they are gone, even if it has no entries itself.
+    /// Sends a page to a member whose watermark is too low although its fingerprint equals this node's. It lacks only
+    /// entries that expired or were garbage-collected before they reached it, so anti-entropy finds no difference. The
+    /// page, even an empty one, advances its watermark.
     fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, write: Stamp, theirs: &Progress) {
         let Stamp { owner, life, version } = write;
         if theirs.complete >= version || theirs.state != self.root() {
@@ -334,8 +334,7 @@ impl States {
         }
         let store = &self.store;
         let Some(log) = store.find_log(owner, life).filter(|log| store.log(*log).complete >= version) else { return };
-        // Send the page only if the last entry is so old that all members should hold it. Younger entries are still on
-        // their way in gossip rounds.
+        // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
         let last = store.last_up_to(log, version);
         if last.is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled) {
             self.send_state_pages(cx, sender, StateWant { owner, life, after: theirs.complete });
@@ -393,7 +392,7 @@ fn answers_about_logs(members: &Members, slot: u32) -> bool {
     [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
 }
 
-/// Returns an answer whose watermark reaches the version of the survey only if the member has confirmed everything.
+/// Caps the watermark of an answer below the surveyed version, unless the status is a confirmation.
 fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
     let last = if status == Status::Confirmed { u64::MAX } else { version.saturating_sub(1) };
     Progress { complete: progress.complete.min(last), ..progress }

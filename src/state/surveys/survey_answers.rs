@@ -5,13 +5,14 @@
 
 use crate::wire::Progress;
 
-/// The numbers that stand for no stored answer. All higher ones are indexes of stored answers plus [`FIRST_STORED`].
+/// The code for a member that has not answered. Codes from [`FIRST_STORED`] on are indexes of stored answers plus that
+/// offset.
 const NOT_ANSWERED: u16 = 0;
 /// The member holds the write of the survey. There was no room to store the rest of its answer.
 const HOLDS_WRITE: u16 = 1;
 const FIRST_STORED: u16 = 2;
 
-/// The two highest bits of a number are a mark, which the caller defines.
+/// The two highest bits of a member's code are a mark, whose meaning the caller defines.
 const MARK_SHIFT: u32 = 14;
 const NUMBER: u16 = (1 << MARK_SHIFT) - 1;
 
@@ -79,7 +80,8 @@ impl Answers {
     /// accepted from this slot.
     ///
     /// If there are too many different answers, only the fact that the member holds the write is stored. If it does not
-    /// hold the write, or if the survey only asks for fingerprints, the member then counts as one that has not answered.
+    /// hold the write, or if the survey only asks for fingerprints, the member then counts as one that has not
+    /// answered.
     #[must_use]
     pub fn set(&mut self, slot: u32, progress: &Progress) -> bool {
         if slot as usize >= self.numbers.len() {

@@ -1,7 +1,7 @@
 //! Section kind 25, state page: everything that one owner has written to the replicated state between two versions.
 //!
 //! ```text
-//!  0  owner's node id u64       8  its life u32               12  base, 6 bytes
+//!  0  owner's node id u64       8  its generation u32         12  base, 6 bytes
 //! 18  upto, 6 bytes            24  floor, 6 bytes             30  flags u16
 //! 32  checks u64
 //! 40  entries, each:
@@ -19,7 +19,7 @@
 //!
 //! `checks` is the sum of the hashes that the owner has computed for the entries. Receivers compute the hashes again
 //! from the entries, so this one number shows whether all of them are unchanged, and no entry has to carry its own
-//! hash.
+//! hash. That saves eight bytes for each entry.
 //!
 //! A page holds *all* entries that its sender has of this generation (`life`) with a version above `base` and up to
 //! `upto`. The sender has missed no write up to `upto`. A version that is not in the page was superseded, has expired,
