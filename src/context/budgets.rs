@@ -1,4 +1,5 @@
-//! The rate limits that several components share, and the admission of strangers.
+//! The rate limits (budgets) that several components share. A budget delays updates, rumors and state, but does not
+//! lose them: they wait for a later gossip round, or for anti-entropy.
 
 use core::net::SocketAddr;
 
@@ -7,9 +8,8 @@ use super::stranger_budget::{Overspent, StrangerBudget};
 use crate::bounded::TokenBucket;
 use crate::config::Params;
 
-/// The limits on acks to nodes that are not known, and on data from them, are at least this many a second, even if the
-/// configuration permits fewer answers to strangers. A new member pings a few others before all of them know it, and may
-/// also write keys and publish rumors.
+/// The minimum rate per second of the budgets for acks to [strangers](super::stranger_budget) and for data from them,
+/// whatever the configuration says. A new member pings, writes keys and publishes rumors before all members know it.
 const STRANGERS_MIN: u32 = 100;
 
 /// The rate limits for all messages except the immediate ones, such as probes and their answers.
@@ -20,22 +20,20 @@ pub(crate) struct Budgets {
     /// The limit on messages to nodes that join or are not known: answers to hellos, pages of the member list, and
     /// requests to introduce themselves. [`Context::admit_stranger`] applies it.
     strangers: StrangerBudget,
-    /// The limit on acks to nodes that are not known. It is separate, so that the first pings of new members are
-    /// answered even while many nodes join.
+    /// The limit on acks to unknown nodes. It is separate, so that new members get acks even while many nodes join.
     stranger_acks: StrangerBudget,
-    /// The limit on rumors and changes of keys that are processed although their sender is not a member. It is separate,
-    /// so that a flood of them keeps nobody from joining.
+    /// The limit on accepted rumors and key changes from non-members. It is separate, so that a flood of such data does
+    /// not block joins.
     stranger_data: StrangerBudget,
     /// The limit on comparisons of members and replicated state, and on requests for missing data.
     pub repair: TokenBucket,
-    /// The limit on all datagrams together. Only immediate messages, such as probes and their answers, may exceed it.
+    /// The limit on all datagrams together. Only [immediate](super::SendMode::Immediate) messages may exceed it.
     pub datagrams: TokenBucket,
-    /// The limit on the bytes of all datagrams together. Only immediate messages, such as probes and their answers, may
-    /// exceed it.
+    /// The limit on all bytes together. Only [immediate](super::SendMode::Immediate) messages may exceed it.
     pub bytes: TokenBucket,
 }
 
-/// Returns a budget that permits a tenth of its rate per second at once, after a quiet period.
+/// Returns a token bucket whose burst size is a tenth of its rate per second, and at least 8.
 pub(crate) fn tenth_at_once(rate: u32) -> TokenBucket {
     TokenBucket::new(rate, (rate / 10).max(8))
 }
@@ -43,7 +41,7 @@ pub(crate) fn tenth_at_once(rate: u32) -> TokenBucket {
 impl Budgets {
     pub(super) fn new(p: &Params, secret: (u64, u64)) -> Self {
         assert!(p.bytes_per_second as usize / 10 >= p.max_datagram, "a burst has room for the longest datagram");
-        // After a quiet period, the hard limits permit as much at once as they otherwise permit in a fifth of a second.
+        // The burst size of the limits on datagrams and bytes is a fifth of their rate per second.
         Self {
             eager: tenth_at_once(p.eager_per_second),
             strangers: StrangerBudget::new(p.strangers_per_second, secret),
@@ -57,13 +55,13 @@ impl Budgets {
 }
 
 impl Context {
-    /// Replaces the secret with which the budgets for strangers hash networks. All budgets begin anew.
+    /// Replaces the hash key of the [`StrangerBudget`]s, and resets all budgets.
     pub(crate) fn set_secret(&mut self, secret: (u64, u64)) {
         self.budgets = Budgets::new(&self.params, secret);
     }
 
-    /// Returns whether the node may do something for a stranger at an address, and counts it against the limit on
-    /// answers to strangers. Strangers may fill only half of the outbox, so that there is room for answers to members.
+    /// Charges one request from a non-member to its [`StrangerBudget`]. Returns whether the request may be served.
+    /// Answers to non-members may fill only half of the outbox, which leaves room for answers to members.
     pub(crate) fn admit_stranger(&mut self, stranger: SocketAddr) -> bool {
         if self.outbox.len() >= self.params.limits.outbox as usize / 2 {
             return false;
@@ -89,8 +87,7 @@ impl Context {
         spent.is_ok()
     }
 
-    /// Whether the driver reports no congestion, and the hard limits on datagrams and bytes permit another datagram
-    /// now. Messages for which `Message::is_immediate` returns `true` are sent even if this is not so.
+    /// Whether the driver is not congested, and the limits on datagrams and bytes permit another datagram.
     pub(crate) fn has_budget(&self) -> bool {
         let now = self.now;
         !self.congested
@@ -98,8 +95,7 @@ impl Context {
             && self.budgets.datagrams.covers(now, 1)
     }
 
-    /// Counts one more datagram against the limit on datagrams. Returns `false` if [`Self::has_budget`] does not permit
-    /// it.
+    /// Takes one token from the datagram budget. Returns `false` unless [`Self::has_budget`] holds.
     pub(crate) fn spend_on_datagram(&mut self) -> bool {
         let now = self.now;
         self.has_budget() && self.budgets.datagrams.spend(now, 1)

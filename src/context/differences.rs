@@ -1,4 +1,4 @@
-//! Decides when this node compares its data with those of a peer whose fingerprint differs.
+//! Exponential backoff for anti-entropy: decides when to compare data again with a peer whose fingerprint differs.
 //!
 //! The header of each datagram contains fingerprints of the sender's data, one for each [kind](FingerprintKind). If a
 //! fingerprint differs from this node's, the two nodes compare the data themselves, and exchange the parts that one of
@@ -14,16 +14,13 @@
 
 use crate::types::{BootId, Instant, Span};
 
-/// The maximum number of remembered comparisons. This node remembers the last one with each peer whose data still
-/// differ, for each kind of data. If the list is full, a new comparison replaces the oldest one.
+/// The maximum number of [`Comparison`]s, one for each peer and kind. In a full list, a new one replaces the oldest.
 const COMPARISONS_MAX: usize = 96;
-/// The wait between two comparisons with a peer doubles at most this many times, if this node's fingerprint or the
-/// peer's has changed since the last comparison.
+/// The maximum backoff exponent if either fingerprint has changed since the last comparison.
 const DOUBLINGS_AFTER_CHANGE: u8 = 6;
-/// The wait between two comparisons with a peer doubles at most this many times, if neither this node's fingerprint nor
-/// the peer's has changed since the last comparison.
+/// The maximum backoff exponent if neither fingerprint has changed since the last comparison.
 const DOUBLINGS_UNCHANGED: u8 = 14;
-/// The longest time that this node waits until it compares its data with those of the same peer again.
+/// The maximum backoff between two comparisons with the same peer.
 const LONGEST_WAIT: Span = Span::secs(3_600);
 
 const _: () = assert!(DOUBLINGS_AFTER_CHANGE < DOUBLINGS_UNCHANGED && (DOUBLINGS_UNCHANGED as u32) < u32::BITS);
@@ -60,8 +57,8 @@ impl FingerprintPair {
         Self { ours: ours as u32, theirs }
     }
 
-    /// Copies the bits of the peer's fingerprint that only `other` has. Returns whether this node's fingerprint is the
-    /// same in both pairs, and the peer's too, as far as both pairs have its bits.
+    /// Fills in the unknown halves of the peer's fingerprint from `other`. Returns whether both pairs agree in all bits
+    /// that both have.
     fn merge(&mut self, other: &Self) -> bool {
         let mut same = self.ours == other.ours;
         for (known, new) in self.theirs.iter_mut().zip(other.theirs) {
@@ -91,8 +88,7 @@ struct Comparison {
 pub struct Differences(Vec<Comparison>);
 
 impl Differences {
-    /// Creates an empty list with room for `COMPARISONS_MAX` comparisons. The memory is reserved at once, but not
-    /// written before it is needed.
+    /// Creates an empty list with room for [`COMPARISONS_MAX`] comparisons.
     #[must_use]
     pub fn new() -> Self {
         Self(Vec::with_capacity(COMPARISONS_MAX))
@@ -134,8 +130,7 @@ impl Differences {
         self.find(kind, peer).map_or(0, |at| self.0[at].fruitless)
     }
 
-    /// Notes that a peer has begun to compare its data with this node's. Before this node begins the next comparison,
-    /// it waits as long as if it had begun this one itself.
+    /// Restarts the backoff timer for a peer, because the peer itself has begun a comparison.
     pub fn note_comparison_by_peer(&mut self, now: Instant, kind: FingerprintKind, peer: (u32, BootId)) {
         if let Some(at) = self.find(kind, peer) {
             self.0[at].compared_at = now;
@@ -173,10 +168,9 @@ impl Differences {
         }
     }
 
-    /// Forgets the earlier comparisons with a peer, because its fingerprint now equals this node's, or because this
-    /// node has received something new from it. The next comparison is then due at once.
+    /// Resets the backoff for a peer, because its fingerprint matches or it has sent new data.
     ///
-    /// Nearly always there is nothing to forget, and then `peer` is not called.
+    /// `peer` is only called if the list is not empty.
     pub fn forget(&mut self, kind: FingerprintKind, peer: impl FnOnce() -> (u32, BootId)) {
         if !self.0.is_empty() {
             self.forget_peer(kind, peer());

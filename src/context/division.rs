@@ -1,4 +1,5 @@
-//! The part of a node's work that one event loop does, if the node has several. See `src/node/api/loops.rs`.
+//! Divides the work of a node among its event loops. The first loop runs the whole protocol. Each further one is a
+//! *rumor loop*, which handles only the rumors of one range of origins. See `src/node/api/loops.rs`.
 
 use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
@@ -19,10 +20,9 @@ pub(crate) struct Division {
     pub part: Part,
     /// Whether this is a rumor loop, which handles nothing but rumors.
     pub only_rumors: bool,
-    /// Counts the datagrams of all event loops. `None` if there is only one.
+    /// The packet counter that all event loops of the node share. `None` if there is only one loop.
     pub packet_counter: Option<Arc<AtomicU64>>,
-    /// The fingerprints of the members and of the replicated state that the first event loop holds. Only a rumor loop
-    /// has them here.
+    /// In a rumor loop, a copy of the first event loop's fingerprints: (members, replicated state).
     pub fingerprints: (u64, u64),
 }
 
@@ -32,7 +32,7 @@ impl Division {
         Self { part: Part::whole(node), only_rumors: false, packet_counter: None, fingerprints: (0, 0) }
     }
 
-    /// Whether this event loop does something about `message`.
+    /// Whether this event loop may send `message`.
     pub(crate) const fn sends(&self, message: &Message) -> bool {
         !self.only_rumors || is_about_rumors(message) || matches!(message, Message::Challenge { .. })
     }
@@ -42,7 +42,7 @@ impl Division {
         !self.only_rumors || matches!(timer, Timer::Gossip | Timer::Rumors | Timer::RumorWalk | Timer::RumorPush)
     }
 
-    /// Whether this event loop reports an event. The first one reports everything about members.
+    /// Whether this event loop emits `event`. Only the first loop emits events about members.
     pub(crate) const fn reports(&self, event: &Event) -> bool {
         !self.only_rumors
             || matches!(
@@ -54,8 +54,7 @@ impl Division {
             )
     }
 
-    /// Returns the fingerprints of the members and of the replicated state for the header of a datagram. `own` are
-    /// those of this `Node`.
+    /// Returns the fingerprints (members, replicated state) for a header: `own`, or in a rumor loop the copied ones.
     pub(crate) const fn fingerprints(&self, own: (u64, u64)) -> (u64, u64) {
         if self.only_rumors { self.fingerprints } else { own }
     }
@@ -76,8 +75,8 @@ const fn is_about_rumors(message: &Message) -> bool {
 }
 
 impl Context {
-    /// Whether this event loop handles the rumors of an origin. If not, notes that another one needs the present
-    /// datagram.
+    /// Whether this event loop handles the rumors of `origin`. If not, marks the current datagram for the loop that
+    /// does.
     pub(crate) fn handles(&mut self, origin: NodeId) -> bool {
         let part = self.division.part;
         let handles = part.is_whole() || part.has(origin);
@@ -87,12 +86,12 @@ impl Context {
         handles
     }
 
-    /// Notes that all event loops of this node need the present datagram.
+    /// Marks the current datagram to be passed to all other event loops of this node.
     pub(crate) const fn pass_to_all(&mut self) {
         self.needed_by = u32::MAX;
     }
 
-    /// Whether the present datagram is for another event loop of this node, which then gets it.
+    /// Whether `datagram` is addressed to another event loop of this node. If so, marks it to be passed there.
     pub(crate) fn is_for_another_loop(&mut self, datagram: &Datagram<'_>) -> bool {
         let (part, addressed) = (self.division.part, datagram.event_loop());
         let is_for_another = addressed != part.index();
@@ -115,12 +114,12 @@ impl Context {
         self.division.packet_counter.as_ref().map_or(self.me.counter, |all| all.load(Relaxed))
     }
 
-    /// Whether another event loop needs the present datagram.
+    /// Whether the current datagram is marked to be passed to another event loop.
     pub(crate) const fn is_needed_elsewhere(&self) -> bool {
         self.needed_by != 0
     }
 
-    /// Returns which other event loops need the last datagram, with one bit for each, and forgets them.
+    /// Returns and clears the bitmask of the other event loops to which the last datagram must be passed.
     pub(crate) const fn take_needed_by(&mut self) -> u32 {
         let part = self.division.get().part;
         let all = ((1_u64 << part.count()) - 1) as u32;

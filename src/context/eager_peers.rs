@@ -4,7 +4,7 @@ use arrayvec::ArrayVec;
 
 use crate::config::DEGREE_MAX;
 
-/// The peers for eager push. The first component that needs them after a change of the membership computes them again.
+/// The cached peers for eager push. They are recomputed at the first use after a membership change.
 #[derive(Debug, Default)]
 pub(crate) struct EagerPeers {
     /// The slots of the peers.

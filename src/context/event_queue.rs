@@ -36,11 +36,10 @@ impl Events {
     }
 
     pub(crate) fn emit(&mut self, event: Event, counters: &mut Counters) {
-        // After the first loss, all further events are lost until the embedder has read the marker `Event::Resync`,
-        // which reports the loss. So it always reads the marker before the events that came after the loss.
+        // After an overflow, drop all events until the embedder has read `Event::Resync`. So that marker precedes all
+        // events that came after the loss.
         if self.lost > 0 || !self.ring.push(event) {
-            // If the lost event is a `RumorsLost`, count the rumors that it reports, not the event. So the marker
-            // includes these rumors.
+            // A dropped `RumorsLost` counts as the number of rumors that it reports.
             self.lost += if let Event::RumorsLost { from, to, .. } = event { to - from + 1 } else { 1 };
             counters.events_lost += 1;
         }

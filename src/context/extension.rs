@@ -2,12 +2,11 @@
 
 use zerocopy::{Immutable, IntoBytes, TryFromBytes};
 
-/// How a message is sent: whether the budgets apply to it, and whether its datagram also contains updates, rumors and
-/// state.
+/// The send policy of a message: whether budgets apply, and whether updates, rumors and state are piggybacked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SendMode {
     /// Sent even if the budgets are used up or the driver is congested, with other content piggybacked: probes, their
-    /// answers, farewells, and votes for fences.
+    /// answers, leave messages, and votes for fences.
     Immediate,
     /// Sent within the budgets, with other content piggybacked.
     WithUpdates,
@@ -19,14 +18,14 @@ pub(crate) enum SendMode {
 /// The maximum size of a [`QueuedExtension`] in bytes.
 const CONTENT_MAX: usize = 28;
 
-/// The content with which an extension waits in the outbox.
+/// The fields of an extension message, as they are stored in the outbox.
 pub(crate) trait QueuedExtension: IntoBytes + TryFromBytes + Immutable {
     /// The kind of the section on the wire.
     const CODE: u8;
     const MODE: SendMode;
     /// Whether rumor loops send the message too.
     const IS_ABOUT_RUMORS: bool = false;
-    /// Whether sections of older kinds are written in its place if either side lacks this kind.
+    /// Whether the message falls back to sections of older kinds if sender or receiver lacks this kind.
     const HAS_OLDER_FORM: bool = false;
 }
 

@@ -1,8 +1,7 @@
-//! Reports members that send something that cannot be true.
+//! Reports members that send implausible data: an incarnation, sequence number or version that is too high to be true.
 //!
-//! The component that received the data ignores and counts it, so that it does not spread. Then the functions in this
-//! file report the sender in a notice. A node cannot report every untruth in this way: members that cannot recognize one
-//! forward it, and would be blamed.
+//! The receiving component drops and counts the data, so that it does not spread. This file then names the sender in a
+//! notice. Data that other members cannot check is not reported, because its sender may only have forwarded it.
 
 use core::net::SocketAddr;
 
@@ -10,7 +9,7 @@ use super::Context;
 use super::setting_reports::{LastNotice, Named};
 use crate::events::Notice;
 
-/// Whether the present section contained something impossible, and the last notice about such data.
+/// The kind of implausible data in the current section, if any, and the rate limit for notices about it.
 #[derive(Debug, Default)]
 pub(crate) struct Implausible {
     found: Option<&'static str>,
@@ -24,8 +23,8 @@ impl Context {
         self.implausible.found = Some("incarnation");
     }
 
-    /// Counts a rumor, or a digest of rumors, whose sequence number is too high to be true. The sender is not to blame for
-    /// a rumor of this node's own that this node has not published: others cannot recognize it, and forward it.
+    /// Counts a rumor or digest with an implausible sequence number. `is_own` says that its origin is this node. The
+    /// sender is then not reported: only this node can tell that it never published the rumor.
     pub(crate) fn note_implausible_rumor(&mut self, is_own: bool) {
         self.counters.rumors_implausible += 1;
         if !is_own {
@@ -39,8 +38,7 @@ impl Context {
         self.implausible.found = Some("version");
     }
 
-    /// Reports the sender of the present section, if the section contained something that cannot be true. Only the first
-    /// event loop of a node does so.
+    /// Emits a notice about the sender if the current section had implausible data. Rumor loops emit none.
     pub(crate) fn report_implausible(&mut self, at: SocketAddr, sender: impl FnOnce() -> Named) {
         let Some(what) = self.implausible.found.take() else { return };
         if !self.division.only_rumors && self.implausible.last_notice.begin(self.now) {

@@ -30,11 +30,11 @@ pub struct PaddedPing {
     pub len: u16,
     /// Whether the datagram must not be fragmented.
     pub unfragmented: bool,
-    /// The number of the ping among the padded pings to this member; never 0.
+    /// The sequence number among the padded pings to this member; never 0.
     pub number: u8,
 }
 
-/// Defines [`Message`] from the table below. Each line has the fields of a message, and how the message travels.
+/// Defines [`Message`] from the table below. Each line has the fields of a message and its [`SendMode`].
 macro_rules! messages {
     ($($(#[$doc:meta])* $name:ident $({ $($field:ident: $type:ty),* })? $send_mode:ident,)*) => {
         /// The main content of a datagram.
@@ -59,7 +59,7 @@ macro_rules! messages {
 messages! {
     /// A direct ping of a probe, or the ping that a helper sends for another member.
     Ping { nonce: u32 } Immediate,
-    /// A ping that is only sent for the ack, which contains the receiver's fingerprints and new changes of its state.
+    /// A ping that only solicits an ack, which carries the receiver's fingerprints and new changes of its state.
     PingForUpdates Alone,
     /// A ping that is padded to a certain length. Its ack shows that datagrams of this length arrive.
     PaddedPing { ping: PaddedPing } Alone,
@@ -69,14 +69,13 @@ messages! {
     PingRequest { target: u32, nonce: u32, budget: Span } Immediate,
     /// Answers a ping request if the target did not answer, or if the helper could not ping it.
     Nack { nonce: u32, reason: NackReason } Immediate,
-    /// Contains only updates, rumors and state. `continues` is set if the datagram belongs to the same burst as the one
-    /// before it. It then has the content that did not fit there.
+    /// Contains only updates, rumors and state. `continues` marks a further datagram of a burst to the same peer.
     Gossip { continues: bool } WithUpdates,
     /// Informs a member that this node leaves. The member answers with an ack.
     Leave { nonce: u32 } Immediate,
     /// Asks to join the cluster, or asks which node runs at the receiver's address.
     Hello { nonce: u64 } Alone,
-    /// A hello whose answer proves that the receiver runs. `key` is set if it is not sealed like other datagrams.
+    /// A hello whose answer proves that the receiver is running, and is no replay. `key` overrides the sealing key.
     Challenge { nonce: u64, key: Option<KeyId> } Alone,
     /// Answers a hello with a cookie. The receiver must return it when it requests pages of the member list.
     Cookie { nonce: u64, asker: NodeId, status: SeedStatus } Alone,
@@ -88,11 +87,11 @@ messages! {
     Whois { counter: u32 } Alone,
     /// Introduces this node to the receiver. Contains only this node's own profile.
     Introduction Alone,
-    /// The profile in a slot of the member table. It belongs to another instance with the receiver's name.
+    /// The profile at `slot` of the member table, which belongs to another instance with the receiver's name.
     HeldProfile { slot: u32 } Alone,
     /// Informs the receiver that it was declared dead at the incarnation `at`.
     DeathNotice { subject: NodeId, at: Incarnation } Alone,
-    /// The fingerprints of all parts of the id space. They show in which parts two member tables differ.
+    /// The checksums of all buckets (id ranges) of the member table. They show in which buckets two tables differ.
     Sums Alone,
     /// The claims about all members with ids in a range.
     Listing { first: NodeId, last: NodeId } Alone,
@@ -107,14 +106,11 @@ messages! {
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
     RumorWants { origin: u32 } WithUpdates,
-    /// Rumors that the receiver has requested. All of them are from one publisher (origin). Each bit of `which` stands
-    /// for one rumor. The lowest bit is for the sequence number after `base`.
+    /// Requested rumors of one origin. `which` is a bitmap: bit `n` stands for the sequence number `base + 1 + n`.
     RumorSupply { origin: u32, base: u64, which: u64 } Alone,
-    /// Reports to the sender of some rumors which of them this node had already. Each bit of `which` stands for one
-    /// rumor. The lowest bit is for the sequence number after `base`.
+    /// Tells a sender which of its rumors were duplicates. `base` and `which` are as in `RumorSupply`.
     RumorFeedback { origin: u32, base: u64, which: u64 } WithUpdates,
-    /// Requests the digests of all origins, which are the nodes that publish rumors. The answer is a page of digests,
-    /// in the order of the origins' ids.
+    /// Requests the digests of all origins. The answer is a `RumorPage`.
     RumorSync WithUpdates,
     /// Answers a `RumorSync`: the digests of the origins from the id `from` on, as many as fit into one datagram.
     RumorPage { nonce: u32, from: NodeId } Alone,
@@ -123,15 +119,14 @@ messages! {
     UrgentState Alone,
     /// The fingerprints of all parts of the replicated state. They show in which parts two nodes differ.
     StateSums Alone,
-    /// Lists up to which version this node holds the writes of each owner, so that the receiver finds the differences.
-    /// `back` is set if this answers the receiver's own listing.
+    /// A digest: the version up to which this node holds each owner's writes. `back` is set if this answers the
+    /// receiver's own digest.
     StateListing { first: NodeId, back: bool } Alone,
     /// Requests the writes of an owner that are later than a version.
     StateWant { want: StateWant } Alone,
     /// Pages with the entries that an owner has written after a certain version. The receiver lacks them.
     StateReply { want: StateWant } Alone,
-    /// Pages of replicated state that the receiver has requested. `index` is the position of the request in the table
-    /// of the requests that this node is answering.
+    /// Requested pages of replicated state. `index` identifies the request among those that this node is serving.
     StatePart { index: u8 } Alone,
     /// Requests the replicated state of the whole cluster from the point `from` on, in at most `datagrams` datagrams.
     StateWalk { from: StatePoint, datagrams: u8 } Alone,
@@ -142,8 +137,8 @@ messages! {
     /// Answers a survey: this node holds all writes of the owner up to the version `complete`.
     Surveyed { nonce: u32, complete: u64 } Alone,
 
-    /// Contains, for each average, the total amount that this node has given to the receiver so far (the flow). Nodes
-    /// average their numbers by giving amounts to each other. `answer` is set if this answers the receiver's message.
+    /// The flows of gossip averaging: for each average, the total that this node has transferred to the receiver.
+    /// `answer` is set if this answers the receiver's message.
     Averages { answer: bool } Alone,
     /// Informs the receiver which averages the nodes compute, so that it can take part.
     AveragesNotice Alone,
@@ -157,8 +152,8 @@ impl Message {
         matches!(self.send_mode(), SendMode::Immediate)
     }
 
-    /// Whether the message can wait, because it belongs to a comparison or a gossip round that is repeated anyway. Such
-    /// a message is sent to another zone only while the link to that zone is idle.
+    /// Whether the message has low priority, because it belongs to a comparison or gossip round that is repeated
+    /// anyway. It is sent to another zone only while the link to that zone is idle.
     pub(crate) const fn can_wait(&self) -> bool {
         matches!(self, Self::PingForUpdates | Self::Sums | Self::StateSums | Self::Gossip { .. })
     }
@@ -178,9 +173,8 @@ impl Message {
         matches!(self, Self::Ack { .. } | Self::Nack { .. })
     }
 
-    /// Whether the message answers a node that is joining. Such a node may not know this one, even if this node has an
-    /// entry for it. For example, a node that gave up its name has forgotten all members, but they have not forgotten
-    /// it.
+    /// Whether the message answers a joining node. That node may not know this one even if it is in the member table:
+    /// for example, a node that has lost a name conflict has cleared its own table.
     pub(crate) const fn is_for_outsiders(&self) -> bool {
         matches!(self, Self::Cookie { .. } | Self::Pages { .. } | Self::StateSpan { .. })
     }

@@ -52,7 +52,7 @@ pub(crate) struct Context {
     // Components can only read these fields.
     now: Instant,
     phase: Phase,
-    /// Whether the program that drives this node cannot send now, because the socket or the network has no room.
+    /// Whether the driver cannot send now, because the socket or the network has no room.
     congested: bool,
     /// The parameters. The nodes of one process can share them.
     pub params: ReadOnly<Arc<Params>>,
@@ -68,7 +68,7 @@ pub(crate) struct Context {
     pub outbox: Ring<Outgoing>,
     pub events: Events,
     pub notices: Ring<Notice>,
-    /// The other event loops that need the present datagram, with one bit for each.
+    /// A bitmask of the other event loops to which the current datagram must be passed.
     needed_by: u32,
     implausible: Implausible,
     /// For each setting, the time of the last notice that it is too small.
@@ -99,12 +99,13 @@ pub(crate) struct Me {
     pub cluster: ClusterKey,
     /// The number of datagrams that this node has written.
     pub counter: u64,
-    /// The second cluster whose label this node accepts, while the label changes.
+    /// The key of a second label that this node accepts but does not send. So a running cluster can change its label in
+    /// three steps: accept the new one, send it, stop accepting the old one.
     pub also_accepted: Option<ClusterKey>,
 }
 
 impl Context {
-    /// Returns the context with the rights to change it. `secret` are random numbers for hashes that nobody else can predict.
+    /// Creates the context and the tokens for write access to it. `secret` is a random key for keyed hashes.
     pub(crate) fn new(params: Arc<Params>, me: Me, rng: Rng, secret: (u64, u64)) -> (Self, NodeAccess, PhaseAccess) {
         let limits = &params.limits;
         let timer_keys = TimerKeys::new(limits);
@@ -170,7 +171,7 @@ impl Context {
 }
 
 impl Me {
-    /// Returns the cluster that a header names by its tag, if this node accepts it.
+    /// Returns the cluster key whose tag is `tag`, if this node accepts that cluster's label.
     pub(crate) fn accepted(&self, tag: u32) -> Option<ClusterKey> {
         if tag == self.cluster.tag() { Some(self.cluster) } else { self.also_accepted.filter(|key| key.tag() == tag) }
     }

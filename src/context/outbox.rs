@@ -3,9 +3,8 @@
 //! A message is written as a datagram only when the driver asks for the next datagram. So each datagram contains the
 //! latest data.
 //!
-//! While the socket or the network has no room for more datagrams, this node only sends immediate messages: probes and
-//! their answers, farewells, vote requests and votes. All other messages wait in the outbox. Once it is three quarters
-//! full, further ones are dropped and counted.
+//! While the driver is congested, only [immediate](super::SendMode::Immediate) messages are sent. All others wait in
+//! the outbox, and are dropped and counted once it is three quarters full.
 
 use core::net::SocketAddr;
 
@@ -52,8 +51,7 @@ impl Context {
         found
     }
 
-    /// Queues a message that this node sends on its own initiative. If there is no room, the message is dropped and
-    /// counted.
+    /// Queues a message that is not an answer. If there is no room, the message is dropped and counted.
     pub(crate) fn push(&mut self, outgoing: Outgoing) {
         let _queued = self.try_push(outgoing);
     }
@@ -75,15 +73,14 @@ impl Context {
         room && self.division.sends(&outgoing.message) && self.outbox.push(outgoing)
     }
 
-    /// Answers a datagram at the address from which it came, never at an address that the datagram contains (M4 in
+    /// Queues an answer to the source address of a datagram, never to an address in its content (M4 in
     /// `docs/rules.md`).
     pub(crate) fn answer(&mut self, sender: Sender, message: Message) -> Result<(), DropReason> {
         let queued = self.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
         if queued { Ok(()) } else { Err(DropReason::NoRoom) }
     }
 
-    /// Whether the outbox may take a message. While the socket or the network takes no datagrams, a quarter of the
-    /// outbox is reserved for immediate messages.
+    /// Whether the outbox has room for `message`. During congestion, a quarter is reserved for immediate messages.
     fn has_room_for(&self, message: Message) -> bool {
         !self.congested || message.is_immediate() || self.outbox.len() < self.params.limits.outbox as usize * 3 / 4
     }

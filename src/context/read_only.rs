@@ -9,11 +9,11 @@ use crate::types::{Instant, Phase};
 #[derive(Debug)]
 pub(crate) struct ReadOnly<T>(pub(super) T);
 
-/// The right to change the read-only parts of the context. The node has it, and never passes it to a component.
+/// A token for write access to the read-only parts of the context. The node never passes it to a component.
 #[derive(Debug)]
 pub(crate) struct NodeAccess(pub(super) ());
 
-/// The right to change the phase. `Members` has it. The other components get only `&Members`, so they cannot use it.
+/// A token for changing the phase. `Members` owns it. Other components get only `&Members`, so they cannot use it.
 #[derive(Debug)]
 pub(crate) struct PhaseAccess(pub(super) ());
 
@@ -37,7 +37,7 @@ impl<T> Deref for ReadOnly<T> {
 }
 
 impl Context {
-    /// Returns the time of the present call into the node, which the caller has passed as an argument.
+    /// Returns the time that the driver has passed to the current call into the node.
     pub(crate) const fn now(&self) -> Instant {
         self.now
     }

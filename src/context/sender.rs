@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 
 use crate::types::{BootId, NodeId};
 
-/// The sender of the present datagram.
+/// The sender of the datagram that is being processed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sender {
     pub addr: SocketAddr,

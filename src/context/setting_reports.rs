@@ -11,10 +11,10 @@ use crate::types::{Instant, Name, NodeId, Span};
 
 /// The minimum time between the first two notices of one kind. It doubles with each notice.
 const FIRST_PAUSE: Span = Span::secs(60);
-/// The highest value of the minimum time between two notices of one kind.
+/// The upper bound on the doubling pause between two notices of one kind.
 const LONGEST_PAUSE: Span = Span::secs(3_600);
 
-/// A member, with its name if the member table holds it.
+/// The id of a member, and its name if the member is in the table.
 pub(crate) type Named = (NodeId, Option<Name>);
 
 /// A setting that limits how much data of other members this node can hold.
@@ -61,8 +61,7 @@ impl From<Capacity> for Setting {
 pub(crate) struct LastNotice(Option<(Instant, Span)>);
 
 impl LastNotice {
-    /// Notes that a notice is emitted now. Returns `false` if the last one was emitted so recently that this one must be
-    /// left out.
+    /// Returns whether the pause since the last notice is over. If so, records a notice now and doubles the pause.
     pub(crate) fn begin(&mut self, now: Instant) -> bool {
         let due = self.0.is_none_or(|(at, pause)| now.since(at) >= pause);
         if due {

@@ -1,5 +1,5 @@
-//! Limits the work that a node does for strangers, which are senders that are not members. There is one limit for all
-//! strangers together, and a share of it for each network.
+//! Rate-limits the work for *strangers*: senders that are not in the member table. There is one limit for all strangers
+//! together, and each source network (IP prefix) has a guaranteed share of it.
 //!
 //! A single network may use the whole limit while no other one needs it. Once the limit is reached, only networks that
 //! have asked for little are still served. So a flood from one network does not keep the nodes of others from joining.
@@ -12,11 +12,11 @@ use siphasher::sip::SipHasher24;
 use crate::bounded::TokenBucket;
 use crate::types::{Instant, Span};
 
-/// A network may use this part of the rate for strangers even while others use up the rest. So it takes floods from
-/// more than this many networks to displace another one.
+/// Each network is guaranteed the total rate divided by this number. So only a flood from more than this many networks
+/// can starve another network.
 const NETWORKS: u32 = 32;
-/// The number of counters for the use by networks. Each network has two of them. So even if there are 16 noisy networks,
-/// only one of 70 others shares both counters with them.
+/// The number of counters in the count-min sketch. Each network hashes to two. With 16 flooding networks, only one in
+/// 70 other networks shares both of its counters with them.
 const COUNTERS: usize = 256;
 
 /// The reason why a stranger gets no answer.
@@ -24,7 +24,7 @@ const COUNTERS: usize = 256;
 pub enum Overspent {
     /// The limit for all strangers is reached, and the stranger's network has used up its share.
     Network,
-    /// The limit for all strangers is reached, and so is the reserve for networks that have asked for little.
+    /// The limit for all strangers is reached, and the reserve for networks within their share is used up too.
     Total,
 }
 
@@ -32,17 +32,16 @@ pub enum Overspent {
 #[derive(Debug)]
 pub struct StrangerBudget {
     total: TokenBucket,
-    /// The number of answers that may exceed the limit for a moment, for networks that have asked for little. Later
-    /// answers wait until the limit is kept again.
+    /// The number of tokens that networks within their share may borrow when `total` is empty.
     reserve: u32,
     networks: Networks,
 }
 
 impl StrangerBudget {
-    /// Creates a budget of `per_second` answers. `secret` are random numbers, so that nobody can find out which
-    /// networks share a counter. They may also be the secret of the cookies, whose hashes cover longer data.
+    /// Creates a budget of `per_second` answers. `secret` keys the hash, so that nobody can find out which networks
+    /// share a counter. The cookies may use the same key, because their hash inputs are longer.
     pub fn new(per_second: u32, secret: (u64, u64)) -> Self {
-        // After a quiet period, as many answers are permitted at once as otherwise in a tenth of a second.
+        // The burst size is a tenth of the rate per second.
         let burst = (per_second / 10).max(8);
         let networks = Networks {
             secret,
@@ -76,9 +75,9 @@ impl StrangerBudget {
 #[derive(Debug)]
 struct Networks {
     secret: (u64, u64),
-    /// The time after which a network may have another answer.
+    /// The time that one answer costs a network: the inverse of its guaranteed rate.
     per_answer: Span,
-    /// The time for which a network may use its share in advance.
+    /// The burst allowance: how far `used_until` may lie in the future.
     burst: Span,
     /// For each counter, the time until which its networks have used their share.
     used_until: Box<[Instant; COUNTERS]>,
@@ -87,8 +86,8 @@ struct Networks {
 impl Networks {
     /// Counts one request of a network. Returns whether the network has some of its share left.
     ///
-    /// Each network has two counters, of which the lower one is right unless both are shared with other networks
-    /// (count-min sketch with conservative update, Estan and Varghese 2002).
+    /// This is a count-min sketch with conservative update (Estan and Varghese 2002): the lower of a network's two
+    /// counters is exact unless both are shared with other networks.
     fn count(&mut self, now: Instant, addr: IpAddr) -> bool {
         let counters = self.counters_of(addr);
         let [first, second] = counters.map(|counter| self.used_until[counter]);
@@ -101,9 +100,8 @@ impl Networks {
         used_until <= end_of_share
     }
 
-    /// Returns the indexes of the two counters for the network of an address. The network is the first 24 bits of an
-    /// IPv4 address, or the first 48 bits of an IPv6 address. Networks of this size are the smallest for which providers
-    /// exchange routes, so the owner of one seldom has many others.
+    /// Returns the two counter indexes for the network of an address: its /24 (IPv4) or /48 (IPv6). These are the
+    /// longest prefixes that providers route, so an attacker seldom has many of them.
     fn counters_of(&self, addr: IpAddr) -> [usize; 2] {
         let mut hash = SipHasher24::new_with_keys(self.secret.0, self.secret.1);
         match addr.to_canonical() {

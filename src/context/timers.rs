@@ -7,7 +7,7 @@ use super::read_only::NodeAccess;
 use crate::config::Limits;
 use crate::types::{Instant, Span};
 
-/// Maps each timer to a number, from 0 on without gaps. The heap of deadlines uses this number as its key.
+/// Maps each timer to a dense index, which is its key in the heap of deadlines.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimerKeys {
     /// The key of the first [`Timer::ProbeInFlight`].
@@ -54,30 +54,27 @@ pub(crate) enum Timer {
     Probe,
     /// Run a gossip round.
     Gossip,
-    /// Update the membership fingerprint with the changes that are old enough to have reached all members.
+    /// Add the changes to the membership fingerprint that are older than the settle time.
     Settle,
     /// Try to reach a dead member, a forgotten member or a seed.
     Reconnect,
-    /// Continue joining: send hellos, request the next page of members, or take over this node's name from a process
-    /// that does not answer any more.
+    /// Continue joining: send hellos, request the next page of members, or stop waiting for another instance with this
+    /// node's name.
     Join,
-    /// Send the messages that announce the departure of this node again, or finish leaving.
+    /// Repeat the leave message, or finish leaving.
     Leave,
     /// Compare the member table with that of a random peer, because many members have joined at once.
     CatchUp,
-    /// Check the origins (nodes that publish rumors) for which this is due. Missing rumors are requested from another
-    /// member. An origin that has published nothing for a while is included in the rumor fingerprint, and later
-    /// forgotten.
+    /// Service the origins of rumors: request missing rumors, add idle origins to the rumor fingerprint, and forget
+    /// origins that have been idle for long.
     Rumors,
     /// Request the next page of rumor digests again, because the peer has not answered.
     RumorWalk,
-    /// Process the entries of the replicated state that have reached a certain age. Depending on the age, an entry is
-    /// included in the fingerprint, expires, or is forgotten.
+    /// Age the entries of the replicated state: add them to the fingerprint, expire them, or forget them.
     StateAges,
     /// Request the next page of the replicated state again, because the peer has not answered.
     StateWalk,
-    /// Take the next step in a comparison of the replicated state, because the peer has sent nothing for a while:
-    /// repeat the last message, or end the comparison.
+    /// Handle a timeout in a comparison of the replicated state: repeat the last message, or give up.
     StateComparison,
     /// Request missing entries of the replicated state again, because they have not arrived.
     StateFetch,
@@ -88,43 +85,40 @@ pub(crate) enum Timer {
     StateResend,
     /// Ask the next members whether they have received a write, or ask again. Only runs during a survey.
     Survey,
-    /// Exchange amounts with another member, to compute averages over the whole cluster.
+    /// Exchange flows with another member, for gossip averaging.
     Averages,
     /// Send rumors that a rate limit has delayed.
     RumorPush,
     /// Ask other members whether their member tables have room for this node, or try again to join.
     Admission,
-    /// Ask the voters again for the fence of this node (the proof that it belongs to their majority), and report if the
-    /// fence has expired.
+    /// Renew this node's fence (its proof that it belongs to the majority of the voters), and report if it has expired.
     Fence,
-    /// Ask the voters whether a member that is down still holds a fence, the proof that it belongs to their majority.
+    /// Ask the voters whether a member that is down still holds a fence.
     Release,
     /// Continue the probe at this index, because no ack has arrived in time: ping again, ask helpers, or suspect the
     /// member.
     ProbeInFlight(u32),
-    /// Continue the indirect probe that this node makes for another member: ping the target again, send a nack, or give
-    /// up. The number is the index of the relay.
+    /// Continue the relay at this index: ping again, send a nack, or give up.
     Relay(u32),
-    /// Decide whether to declare a suspect dead, because the suspicion has timed out. The number identifies the record
-    /// of the suspicion.
+    /// Decide whether to declare a suspect dead. The value identifies the record of the suspicion that has timed out.
     Suspicion(NonZeroU16),
     /// Remove the members that have been down for long enough from the member table.
     Forget,
-    /// Contact the other zones whose turn it is, and report the members of those that were lost or are back.
+    /// Ping the zones that are due, and report the members of zones that have become unreachable or reachable.
     Zones,
     /// Probe the predecessor in the ring of members, if no ping from it has arrived for a while.
     Predecessor,
-    /// Send hellos to the addresses of members that have just gone.
+    /// Send hellos to the addresses of members that have just died or left.
     Greet,
     /// Take the next step towards being ready, or of handing the replicated state over before this node stops.
     StateCheck,
-    /// Send hellos to the next members that a snapshot remembers.
+    /// Send hellos to the next members that were listed in the restored snapshot.
     Recall,
-    /// Look whether the shared keys need a fold, or take the next step as its leader.
+    /// Check whether the logs of shared keys must be compacted into a checkpoint (a fold), or continue leading a fold.
     Fold,
 }
 
-/// Numbers the timers whose key does not depend on the limits of the node. They have the lowest keys, in this order.
+/// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
 macro_rules! fixed_timers {
     ($($name:ident)*) => {
         enum FixedKey { $($name,)* }

@@ -1,8 +1,16 @@
-//! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002) with
-//! the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
+//! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002)
+//! with the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
 //!
 //! [`Members`] holds all data. Each folder has one mechanism, with its data and the methods of `Members` that run it.
 //! Other components can read the members, but not change them.
+//!
+//! Terms in this folder:
+//! - An *instance* is one run of a member's process, identified by its boot id.
+//! - An *incarnation* is a *generation*, which rises with each restart, and a refutation number within it.
+//! - A member is *up* if it is alive or suspected, and *down* if it is dead or has left.
+//! - A *claim* states a member's state and incarnation. A *profile* is a claim with address, name, zone and tags.
+//! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
+//! - Members are *near* or *far*, depending on their [zones](zones::table).
 
 pub(crate) mod join;
 pub(crate) mod leave;
@@ -55,8 +63,8 @@ use updates::spread::Spread;
 use zones::repair_lottery::RepairLottery;
 use zones::table::Zones;
 
-/// Each member forwards the profile of a new member in full at least this many times, or as often as the fanout says if
-/// that is more. Then nearly all members have the profile, and short claims are enough.
+/// Each member sends a new member's full profile this many times, or `fanout` times if that is more. By then nearly all
+/// members have the profile, and the shorter claim is enough.
 const PROFILE_SENDS_MIN: u32 = 3;
 
 /// The membership as this node sees it.
@@ -64,7 +72,8 @@ const PROFILE_SENDS_MIN: u32 = 3;
 pub(crate) struct Members {
     pub fingerprint: Fingerprint,
     absences: Absences,
-    /// Probe rounds begin at multiples of this duration. With zero, they may begin at any time.
+    /// Probe rounds begin at multiples of this duration, or at any time if it is zero. The nodes of one event loop can
+    /// thus share wake-ups, each of which costs as much as the work of several nodes.
     pub probe_grid: Span,
     pub probe_phase: ProbePhase,
     ping_margin: PingMargin,
@@ -77,13 +86,11 @@ pub(crate) struct Members {
     pub reconnect_attempts: u32,
     /// The time until which this node declares no member dead, because its own timers fired late.
     pub grace_until: Instant,
-    /// The time until which received datagrams may be old, because they have waited in the socket during a long pause
-    /// of this node.
+    /// The time until which received datagrams may be stale, because they were queued during a long pause of this node.
     pub reads_old_until: Instant,
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
-    /// Until this time, there is no rate limit for datagrams that are only sent to spread claims. The reason is that a
-    /// member has joined, has left or has refuted its death.
+    /// The time until which `claims_budget` is suspended, because a member has joined, left or refuted its death.
     pub claims_unlimited_until: Instant,
     pub admission: Admission,
     pub probes: Probes,
@@ -97,7 +104,7 @@ pub(crate) struct Members {
     pub timing: ClusterTiming,
     /// The updates about members that wait to be sent.
     pub gossip: UpdateQueue,
-    /// The membership changes of which the other components of this node, such as `Rumors`, were not informed yet.
+    /// The membership changes that the other components, such as `Rumors`, have not been told yet.
     pub changes: Changes,
     /// The length of the longest datagram that is known to reach each member.
     pub paths: Paths,
@@ -111,9 +118,9 @@ pub(crate) struct Members {
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
-    /// The members of a snapshot that this node has not met since its restart.
+    /// The members listed in the restored snapshot that this node has not found again yet.
     recall: Recall,
-    /// The addresses of members that have just gone.
+    /// The schedule of hellos to members that have just died or left.
     pub greetings: Greetings,
     pub past_instances: PastInstances,
     pub zones: Zones,
@@ -129,8 +136,8 @@ pub(crate) struct Members {
 /// New updates that this node has not pushed to other members yet. They wait in the queue of updates.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UnpushedUpdates {
-    /// The slot of the member that sent the updates, which does not need them. `None` if they are this node's own, or
-    /// came from several members.
+    /// The slot of the sender, which the push skips. `None` if the updates are this node's own, or have several
+    /// senders.
     pub from: Option<u32>,
     /// Whether one of the updates says that a member is dead or has left.
     pub has_down_member: bool,
@@ -249,7 +256,7 @@ impl Members {
         cx.set_phase(&mut self.phase_access, phase);
     }
 
-    /// Checks that everything that waits has a timer.
+    /// Checks that each pending probe, suspicion, relay and removal of a down member has its timer armed.
     #[cfg(feature = "sim")]
     pub(crate) fn check_timers(&self, cx: &Context) {
         for slot in self.table.slots() {
@@ -265,6 +272,5 @@ impl Members {
     }
 }
 
-/// The number of updates about members that may be sent at once, before the limit `claims_per_second` delays further
-/// ones. Each of them is sent to `fanout` peers.
+/// The burst size of the limit `claims_per_second`, in updates. Each update is sent to `fanout` peers.
 pub(crate) const CLAIMS_BURST: u32 = 4;

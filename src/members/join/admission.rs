@@ -1,12 +1,11 @@
 //! Gives up the membership of this node if the other members have no slot for it.
 //!
-//! If many nodes join through different members at the same time, they may be more than the tables have slots for. All
-//! members then decide alike: of the nodes that have joined so recently that some members may not know them yet, those
-//! with the lowest ids keep their slots (`replace_newcomer`).
+//! Concurrent joins through different members can overfill the member tables. All members then make the same choice
+//! without a vote: among the joiners that have not settled yet, the lowest ids stay ([`Members::replace_newcomer`]).
 //!
-//! A node that has just joined checks whether the other members have kept it, by asking a few of them. It does so if
-//! its own table is full, or if a member that should know it by then asks who it is. If more of the asked members lack
-//! a slot for it than have one, the node leaves and tries to join again.
+//! The *admission check*: a new member asks a few others whether they have kept it. It does so if its own table is
+//! full, or if it gets a whois when all members should know it. If refusals outnumber admissions, it leaves and tries
+//! to join again.
 
 use core::net::SocketAddr;
 
@@ -17,18 +16,15 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Claim, Cookie, SeedStatus, State};
 
-/// The number of members that this node asks at once whether they have a slot for it. The majority of the answers
-/// decides.
+/// The number of members asked in one admission check. The majority of the answers decides.
 const ASKED_MEMBERS: usize = 3;
-/// The maximum number of times that a node asks other members whether they have a slot for it.
+/// The maximum number of admission checks after a join.
 const TRIES_MAX: u8 = 5;
-/// A node checks whether the others have a slot for it only for a limited time after it has joined. This is the length
-/// of that time, in multiples of the time in which an update reaches all members.
+/// Admission checks run only for this many settle times after a join.
 const CHECKED_FOR: u32 = 64;
 /// The maximum number of members that are probed at once because they have been silent for long.
 const PROBED_MAX: usize = 4;
-/// When the table is full, a member that has only just joined may be removed to make room for another. To find one,
-/// this node looks at no more than this many members whose entries have changed recently.
+/// The maximum number of recently changed members that [`Members::replace_newcomer`] considers for eviction.
 const NEWCOMERS_MAX: usize = 64;
 
 /// Whether this node gives up its membership because the other members have no slot for it.
@@ -46,11 +42,10 @@ enum GivingUp {
     Left,
 }
 
-/// The answers of other members to the question whether they have a slot for this node.
+/// The state of the admission check: whether the other members have a slot for this node.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// The nonces of the hellos that ask other members whether they have a slot for this node. A nonce becomes 0 when
-    /// its hello is answered.
+    /// The nonces of the hellos of this check. A nonce becomes 0 when its hello is answered.
     nonces: [u64; ASKED_MEMBERS],
     /// The number of members that have a slot for this node.
     admitted: u8,
@@ -58,20 +53,18 @@ pub(crate) struct Admission {
     refused: u8,
     /// One of the members that have no slot for this node.
     refused_by: Option<SocketAddr>,
-    /// The number of times that this node has asked a few members whether they have a slot for it.
+    /// The number of admission checks so far.
     tries: u8,
-    /// Whether a member has asked who this node is, although all members should know this node by now.
+    /// Whether a whois has arrived although all members should know this node by now.
     is_doubtful: bool,
     giving_up: GivingUp,
 }
 
 impl Admission {
-    /// Takes the answer to a hello. Returns `false` if this hello was not sent to find out whether another member has a
-    /// slot for this node.
+    /// Counts the answer to a hello. Returns `false` if the hello does not belong to the admission check.
     ///
-    /// `own_slots` is the number of slots in this node's own table. A refusal counts only if the member that refuses
-    /// knows at least this many members that are up. Otherwise its table is smaller than this node's, and other members
-    /// may still have a slot.
+    /// A refusal counts only if its sender has at least `own_slots` members up, the size of this node's table.
+    /// Otherwise the sender just has a smaller table, and other members may still have a slot.
     pub(super) fn take_answer(&mut self, cookie: &Cookie, by: SocketAddr, own_slots: u32) -> bool {
         let nonce = cookie.nonce;
         let Some(asked) = self.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else { return false };
@@ -87,8 +80,7 @@ impl Admission {
         true
     }
 
-    /// Whether this node is leaving because the other members have no slot for it. It then tries to join again as soon
-    /// as it has said farewell.
+    /// Whether this node is leaving because the others have no slot for it, and will then try to join again.
     pub(crate) const fn rejoins_after_leaving(&self) -> bool {
         matches!(self.giving_up, GivingUp::Leaving { .. })
     }
@@ -106,15 +98,14 @@ impl Admission {
 }
 
 impl Members {
-    /// Schedules the check whether the other members have a slot for this node, which has just become a member. The
-    /// check begins when all members should know this node.
+    /// Schedules the admission check of a new member for the time at which all members should know it.
     pub(super) fn schedule_admission_check(&mut self, cx: &mut Context) {
         self.admission = Admission::default();
         cx.arm(Timer::Admission, self.join.known_from);
     }
 
-    /// Checks whether the other members have a slot for this node, because a member has asked who this node is. Once
-    /// all members should know this node, only a member without a slot for it would ask.
+    /// Begins an admission check after a whois. Once the join has settled, only a member without a slot for this node
+    /// would send one.
     pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
         let now = cx.now();
         if now >= self.join.known_from
@@ -127,11 +118,10 @@ impl Members {
         }
     }
 
-    /// Probes the members that have been silent for longest, because a new member was refused. One of them may have
-    /// left without the knowledge of this node.
+    /// Probes the longest-silent members after a joiner was refused, because one of them may have left unnoticed.
     ///
-    /// A node that leaves because other members have no slot for it says farewell only to the members in its own table.
-    /// If this node is not in that table, it gets no farewell, and keeps a slot for the node that has left.
+    /// A node that fails its admission check sends leave messages only to the members in its own table. If this node is
+    /// not among them, it keeps a slot for the node that has left.
     pub(in crate::members) fn probe_longest_silent(&mut self, cx: &mut Context) {
         let now = cx.now();
         if cx.phase() != Phase::Joined || !self.is_recent_member(now) {
@@ -145,8 +135,7 @@ impl Members {
         }
     }
 
-    /// Whether this node has joined so recently that other members may have no slot for it, or for nodes that have
-    /// joined at the same time.
+    /// Whether this node has joined within the last [`CHECKED_FOR`] settle times.
     fn is_recent_member(&self, now: Instant) -> bool {
         now.since(self.join.known_from) < self.settle_time() * CHECKED_FOR
     }
@@ -169,9 +158,8 @@ impl Members {
         cx.arm(Timer::Admission, now + cx.params.ack_ceiling);
     }
 
-    /// Makes room for a new member in a full table, by removing another new member with a higher id. New means that
-    /// some members may not know the member yet. Since every table keeps the lowest ids, all tables end up with the same
-    /// new members, in whatever order they hear of them. Returns whether there is room now.
+    /// Makes room for `newcomer` in a full table by evicting an unsettled new member with a higher id. All tables thus
+    /// keep the same members, in whatever order they hear of them. Returns whether there is room now.
     pub(in crate::members) fn replace_newcomer(
         &mut self,
         cx: &mut Context,
@@ -191,8 +179,7 @@ impl Members {
         }
         let claim = Claim { state: State::Left, ..member.claim() };
         self.apply_member_state(cx, last, &claim, now);
-        // Do not call `forget`, which would also make this node ignore later claims about the member's present
-        // generation. The member may well come back in the same generation.
+        // Not `forget`, which would reject later claims about this generation, in which the member may come back.
         let forgotten = self.member_ref(cx, last);
         self.greetings.end(forgotten.id, forgotten.addr);
         self.free_slot(cx, last);
@@ -202,7 +189,7 @@ impl Members {
         true
     }
 
-    /// Asks a few members whether they have a slot for this node if there is any doubt, and leaves if most have none.
+    /// Evaluates the admission check: leaves if most answers were refusals, and asks again if the result is in doubt.
     pub(crate) fn check_admission(&mut self, cx: &mut Context) {
         let most_refuse = self.admission.refused > self.admission.admitted;
         if let Some(refused_by) = self.admission.refused_by.filter(|_| most_refuse) {
@@ -229,7 +216,7 @@ impl Members {
         self.send_hellos_rarely(cx);
     }
 
-    /// Ends the farewell of a node for which there was no slot. Returns the member that has refused it.
+    /// Finishes leaving after a failed admission check. Returns the address of a member that has refused this node.
     pub(crate) fn end_refused_membership(&mut self, cx: &mut Context) -> Option<SocketAddr> {
         let GivingUp::Leaving { refused_by } = self.admission.giving_up else { return None };
         self.admission.giving_up = GivingUp::Left;

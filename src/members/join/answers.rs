@@ -21,7 +21,7 @@ impl Members {
         missing: Option<Capacity>,
     ) -> Result<(), DropReason> {
         let now = cx.now();
-        // A restored node has a cluster, and does not follow any node that asks to join it.
+        // A node that was restored from a snapshot already has a cluster, and founds none with another joiner.
         if status == SeedStatus::Joining && !hello.joined && !self.recall.may_found {
             // The sender is joining as well, so this node may found a cluster with it.
             let answer = Some((sender.id, now, SeedStatus::Joining));
@@ -29,8 +29,7 @@ impl Members {
             let target = index.and_then(|index| self.join.targets.get_mut(index));
             if let Some(target) = target {
                 (target.answer, target.joiner) = (answer, Some(sender.boot));
-                // With the nonce 0, this node may send one more hello to this address. So each hello from there permits
-                // one in return.
+                // Resetting the nonce permits one more hello to this address: one in return for each received.
                 target.nonce = 0;
             }
             self.note_other_joiner(cx);
@@ -47,7 +46,8 @@ impl Members {
         cx.answer(sender, Message::Cookie { nonce: hello.nonce, asker: sender.id, status })
     }
 
-    /// Passes a cookie to the task that has sent the hello. Returns whether it is the answer of a join target.
+    /// Dispatches a cookie, by its nonce, to the sender of the hello. Returns whether it is the answer of a join
+    /// target.
     pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
         let (now, id) = (cx.now(), sender.id);
         if self.reachability.note_cookie(sender, &cookie) {
@@ -103,8 +103,7 @@ impl Members {
         self.announce(cx, LOCAL_SLOT, Form::Profile, None);
         self.join.known_from = now + self.settle_time();
         self.schedule_admission_check(cx);
-        // Begin the first probe interval after a random time, so that the nodes of a cluster do not all probe at the
-        // same time.
+        // A random offset keeps the nodes of a cluster from all probing at the same time.
         let offset = Span::nanos(cx.rng.next_u64() % cx.params.probe_interval.as_nanos().max(1));
         cx.arm(Timer::Probe, self.next_on_grid(now + offset));
         if cx.params.ring_watch {

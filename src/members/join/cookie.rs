@@ -1,5 +1,4 @@
-//! Makes and checks cookies. A stranger, which is a node that is not a member, returns a cookie to prove that it
-//! receives datagrams at its address. This node needs no memory for a cookie, because it can compute the cookie again.
+//! Stateless address validation: a non-member echoes a cookie to prove that it receives datagrams at its address.
 
 use core::hash::Hasher;
 use core::net::{IpAddr, SocketAddr};

@@ -1,7 +1,7 @@
 //! Joins a cluster or founds one, and answers other nodes that want to join.
 //!
-//! A joining node sends hellos to its seeds. A member answers with a cookie, and with this the node fetches the list of
-//! all members (`walk`). Only then does it become visible to the others.
+//! A joining node sends hellos to its seeds. A member answers with a cookie, with which the node fetches the [member
+//! list](super::walk). Only then does the node become visible to the others.
 
 use core::net::SocketAddr;
 
@@ -15,24 +15,21 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{Incarnation, NodeId, Phase, Span};
 use crate::wire::{Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawWhois, SECTION_HEADER, Section, SeedStatus};
 
-/// A joining node sends this many rounds of hellos before the interval between the rounds begins to double. A member
-/// that was given new seeds sends them about this many rounds of hellos.
+/// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
 /// After this many doublings, the interval between two rounds of hellos has reached its maximum.
 pub(super) const DOUBLINGS_MAX: u32 = 6;
 
 const _: () = assert!(BACKOFF_MAX <= 1 << DOUBLINGS_MAX);
 
-/// While no seed answers, the node reports this in notices that become rarer and rarer: the pause after each notice is
-/// this many times as long as the node has tried to join so far.
+/// The backoff of the notice that no seed answers: the pause is this many times the time spent joining so far.
 const SILENCE_FACTOR: u32 = 8;
 /// The longest time between two notices that no seed answers.
 const SILENCE_MAX: Span = Span::secs(3_600);
 
 impl Members {
-    /// Sends a hello to an address, if it is a join target: the address of a seed, of another joining node or of a lost
-    /// member. All hellos to an address have the same nonce until one of them is answered, because an answer may take
-    /// longer than the interval between two hellos.
+    /// Sends a hello to `addr`, if it is a [join target](super::targets). All hellos to an address have the same nonce
+    /// until one is answered, because an answer may take longer than the interval between two hellos.
     pub(in crate::members) fn send_hello(&mut self, cx: &mut Context, addr: SocketAddr) {
         let drawn = cx.rng.next_u64().max(1);
         let Some(target) = self.join.targets.iter_mut().find(|target| target.addr == addr) else { return };
@@ -43,8 +40,7 @@ impl Members {
         cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message });
     }
 
-    /// Marks a seed as wanted, unless its address leads back to this node. While this node is a member, it sends hellos
-    /// to the wanted seeds until a member that is up in its table answers from there.
+    /// Marks a seed as [wanted](super::targets::JoinTarget::wanted), unless its address is one of this node's own.
     pub(super) fn mark_wanted(&mut self, seed: SocketAddr) {
         self.join
             .targets
@@ -53,9 +49,8 @@ impl Members {
             .for_each(|target| target.wanted = !target.leads_back_directly());
     }
 
-    /// Sends hellos to the wanted seeds, while this node is a member. A seed is wanted if it is new, and no member that
-    /// this node knows has answered there yet. After `EAGER_ROUNDS` rounds, no seed is wanted any more. All seeds are
-    /// still tried in turn, but less often (`reconnect.rs`).
+    /// Sends a round of hellos to the [wanted](super::targets::JoinTarget::wanted) targets, while this node is a
+    /// member. After [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to [`Self::on_reconnect_timer`].
     pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {
         let now = cx.now();
         if self.join.walk().is_some() || !self.join.targets.iter().any(|target| target.wanted) {
@@ -73,8 +68,7 @@ impl Members {
         cx.arm(Timer::Join, now + cx.params.hello_interval);
     }
 
-    /// Marks the address of a member as wanted again, so that it gets another hello. The member has sent its list of
-    /// members, but could not be added to this node's own table.
+    /// Schedules another hello to a member that has sent its member list, but could not be added to this node's table.
     ///
     /// The usual reason is that the table holds another instance with the same name and the same generation. This node
     /// has sent the profile of that instance to the member, which then takes a higher generation. So another hello can
@@ -104,9 +98,8 @@ impl Members {
             self.join.silence_notice_at = Some(now + (waited * SILENCE_FACTOR).min(SILENCE_MAX));
             if self.join.targets.iter().any(|target| target.other_cluster) {
                 if !is_first {
-                    // A node of another cluster has answered. This was reported when its datagram arrived, and the flag
-                    // prevents further reports. Clear it, so that the next datagram from there is reported again. The
-                    // first time, the report is still recent, so the flag stays.
+                    // The other cluster was reported when its datagram arrived. Clear the flag, so that its next
+                    // datagram is reported again. The first time, that report is still recent, so the flag stays.
                     self.join.targets.iter_mut().for_each(|target| target.other_cluster = false);
                 }
                 return;
@@ -117,9 +110,8 @@ impl Members {
 
     /// Handles a datagram with the label of another cluster.
     ///
-    /// If its sender wants to join, this node answers with the label of its own cluster. The sender cannot decode the
-    /// answer. But it sees that a node of another cluster has answered at this address, and reports that its own label
-    /// is probably wrong.
+    /// A hello is answered with this node's own label. The joiner cannot verify the answer, but sees the other label,
+    /// and reports that its own is probably wrong.
     pub(crate) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         const ANSWER: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let header = &datagram.header;
@@ -166,8 +158,7 @@ impl Members {
         }
     }
 
-    /// Makes this node wait for the longest interval before it sends the next hellos, for instance because a member has
-    /// refused it.
+    /// Backs off to the longest interval between hellos, for instance after a refusal.
     ///
     /// This node also forgets that other nodes are joining. It founds a cluster with them only after one of them has
     /// answered another hello.
@@ -181,17 +172,12 @@ impl Members {
 
     /// Whether this node may found a cluster.
     ///
-    /// If this node has no seeds, or if all seeds lead directly back to it, it may do so at once. If some of them lead
-    /// back through address translation, it must first have waited for `cold_start_wait`.
-    ///
-    /// Otherwise it must know of other joining nodes, and its id must be the smallest of all. If a seed has answered
-    /// that it is a member already, this node may not found a cluster. If some seeds are silent, this node must have
-    /// waited for `cold_start_wait`. While any seed leads to other nodes, this node never founds a cluster alone. It
-    /// founds none either if members have answered with datagrams for which it has no key, because the cluster exists
-    /// then.
-    ///
-    /// A node that was restored from a snapshot holds the state of its cluster. So it also founds one alone, if no member
-    /// answers for a while.
+    /// - If it has no seeds but its own addresses, it may at once.
+    /// - It may not if a seed has answered as a member, or with a key that this node lacks: the cluster exists.
+    /// - If its other seeds all lead back to it through address translation, it may after `cold_start_wait`.
+    /// - A node that was restored from a snapshot holds its cluster's state, and may after [`Self::founding_wait`].
+    /// - Otherwise it needs another joining node, and the lowest id among the joiners. If some seeds are silent, it
+    ///   must also have waited for `cold_start_wait`.
     pub(crate) fn may_found(&self, cx: &Context) -> bool {
         let now = cx.now();
         let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
@@ -223,8 +209,8 @@ impl Members {
             return true;
         }
         if translated > 0 && joiners == 0 && !any_member && silent == 0 {
-            // The addresses of all seeds are translated, for instance by a load balancer, and lead back to this node
-            // for now. They may lead other joining nodes to this one, so wait for these nodes first.
+            // The seeds are behind NAT or a load balancer, and may yet lead other joining nodes here. So wait for
+            // those.
             return long_enough;
         }
         // Another joining node may become a member of an existing cluster at any moment. So it has to answer another
@@ -245,8 +231,8 @@ impl Members {
         self.send_hellos_soon(cx);
     }
 
-    /// Notes that another node's table contains this node's name with the incarnation `held`. When this node becomes a
-    /// member, it takes a higher generation.
+    /// Notes that another node's table has this node's name with the incarnation `held`. This node will join with the
+    /// next generation after the highest such value. So generations are counted, and depend on no clock.
     pub(in crate::members) fn note_held(&mut self, cx: &mut Context, held: Incarnation) {
         if !held.plausible_after(Incarnation::default()) {
             cx.counters.claims_implausible += 1;
@@ -282,17 +268,15 @@ impl Members {
         }
     }
 
-    /// If this node's member table has no room for the sender of a hello, returns the capacity that is used up. Returns
-    /// `None` if there is room, or if a member that is down could be evicted. The sender's name, zone and tags are not
-    /// known yet, so they are assumed to be as long as this node's own.
+    /// Returns the capacity that is too small to admit the sender of a hello, or `None` if there is room or a down
+    /// member can be evicted. The sender's name, zone and tags are assumed to be as long as this node's.
     pub(crate) fn missing_capacity_for(&self, sender: Sender) -> Option<Capacity> {
         let own = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).text_len();
         let has_room = self.table.find(sender.id).is_some() || self.roster.down_len() > 0;
         self.table.missing_capacity(own).filter(|_| !has_room)
     }
 
-    /// Notes which instance with this node's name is in the member table of a cookie's sender, and with which
-    /// incarnation. This only matters while this node is joining.
+    /// While joining, notes the instance and incarnation that the cookie's sender holds under this node's name.
     pub(crate) fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
         let Some(held) = cookie.held.filter(|_| cx.phase() == Phase::Joining) else { return };
         self.note_held(cx, held.incarnation);
@@ -307,8 +291,8 @@ impl Members {
 
     /// Sends this node's profile to the address `addr` of a member, if the member advertises another address.
     ///
-    /// Gossip goes to the advertised address. If that address is wrong, no gossip from this node ever reaches the
-    /// member. Once it has the profile, it can ask this node to check its address (`reachability.rs`).
+    /// Gossip goes to the advertised address, so it never arrives if that address is wrong. With the profile, the
+    /// member can ask this node for a [reachability check](crate::members::paths::reachability).
     pub(crate) fn send_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
         let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
         if elsewhere && cx.phase() == Phase::Joined {
@@ -318,8 +302,8 @@ impl Members {
 }
 
 impl Hello {
-    /// Whether the sender of this hello keeps a name that the sender of `other` claims too. A member takes precedence
-    /// over a joining node, then the one that has run for longer, then the one with the smaller boot id.
+    /// Whether the sender of this hello wins a name conflict against the sender of `other`. A member beats a joining
+    /// node. Then the longer uptime wins, which needs no synchronized clocks, and then the smaller boot id.
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)

@@ -13,7 +13,7 @@ use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
 /// The number of earlier instances of its own name that a node remembers.
 const PREDECESSORS_MAX: usize = 4;
 
-/// The short boot ids of the instances that had this node's name in its cluster, the latest last.
+/// The short boot ids of this node's *predecessors*: earlier instances with its name in its cluster, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
 
@@ -33,7 +33,7 @@ impl Predecessors {
         self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()
     }
 
-    /// Notes an instance that a member holds under this node's name.
+    /// Records a predecessor that another member has in its table. Ignores this node's own boot id.
     pub(crate) fn note(&mut self, cx: &Context, boot: u16) {
         if boot != cx.me.boot.short() && !self.0.contains(&boot) {
             if self.0.is_full() {
@@ -45,10 +45,10 @@ impl Predecessors {
 }
 
 impl Members {
-    /// Asks the sender of a datagram to introduce itself, because this node cannot decode the datagram.
+    /// Sends a whois, which asks the sender to introduce itself, because this node cannot verify its datagram.
     ///
-    /// This request is not longer than that datagram, unless only the request is encrypted. A datagram that names no
-    /// receiver causes no request, because it may be such a request itself.
+    /// To prevent amplification, the whois is not longer than the datagram, apart from a seal. A datagram that names no
+    /// receiver gets no whois, because it may be a whois itself.
     pub(in crate::members) fn send_whois(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         const WHOIS: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let askable = datagram.header.receiver.is_some() && datagram.unsealed_len() >= WHOIS;
@@ -58,17 +58,17 @@ impl Members {
         }
     }
 
-    /// Handles a member's request that this node introduces itself. The member cannot decode this node's datagrams.
+    /// Handles a whois: a member cannot verify this node's datagrams, and asks for an introduction.
     pub(crate) fn on_whois(&mut self, cx: &mut Context, sender: Sender, counter: u32) {
         let Some(slot) = sender.slot else { return };
-        // The question contains the counter of the datagram that the member could not decode. If no recent datagram had
-        // this counter, the question is old or forged, and changes nothing (rule R5 in `docs/rules.md`).
+        // A whois echoes the packet counter of the datagram that caused it. If that is not recent, the whois is stale
+        // or forged, and is ignored (rule R5 in `docs/rules.md`).
         if (cx.last_packet_counter() as u32).wrapping_sub(counter) > 4_096 {
             cx.counters.late_answers += 1;
             return;
         }
         if self.is_asking_about_key(sender.id) {
-            // Repeated refusals of a key do not show that the member's table is full.
+            // This whois refuses a key. It does not indicate that the member's table is full.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
         }
         self.introduce_to(cx, slot);
@@ -103,14 +103,16 @@ impl Members {
         }
     }
 
-    /// Answers a datagram that was meant for another instance of this node, because its sender does not know the
-    /// present instance.
+    /// Answers a datagram that was addressed to another instance of this node. Such a datagram cannot be verified,
+    /// because checksums are seeded with the boot ids of sender and receiver.
     ///
-    /// When all nodes restart at once, each of them only knows the former instances of the others. Without this answer,
-    /// no update would reach any of them. If this node knows the sender's present instance, it pings the sender.
-    /// If it knows the sender's name, or the datagram is for a predecessor of this node, it sends an introduction, provided
-    /// that this is not longer than the datagram. Any other sender may belong to another cluster, whose member had this address. It is only
-    /// asked who it is, which makes it look for its member if that has this node's name.
+    /// After a restart of the whole cluster, all nodes know only former instances, and need this answer to find each
+    /// other:
+    /// - If the sender's current instance is known, it gets a ping.
+    /// - If the sender's name is known, or the datagram is for one of the [`Predecessors`], it gets an introduction,
+    ///   unless that is longer than the datagram.
+    /// - Any other sender may belong to another cluster that had a member at this address. It only gets a whois, which
+    ///   makes it send hellos if that member has this node's name.
     pub(crate) fn answer_for_other_instance(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let header = &datagram.header;
         if cx.phase() != Phase::Joined || header.sender == cx.me.id {

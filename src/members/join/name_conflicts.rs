@@ -1,4 +1,5 @@
-//! Resolves conflicts between two live nodes with the same name: one of them gives it up, and both report the conflict.
+//! Resolves conflicts with a *namesake*, another live node with the same name: one gives the name up, and both report
+//! it.
 
 use core::net::SocketAddr;
 
@@ -11,8 +12,8 @@ use crate::types::{BootId, Incarnation, Phase};
 use crate::wire::Hello;
 
 impl Members {
-    /// Returns a hello that contains this node's own incarnation and uptime. A hello for a lost member has no
-    /// incarnation, and so does not claim this node's name: a namesake at that address may belong to another cluster.
+    /// Builds this node's hello. A hello to a dead, forgotten or snapshot member has no incarnation, and so starts no
+    /// name conflict: a namesake at that address may belong to another cluster.
     pub(crate) fn own_hello(&self, cx: &Context, nonce: u64) -> Hello {
         let is_for = |kind| self.join.targets.iter().any(|target| target.nonce == nonce && target.kind == kind);
         let is_for_recalled = is_for(TargetKind::Recalled);

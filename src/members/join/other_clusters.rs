@@ -1,12 +1,13 @@
-//! Keeps clusters with the same label apart when a node of one gets the address of a lost member of the other.
+//! Keeps two clusters with the same label from merging when a node of one takes over the address of a *lost* (dead or
+//! forgotten) member of the other.
 //!
-//! Only a seed may lead to strangers. At any other address, a node must show that it has belonged to this cluster: it
-//! knows this instance of this node or its predecessor, or this node knows its instance. If neither does, it may be the *successor* of the
-//! lost member: a new instance with its name at its address. A successor counts if it is alone, or if its generation is
-//! above that of the lost member, which shows that it has joined through a member that remembered it.
+//! Only a seed may be an unknown node. At any other address, a node must show that it has belonged to this cluster: it
+//! knows this node's current or an earlier instance, or this node knows its instance.
 //!
-//! In the other direction, a joining node follows a member that greets it only if that member remembers its name at its
-//! address.
+//! The exception is a *successor*: a new instance with the lost member's name and address. It is accepted if it is
+//! alone, or has a higher generation, which shows that it joined through a member that remembered the lost one.
+//!
+//! Conversely, a joining node accepts an unsolicited hello only from a member that remembers its name and address.
 
 use core::net::SocketAddr;
 
@@ -27,8 +28,8 @@ const FOREIGN_MAX: usize = 32;
 pub(crate) struct Successors {
     /// The last successor that has shown a higher generation than the lost member.
     verified: Option<BootId>,
-    /// The lost members whose name and address were seen in another cluster, the latest last. Restarts raise their
-    /// generations there, so these show nothing any more.
+    /// The lost members whose name and address were seen in another cluster, oldest first. Restarts there raise the
+    /// generation too, so a higher generation proves nothing for them.
     foreign: ArrayVec<NodeId, FOREIGN_MAX>,
 }
 
@@ -47,16 +48,15 @@ impl Successors {
     }
 }
 
-/// Returns the nonce of the requests for a page that only serves to read the generation of its sender. It is always the
-/// same, so that even a late page is recognized, and is not applied.
+/// Returns the nonce for page requests that only read a successor's generation. The nonce is constant, so that even a
+/// late page is recognized, and is not applied to the table.
 const fn verifying_nonce(cx: &Context) -> u64 {
     !cx.me.get().boot.as_u64()
 }
 
 impl Members {
-    /// Whether a datagram must be dropped, because it answers one that was meant for a lost member, and nothing shows
-    /// yet that its sender belongs to this cluster. The table does not hold this instance of the sender. `is_bound` says
-    /// whether the datagram names this node as its receiver.
+    /// Whether to drop a datagram from an unknown instance, because it answers one for a lost member and may come from
+    /// another cluster. `is_bound` says whether the datagram names this node as its receiver.
     pub(in crate::members) fn may_be_of_other_cluster(
         &mut self,
         cx: &mut Context,
@@ -77,8 +77,8 @@ impl Members {
         })
     }
 
-    /// Notes that a member has greeted this joining node. If the seeds have had their time, this node asks that member,
-    /// and joins through it if it remembers this node's name at this address. So a node can restart while its seeds are away.
+    /// Handles a member's hello to this joining node. After `cold_start_wait`, the member becomes a join target, so
+    /// that a node can rejoin while its seeds are down.
     pub(super) fn note_greeter(&mut self, cx: &Context, addr: SocketAddr) {
         let is_new = !self.join.targets.iter().any(|target| target.addr == addr);
         let has_room = !self.join.targets.iter().any(|target| target.kind == TargetKind::Greeter);
@@ -87,8 +87,8 @@ impl Members {
         }
     }
 
-    /// Whether a cookie comes from a node that this one was told to join, that has asked to join this one, or that has
-    /// belonged to its cluster.
+    /// Whether a cookie's sender may be trusted to be of this cluster: it is a seed, a fellow joiner, or a former
+    /// member.
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.join.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
@@ -109,13 +109,13 @@ impl Members {
         }
     }
 
-    /// Whether the node that has answered at the address `addr` of a lost member is a successor that counts. Asks for its
-    /// generation if that decides.
+    /// Whether the node that has answered at a lost member's address `addr` is an acceptable successor. If that depends
+    /// on its generation, requests the page that contains its profile.
     fn accepts_successor(&mut self, cx: &mut Context, sender: &Sender, addr: SocketAddr, cookie: &Cookie) -> bool {
         let is_successor = self.last_seen(sender.id).is_some_and(|(_, last_addr)| last_addr == addr);
         let own_addr = self.table.addr(LOCAL_SLOT);
         if is_successor && cookie.held.is_some_and(|held| held.state.is_up() && held.addr != Some(own_addr)) {
-            // Its cluster has another member with this node's name.
+            // The successor's cluster has another member with this node's name.
             self.join.successors.note_foreign(sender.id);
         }
         if !is_successor || self.join.successors.foreign.contains(&sender.id) {
@@ -133,7 +133,8 @@ impl Members {
         counts
     }
 
-    /// Reads the generation of a successor from its page. If it is above that of the lost member, greets it again.
+    /// Reads a successor's generation from its page. If it exceeds the lost member's, sends the successor another
+    /// hello.
     fn verify_successor(&mut self, cx: &mut Context, sender: &Sender, sections: Sections<'_>) {
         let Some((last, addr)) = self.last_seen(sender.id) else { return };
         for section in sections {
@@ -149,7 +150,7 @@ impl Members {
         }
     }
 
-    /// Whether the sender of a datagram is no seed, and its name has never been that of a member.
+    /// Whether the sender is neither a seed, nor has the name of a current or former member.
     pub(in crate::members) fn is_unrelated(&self, sender: &Sender) -> bool {
         let is_seed =
             self.join.targets.iter().any(|target| target.kind == TargetKind::Seed && target.addr == sender.addr);
@@ -163,8 +164,8 @@ impl Members {
             .or_else(|| self.recall.get(id).map(|known| (known.incarnation, known.addr)))
     }
 
-    /// Whether the table has another instance at the address at which the node `id` introduces itself. The introduction
-    /// then answers a datagram for that instance, and shows nothing. If the two have the same name, a cookie decides.
+    /// Whether to reject an introduction of `id` at `addr`, because the table has another instance at that address. The
+    /// introduction then only answers a datagram for that instance. If the names match, sends a hello to check further.
     fn refuses_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) -> bool {
         if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT && self.table.addr(*slot) == addr) {
             self.greet_successor(cx, slot);

@@ -13,8 +13,8 @@ use crate::wire::{Kind, RawPage, RawPageRequest, SECTION_HEADER, Writer};
 
 /// The maximum number of candidates for one page. A datagram of the default size never has room for so many profiles.
 const CANDIDATES_MAX: usize = 64;
-/// The assumed length of a profile in bytes, from which the first range of ids to search is computed. If the profiles
-/// have another length, this costs a second search or leaves some bytes of the datagram unused.
+/// The assumed profile length in bytes, for estimating the id range of a page. A wrong estimate costs a second search,
+/// or leaves some bytes of the datagram unused.
 const USUAL_PROFILE: u64 = 64;
 
 /// A member that may go onto a page. Candidates are sorted in the order in which the pages list them.
@@ -51,9 +51,8 @@ impl Members {
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
     }
 
-    /// Writes one page of the member list, which begins at the point `cursor` of the id space. `left` is the number of
-    /// pages that are still to be sent, this one included. If it is more than 1, queues the next page. With `leaves_room`,
-    /// the page covers only one point.
+    /// Writes the page of the member list that begins at the point `cursor`. `left` counts the pages still to send,
+    /// including this one; if there are more, queues the next. With `leaves_room`, the page covers only one point.
     pub(crate) fn write_page(
         &mut self,
         cx: &mut Context,
@@ -97,9 +96,8 @@ impl Members {
         let fitting = fits.count();
         if fitting < found.len() {
             next = found[fitting].point;
-            // Members whose ids have the same upper half must be on the same page. So end the page before the first
-            // group of such members that does not fit. If this is the first group on the page, send those that fit and
-            // skip the rest. Otherwise the receiver would request the same page for ever.
+            // Members with the same point must share a page, so end the page before the group that does not fit. If
+            // that is the first group, truncate it instead, or the receiver would request this page for ever.
             let whole = found.iter().take_while(|member| member.point < next).count();
             found.truncate(if whole > 0 { whole } else { fitting });
             next = if whole > 0 { next } else { next.saturating_add(1) };
@@ -107,9 +105,8 @@ impl Members {
         (found, next)
     }
 
-    /// Returns all members that are up and whose ids lie between the point `cursor` of the id space and an end point,
-    /// in no particular order. Also returns the end point. It is chosen so that there are about twice as many members
-    /// as fit into `room` bytes.
+    /// Returns the up members from the point `cursor` to an end point, unsorted, and that end point. The range holds
+    /// about twice as many members as fit into `room` bytes.
     fn candidates(&self, cursor: u32, room: usize) -> (Candidates, u32) {
         let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
         let mut width = (wanted << 32) / u64::from(self.table.len().max(1));

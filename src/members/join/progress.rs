@@ -1,4 +1,4 @@
-//! How far this node has come in joining.
+//! The state machine of joining.
 
 use core::net::SocketAddr;
 
@@ -18,18 +18,15 @@ pub(crate) struct Joining {
     pub cookies: CookieIssuer,
     /// The highest incarnation of this node's name in the member tables of other nodes, as far as this node knows.
     pub highest_held: Option<Incarnation>,
-    /// The address and the boot id of another instance with this node's name, if such an instance is up according to
-    /// other members.
+    /// The address and boot id of another instance with this node's name that other members report as up.
     pub namesake: Option<(SocketAddr, BootId)>,
     /// The time at which this node last began to join.
     pub started_at: Instant,
     /// The time of the next notice that no seed answers; `None` before the first one.
     pub silence_notice_at: Option<Instant>,
-    /// The number of rounds of hellos since the interval between the rounds was last reset. In each round, a joining
-    /// node sends hellos to all its join targets, and a member only to seeds at which it has found no member yet.
+    /// The number of rounds of hellos since their backoff was last reset.
     pub hello_rounds: u32,
-    /// The last name conflict that was reported: the boot id of the other instance with this node's name, and whether
-    /// this node keeps the name.
+    /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
     pub reported_conflict: Option<(BootId, bool)>,
     /// Whether any node from which a datagram has arrived holds replicated state.
     pub cluster_has_state: bool,
@@ -45,8 +42,7 @@ impl Joining {
         if let JoinStep::Walk(walk) = &self.step { Some(walk) } else { None }
     }
 
-    /// Returns the progress of fetching the member list, and stops fetching it. Returns `None` if this node is not
-    /// fetching it.
+    /// Ends the fetch of the member list and returns its progress, or `None` if no fetch is running.
     pub(crate) fn take_walk(&mut self) -> Option<MemberListWalk> {
         let walk = *self.walk()?;
         self.step = JoinStep::HELLOS;
@@ -58,8 +54,7 @@ impl Joining {
         if let JoinStep::Hellos { other_joiner_since } = self.step { other_joiner_since } else { None }
     }
 
-    /// Sets the time since which this node has known that other nodes are joining too. Does nothing unless this node is
-    /// at the step `Hellos`.
+    /// Sets since when other nodes are known to be joining too. Only has an effect in [`JoinStep::Hellos`].
     pub(crate) const fn note_other_joiner(&mut self, since: Option<Instant>) {
         if let JoinStep::Hellos { other_joiner_since } = &mut self.step {
             *other_joiner_since = since;

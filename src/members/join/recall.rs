@@ -1,9 +1,8 @@
-//! Finds the cluster again through the members that a snapshot remembers.
+//! Rejoins the cluster through the *recalled* members: those listed in the snapshot from which this node was restored.
 //!
-//! A restored node greets the remembered addresses in turn, while it joins and afterwards, until each member is in its
-//! table. It greets them as a member would, so that a node of another cluster that has taken over an address does not
-//! take it for a fellow joiner. The answers are checked like those of lost members (`other_clusters.rs`). Members that
-//! never answer end up among the forgotten ones.
+//! The node sends hellos to their addresses in turn, during and after its join, until each is in its table. These
+//! hellos claim membership, so that a node of another cluster at such an address does not mistake it for a fellow
+//! joiner. [`super::other_clusters`] checks the answers. Members that never answer become forgotten members.
 
 use core::net::SocketAddr;
 
@@ -14,12 +13,12 @@ use crate::members::table::{ForgottenMember, LOCAL_SLOT};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::State;
 
-/// The maximum number of addresses that are greeted in one round.
+/// The maximum number of addresses that get a hello in one round.
 const GREETED_MAX: usize = 8;
-/// The number of rounds at the shortest interval, in addition to those that greet each address once. The interval then
-/// doubles up to `revive_interval`.
+/// The number of rounds at the shortest interval after each address has had one hello. The interval then doubles up to
+/// `revive_interval`.
 const EAGER_ROUNDS: u32 = 10;
-/// For this many times `revive_interval`, a node that is alone does not take itself for the whole cluster.
+/// For this many times `revive_interval`, a restored node that is alone still reports its recalled members as missing.
 const MISSED_FOR: u32 = 60;
 
 /// The last known state of a member, with its code in a snapshot.
@@ -51,12 +50,12 @@ pub(crate) struct Known {
     pub presence: Presence,
 }
 
-/// A position in the list of all members that this node knows of.
+/// A cursor over all known members: first the member table, then the recalled members, then the forgotten ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KnownCursor {
     /// A slot of the member table.
     Table(u32),
-    /// The remembered members with a higher id.
+    /// Among the recalled members, after this id. `None` is before the first.
     Recalled(Option<NodeId>),
     /// An index among the forgotten members.
     Forgotten(usize),
@@ -70,9 +69,9 @@ impl KnownCursor {
 /// The search of a restored node for its former members.
 #[derive(Debug, Default)]
 pub(crate) struct Recall {
-    /// The remembered members that this node has not met yet, in the order of their ids.
+    /// The recalled members that are not in the table yet, sorted by id.
     missing: Vec<Known>,
-    /// The index of the member that is greeted next.
+    /// The index in `missing` of the member that gets the next hello.
     next: usize,
     /// The number of rounds since this node began to join, or became a member.
     rounds: u32,
@@ -80,17 +79,17 @@ pub(crate) struct Recall {
     joined_at: Option<Instant>,
     /// Whether this node may found a cluster if no member answers, because it has been a member before its restart.
     pub may_found: bool,
-    /// Whether the cluster consists of the remembered members, as far as this node knows.
+    /// Whether this node was restored from a snapshot.
     is_restored: bool,
 }
 
 impl Recall {
-    /// Returns a remembered member that this node has not met yet.
+    /// Returns a recalled member that is not in the table yet.
     pub fn get(&self, id: NodeId) -> Option<&Known> {
         self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
     }
 
-    /// Returns the number of members that are expected back, and that this node has not met yet.
+    /// Returns the number of recalled members that were up or dead in the snapshot, and are not in the table yet.
     fn missed(&self) -> u32 {
         self.missing.iter().filter(|known| known.presence.is_awaited()).count() as u32
     }
@@ -140,24 +139,24 @@ impl Members {
         self.recall = Recall { missing, may_found: true, is_restored: true, ..Recall::default() };
     }
 
-    /// Remembers a member of a snapshot, if there is room. Members lead to each other, so a part of them is enough.
+    /// Adds a member from a snapshot, if there is room. A subset is enough, since any member leads to the others.
     pub(crate) fn recall(&mut self, known: Known) {
         if self.recall.missing.len() < self.recall.missing.capacity() {
             self.recall.missing.push(known);
         }
     }
 
-    /// Orders the remembered members after the last one was added.
+    /// Sorts and deduplicates the recalled members, after the last one was added.
     pub(crate) fn sort_recalled(&mut self) {
         let missing = &mut self.recall.missing;
         missing.sort_unstable_by_key(|known| (known.id, known.presence as u8));
         missing.dedup_by_key(|known| known.id);
-        // Each node begins with its neighbours by id, so that all nodes together greet all others.
+        // Each node starts at its own id, so that the first hellos of all nodes cover all members.
         let own = self.table.get(LOCAL_SLOT).id;
         self.recall.next = missing.partition_point(|known| known.id < own);
     }
 
-    /// Begins the rounds of greetings again, because this node begins to join or has become a member.
+    /// Restarts the rounds of hellos, because this node begins to join or has become a member.
     pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
         self.recall.rounds = 0;
         if cx.phase() == Phase::Joined {
@@ -166,7 +165,7 @@ impl Members {
         self.greet_recalled(cx);
     }
 
-    /// Sends hellos to the next remembered members that are not in the table.
+    /// Sends hellos to the next recalled members that are not in the table.
     pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
         if !self.recall.is_restored {
             return;
@@ -206,8 +205,8 @@ impl Members {
         cx.arm(Timer::Recall, now + wait);
     }
 
-    /// Returns for how long a restored node waits for a member before it founds a cluster. `has_silent_seed` says whether
-    /// a seed has not answered, and `is_smallest` whether no other joining node has a smaller id.
+    /// Returns for how long a restored node waits for a member before it founds a cluster. `has_silent_seed` says
+    /// whether a seed has not answered, and `is_smallest` whether no other joining node has a smaller id.
     pub(super) fn founding_wait(&self, cx: &Context, has_silent_seed: bool, is_smallest: bool) -> Option<Span> {
         let params = &cx.params;
         let answer = params.ack_prior.max(params.hello_interval * 2);
@@ -215,12 +214,12 @@ impl Members {
         self.recall.may_found.then_some(wait)
     }
 
-    /// Whether this node was restored, and has met all members that it expects back.
+    /// Whether this node was restored, and has found all recalled members that it expects back.
     pub(crate) fn has_met_all_recalled(&self) -> bool {
         self.recall.is_restored && self.recall.missed() == 0
     }
 
-    /// Returns the number of members that a restored node misses while it is alone, for a limited time.
+    /// Returns the number of expected members that are missing, if this restored node is alone and has joined recently.
     pub(crate) fn missed_while_alone(&self, cx: &Context) -> u32 {
         let is_recent = |at: Instant| cx.now().since(at) < cx.params.revive_interval * MISSED_FOR;
         if self.up_count() == 1 && self.recall.joined_at.is_some_and(is_recent) { self.recall.missed() } else { 0 }

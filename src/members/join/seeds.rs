@@ -76,7 +76,7 @@ impl Members {
         self.join.targets.retain(|target| match target.kind {
             TargetKind::Seed | TargetKind::Recalled => true,
             TargetKind::Joiner => target.answer.is_some_and(|(_, at, _)| now.since(at) <= answers_count_for),
-            // Each greeting permits one hello in return.
+            // Each hello from a member permits only one hello in return.
             TargetKind::Greeter => target.nonce == 0 && target.answer.is_none(),
             TargetKind::Namesake | TargetKind::Lost => false,
         });
@@ -96,8 +96,8 @@ impl Members {
         self.report_silent_seeds(cx);
         self.try_other_key(cx);
         for index in 0..cx.params.limits.seeds as usize {
-            // An address that is only known because a hello came from it gets no second hello before it has answered
-            // the first. So a forged hello cannot make this node send many.
+            // An address that is only known from a received hello gets no second hello before it has answered the
+            // first. This prevents amplification of forged hellos.
             let is_skipped = |target: &JoinTarget| {
                 target.leads_back_directly() || target.kind == TargetKind::Joiner && target.nonce != 0
             };

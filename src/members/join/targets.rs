@@ -16,12 +16,12 @@ const LED_BACK_PAUSE: Span = Span::secs(60);
 /// The reason why this node sends hellos to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetKind {
-    /// The operator has named the address as a seed. The address stays in the list, unless no node answers there and a
-    /// new seed needs the room.
+    /// The operator has configured the address as a seed. It is only replaced if it is silent and a new seed needs
+    /// room.
     Seed,
     /// Another joining node has sent a hello from the address, while this node was not a member yet either.
     Joiner,
-    /// A member has greeted this node from the address, while no seed has let it join.
+    /// A member has sent this node an unsolicited hello from the address, while no seed has let it join.
     Greeter,
     /// A live node with this node's own name was seen at the address.
     Namesake,
@@ -51,13 +51,12 @@ pub struct JoinTarget {
     pub addr: SocketAddr,
     /// The reason why this node sends hellos to the address.
     pub kind: TargetKind,
-    /// The instance whose hello has last made the address a [`TargetKind::Joiner`]. No other may answer there.
+    /// For a [`TargetKind::Joiner`], the boot id in its last hello. Answers of other instances are rejected.
     pub joiner: Option<BootId>,
-    /// Whether the address is a seed only because the node there has kept this node's name. No node with another name
-    /// may answer there.
+    /// Whether the address is a seed only because the node there has won a name conflict against this one. Answers
+    /// under another name are rejected.
     pub is_name_holder: bool,
-    /// The nonce of the hellos that wait for an answer from the address; 0 if there are none. An answer repeats this
-    /// nonce.
+    /// The nonce of the unanswered hellos to the address; 0 if there are none.
     pub nonce: u64,
     /// The last answer to a hello: the node that sent it, the time of its arrival, and whether this node can join
     /// through that node. `None` before the first answer.
@@ -66,17 +65,15 @@ pub struct JoinTarget {
     pub leads_back: LeadsBack,
     /// The time at which the address was last named as a seed; zero for other addresses.
     pub named_at: Instant,
-    /// Whether this node, which is a member already, sends hellos to the address at the shortest interval. It does so
-    /// until a member that is up in its table answers from there, or until it has tried often enough. This is for new
-    /// seeds, which may belong to another part of the cluster.
+    /// Whether this node, already a member, sends hellos here at the shortest interval. This is set for new seeds,
+    /// which may be in another partition. It ends when a known up member answers, or after a number of rounds.
     pub wanted: bool,
-    /// The last time at which this node received a datagram of its own cluster from the address, but did not open it:
-    /// this node lacks the key, or accepts only sealed datagrams. Such a datagram proves that the cluster exists.
+    /// The last time at which a datagram with this cluster's label came from the address, but had an unknown key or
+    /// lacked a required seal. Such a datagram proves that the cluster exists.
     pub unopened_at: Option<Instant>,
     /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
     pub other_cluster: bool,
-    /// The slot of the member that was last found to have this address. The next search for the member with this
-    /// address begins there.
+    /// A cache of the slot of the member with this address.
     pub member: Option<u32>,
 }
 
@@ -87,8 +84,7 @@ impl JoinTarget {
         matches!(self.leads_back, LeadsBack::Directly(_))
     }
 
-    /// Whether the address was not named as a seed within the last `patience`, and no hello to it was answered within
-    /// that time.
+    /// Whether the address was neither added as a seed nor has answered a hello within the last `patience`.
     #[must_use]
     pub fn is_silent(&self, now: Instant, patience: Span) -> bool {
         let is_old = |at: Instant| now.since(at) > patience;
@@ -204,12 +200,10 @@ impl JoinTargets {
         self.end = self.end.max(index + 1);
     }
 
-    /// Adds a seed, or notes that it was named again. Returns whether the address is new, or `None` if there is no
-    /// room.
+    /// Adds a seed, or refreshes its `named_at`. Returns whether the address is new, or `None` if there is no room.
     ///
-    /// Host names resolve to other addresses as time goes by. So if the list is full of seeds, the new seed replaces a
-    /// [silent](JoinTarget::is_silent) one. If several are silent, it replaces the one that was named the longest time
-    /// ago.
+    /// DNS answers change over time. So in a list full of seeds, the new seed replaces the
+    /// [silent](JoinTarget::is_silent) seed with the oldest `named_at`.
     pub fn name_seed(&mut self, addr: SocketAddr, now: Instant, patience: Span) -> Option<bool> {
         let known = self.index_of(addr).is_some();
         let index = self.add(addr, TargetKind::Seed).or_else(|| {
@@ -226,7 +220,7 @@ impl JoinTargets {
         Some(!known)
     }
 
-    /// Adds the address of a node that has kept this node's name as a seed, unless it is one already.
+    /// Adds the address of the winner of a name conflict as a seed, unless it is a seed already.
     pub fn add_name_holder(&mut self, addr: SocketAddr) {
         if self.is_seed(addr) {
             return;

@@ -1,10 +1,10 @@
-//! Handles datagrams of this node's own cluster that it does not open: it lacks their key, or they are not sealed.
+//! Handles *unopened* datagrams: they have this cluster's label, but an unknown key, or lack a required seal.
 //!
 //! A node that was down while the cluster changed its key must not found a cluster of its own. Datagrams that it cannot
 //! open prove that the cluster exists.
 //!
-//! A member that was cut off during the change, and lacks the new key, is locked out. It can verify nothing that the
-//! others send, so it believes their headers only if it has lost at least half of its members anyway.
+//! A member that was cut off during the change, and lacks the new key, is *locked out*. It cannot authenticate anything
+//! that the others send, so it trusts their headers only if at least half of its members are dead anyway.
 
 use core::net::SocketAddr;
 
@@ -17,30 +17,28 @@ use crate::seal::{KeyId, SealDrop, Sealing};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER, State};
 
-/// The pause after the first notice about datagrams that this node drops because of their encryption, or the lack of
-/// it. Each further pause is twice as long.
+/// The pause after the first notice about unopened datagrams. Each further pause is twice as long.
 const PAUSE_MIN: Span = Span::secs(10);
-/// The longest pause between two notices about datagrams that this node drops because of their encryption, or the lack
-/// of it.
+/// The longest pause between two notices about unopened datagrams.
 const PAUSE_MAX: Span = Span::secs(3_600);
 
 /// A node counts as locked out for this many times `revive_interval` after the last datagram that has shown it. That
 /// covers three attempts to reconnect at their longest interval.
 const LOCKED_OUT_FOR: u32 = 30;
 
-/// The conclusions from datagrams that this node drops because of their encryption, or the lack of it.
+/// The conclusions from unopened datagrams, and the rate limit for notices about them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unopened {
     next_notice_at: Option<Instant>,
     pause: Span,
     locked_out: Option<LockedOut>,
-    /// When the lost members were last counted for a datagram.
+    /// The last time at which an unopened datagram caused a count of the dead members. This rate-limits the count.
     counted_at: Option<Instant>,
-    /// The number of members that were up when this node began to forget dead ones that outnumbered them.
+    /// The number of reachable members at the time when this node began to forget at least as many dead ones.
     outnumbered_at: Option<u32>,
 }
 
-/// The members that this node has lost seal with a key that it lacks.
+/// A lockout: the members that this node considers dead are running, but seal with a key that it lacks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LockedOut {
     pub key: KeyId,
@@ -50,30 +48,27 @@ pub(crate) struct LockedOut {
 }
 
 impl Unopened {
-    /// Notes that this node has other keys. Ends the pause between notices: if this node still cannot open a datagram,
-    /// it reports that at once.
+    /// Handles a change of this node's keys. Resets the pause between notices, and ends a lockout if its key was added.
     pub(in crate::members) fn on_settings(&mut self, sealing: &Sealing) {
         (self.next_notice_at, self.pause) = (None, Span::ZERO);
         self.locked_out = self.locked_out.filter(|locked| sealing.keys().get(locked.key).is_none());
     }
 }
 
-/// If a member has answered with a datagram for which this node has no key, this node founds no cluster for this many
-/// times `hello_interval`. That is long enough for several more answers, even if the hellos are sent as rarely as
-/// possible.
+/// After an answer with an unknown key, this node founds no cluster for this many times `hello_interval`. That covers
+/// several more hellos at the longest backoff.
 const UNOPENED_COUNTS: u32 = 4 * super::progress::BACKOFF_MAX;
 
-/// Whether the node at an address has lately answered in a way that this node could not open. Such a node is not silent.
+/// Whether a join target has recently sent an answer that this node could not open.
 pub(super) fn answers_unreadably(cx: &Context, target: &JoinTarget) -> bool {
     target.unopened_at.is_some_and(|at| cx.now().since(at) <= cx.params.hello_interval * UNOPENED_COUNTS)
 }
 
 impl Members {
-    /// Handles a datagram of this cluster that is sealed with an unknown key, or not sealed although this node demands
-    /// it.
+    /// Handles a datagram of this cluster that has an unknown key, or lacks a required seal.
     ///
-    /// A member answers the hello of a joining node, so that this node learns that the cluster exists. The answer is not
-    /// longer than the hello, and contains no introduction, so it is never answered itself.
+    /// A member answers the hello of a joining node, so that this node learns that the cluster exists. The answer is
+    /// not longer than the hello, and contains no introduction, so it is never answered itself.
     pub(crate) fn on_unopened(
         &mut self,
         cx: &mut Context,
@@ -111,8 +106,7 @@ impl Members {
         }
     }
 
-    /// Notes that the node at an address belongs to a cluster of this name, although the two cannot open each other's
-    /// datagrams. Returns `false` if this node has not tried to join through that address.
+    /// Notes that an unopened datagram came from a join target. Returns `false` if `from` is not a join target.
     pub(in crate::members) fn note_unopened(&mut self, cx: &Context, from: SocketAddr) -> bool {
         let target = self.join.targets.iter_mut().find(|target| target.addr == from);
         target.map(|target| target.unopened_at = Some(cx.now())).is_some()
@@ -123,7 +117,7 @@ impl Members {
         self.join.targets.iter().any(|target| target.addr == addr && target.nonce != 0)
     }
 
-    /// Sends the unanswered hello to a join target again soon, because a challenge has taken the place of its answer.
+    /// Schedules an early repeat of the unanswered hello to `to`, which has sent a challenge instead of a cookie.
     pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
         if !self.awaits_cookie_from(to) || !matches!(self.join.step, JoinStep::Hellos { .. }) {
             return;
@@ -135,7 +129,7 @@ impl Members {
         cx.arm_earlier(Timer::Join, cx.now() + cx.params.hello_interval);
     }
 
-    /// Whether the member at a slot is not up, although it has not left.
+    /// Whether the member at a slot is *lost*: dead, or in an unreachable zone.
     fn is_lost(&self, slot: u32) -> bool {
         self.shown_state(slot) == State::Dead
     }
@@ -168,7 +162,7 @@ impl Members {
     /// members are lost.
     fn look_for_lockout(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>, key: KeyId) {
         let (header, now, up) = (&datagram.header, cx.now(), self.reachable_count());
-        // The sender of a retired key is the one that is locked out.
+        // If this node has retired the key, it is the sender that is locked out.
         if self.has_retired(key) || self.unopened.counted_at.is_some_and(|at| now.since(at) < cx.params.hello_interval)
         {
             return;
@@ -180,8 +174,8 @@ impl Members {
             None => None,
         };
         let Some((boot, addr)) = known else { return };
-        // The member may have restarted since. It may also have got a wrong key then, so it must be a member, which
-        // answers hellos, and more than half must be lost.
+        // A restarted sender may simply be misconfigured. So it counts only if it answers as a member at its old
+        // address, and more than half of the members are lost.
         let lost = match boot.tag() == header.boot_tag {
             true => up,
             false if header.intro.is_none() && addr == from => up + 1,

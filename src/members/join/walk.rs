@@ -11,8 +11,7 @@ use crate::members::updates::apply::UpdateSource;
 use crate::types::Phase;
 use crate::wire::{Cookie, RawPage, SeedStatus};
 
-/// The members that are down may be the other half of a partitioned cluster. This node considers that possible if the
-/// number of members that are down is at least the number of members that are up, divided by this number.
+/// A partition is considered possible if at least one member is down for this many that are up.
 const HALF_FROM_ONE_IN: u32 = 8;
 
 impl Members {
@@ -32,14 +31,12 @@ impl Members {
         cx.arm(Timer::Join, now + cx.params.ack_prior);
     }
 
-    /// Continues to fetch the member list after no page has arrived for a while: asks the same member again, or another
-    /// one.
+    /// Handles a timeout in the fetch of the member list: asks the same member again, or another one.
     pub(crate) fn retry_walk(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
         let now = cx.now();
         if !walk.note_request() {
-            // The member does not answer any more. So this node stops fetching the member list, and sends hellos to all
-            // join targets again. This node no longer assumes that other nodes are joining too, because these may be
-            // members by now.
+            // The member has stopped answering. Abandon the walk, and send hellos to all join targets again. Other
+            // joiners are forgotten, because they may be members by now.
             self.join
                 .targets
                 .iter_mut()
@@ -47,8 +44,7 @@ impl Members {
                 .for_each(|target| target.answer = None);
             cx.arm(Timer::Join, now);
         } else if walk.is_stuck() == walk.next_nonce.is_none() {
-            // Either the member that has sent pages so far has stopped, and it is time to try another one. Or another
-            // one was tried already and has not answered, so try a third one.
+            // The current member is stuck, or the last replacement has not answered. Try another member.
             self.ask_other_member(cx, walk);
         } else {
             self.continue_walk_here(cx, walk);

@@ -17,11 +17,9 @@ pub const PAGES_AT_ONCE: u8 = 8;
 pub const PAGES_AT_FIRST: u8 = 2;
 /// The position after the last page of the member list. A position in the list is the upper half of a member's id.
 pub const MEMBER_LIST_END: u32 = u32::MAX;
-/// While a page of the member list is missing, this node remembers up to this many later pages as received. It also
-/// stores the members of any further page, but requests that page again later.
+/// The maximum number of out-of-order pages that are tracked. Further ones are applied, but requested again later.
 const AHEAD_MAX: usize = 16;
-/// After this many requests in a row that did not bring the next missing page, this node gives up the walk, and looks
-/// for another member that sends the list.
+/// The walk is abandoned after this many consecutive requests without progress.
 const FRUITLESS_REQUESTS_MAX: u8 = 20;
 
 const _: () = assert!(PAGES_AT_FIRST <= PAGES_AT_ONCE && PAGES_AT_ONCE as usize <= AHEAD_MAX);
@@ -33,8 +31,7 @@ pub struct MemberListWalk {
     pub peer: (NodeId, BootId, SocketAddr),
     /// The nonce in each request to `peer`. Each page repeats it.
     pub nonce: u64,
-    /// The nonce of a hello to another member, which is to send the remaining pages. Set while this node waits for the
-    /// answer to this hello.
+    /// The nonce of an unanswered hello to the member that is to send the remaining pages.
     pub next_nonce: Option<u64>,
     /// The number of pages to request at once.
     pub pages: u8,
@@ -80,8 +77,7 @@ impl MemberListWalk {
         }
     }
 
-    /// Returns where in the member list the next request begins. The list is in the order of the members' ids, and a
-    /// position is the upper half of an id.
+    /// Returns the cursor for the next request: the upper half of the first id that is not covered yet.
     #[must_use]
     pub const fn cursor(&self) -> u32 {
         self.frontier
@@ -93,8 +89,7 @@ impl MemberListWalk {
         self.frontier == MEMBER_LIST_END
     }
 
-    /// Notes that pages are requested. Returns `false` if too many requests in a row did not bring the next missing
-    /// page, so that the walk has to be given up.
+    /// Counts a request. Returns `false` if too many have made no progress, so that the walk must be abandoned.
     pub fn note_request(&mut self) -> bool {
         self.arrived = 0;
         self.fruitless_requests = self.fruitless_requests.saturating_add(1);
@@ -110,8 +105,7 @@ impl MemberListWalk {
         self.pages = PAGES_AT_ONCE;
     }
 
-    /// Whether at least two requests in a row did not bring the next missing page. The latest request does not count,
-    /// since its answer may be on its way. If this is so, the member that sends the pages may be gone.
+    /// Whether the peer may be gone: at least two consecutive requests before the latest have made no progress.
     #[must_use]
     pub const fn is_stuck(&self) -> bool {
         self.fruitless_requests > 2

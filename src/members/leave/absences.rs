@@ -1,8 +1,8 @@
-//! Knows which processes are *absent*: they may still run, and hold writes that no other member has.
+//! Tracks *absent* processes: they are not up, but may still run and hold writes that no member has.
 //!
-//! A fold of shared keys waits for them, for up to `down_retention`. Most of them are dead members in the table. This file
-//! remembers the others: joiners that have not become members yet, dead members that were evicted, instances that were
-//! replaced at another address, members that have left with unconfirmed keys on their disks, and those of which the seed or the data folder knew.
+//! A *fold* (the compaction of shared keys into a checkpoint) waits for them, for up to `down_retention`. Most are dead
+//! members in the table. This file tracks the others: unfinished joins, evicted dead members, instances replaced at
+//! another address, members that left with unconfirmed keys on disk, and absences from a seed or a snapshot.
 
 use core::net::SocketAddr;
 
@@ -23,7 +23,7 @@ const ABSENCES_MAX: usize = 1_024;
 pub(in crate::members) struct Absence {
     id: NodeId,
     since: Instant,
-    /// Its boot id and address. Another process of its name ends the absence only at that address, or if that is unknown.
+    /// The boot id and address, if known. Then only this instance, or another at this address, ends the absence.
     process: Option<(BootId, SocketAddr)>,
 }
 
@@ -31,7 +31,8 @@ pub(in crate::members) struct Absence {
 #[derive(Debug)]
 pub(crate) struct Absences {
     list: Vec<Absence>,
-    /// The latest process for which the list had no room. It stands for all of them, and is waited for to the end.
+    /// The latest absence that did not fit into `list`. It represents all such absences, so no returning member ends
+    /// it.
     unlisted: Option<(NodeId, Instant)>,
     /// The latest members that an operator has removed, and when.
     removed: ArrayVec<(NodeId, Instant), 8>,
@@ -73,7 +74,7 @@ impl Members {
         }
     }
 
-    /// Remembers the process in a slot as absent, because it is about to leave the table without having left the cluster.
+    /// Records the instance at `slot` as absent before it is evicted or replaced, unless it has left the cluster.
     pub(in crate::members) fn note_displaced(&mut self, cx: &Context, slot: u32) {
         let member = *self.table.get(slot);
         let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
@@ -82,7 +83,7 @@ impl Members {
         }
     }
 
-    /// Ends the absences that the member in a slot ends by being up.
+    /// Ends the absences that match the member at `slot`, which has come up.
     pub(in crate::members) fn end_absences(&mut self, slot: u32) {
         let (member, mut earliest) = (self.table.get(slot), None::<Instant>);
         self.absences.list.retain(|absence| {
@@ -98,7 +99,7 @@ impl Members {
         }
     }
 
-    /// Ends the absence of a name that has left or was removed, unless another process of it is known to be absent.
+    /// Ends the absences of a member that has left or was removed. With `boot`, those of other known instances remain.
     pub(in crate::members) fn end_absence_of_name(&mut self, id: NodeId, boot: Option<BootId>) {
         let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|((absent, _), boot)| absent == boot);
         self.absences.list.retain(|absence| absence.id != id || !has_left(absence));
@@ -129,15 +130,15 @@ impl Members {
             .filter(|(_, since)| cx.now() < *since + cx.params.down_retention)
     }
 
-    /// Returns a process that went at the time `cutoff` or before, and has been absent for less than `down_retention`.
+    /// Returns a process that has been absent since `cutoff` or earlier, but for less than `down_retention`.
     pub(crate) fn absent_before(&self, cx: &Context, cutoff: Instant) -> Option<NodeId> {
-        // Some of the processes for which the latest unlisted one stands may have gone earlier.
+        // `unlisted` has only the latest time, so it may also represent absences from before `cutoff`.
         let unlisted =
             self.absences.unlisted.filter(|(_, since)| cx.now() < cutoff.min(*since) + cx.params.down_retention);
         self.absent(cx).find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
     }
 
-    /// Takes over a process that the seed of this node waits for. With `stands_for_more`, there are further ones.
+    /// Adopts an absence that this node's seed has reported. With `stands_for_more`, it represents several absences.
     pub(crate) fn inherit_absence(&mut self, cx: &Context, (id, since): (NodeId, Instant), stands_for_more: bool) {
         if !stands_for_more {
             self.note_absence(cx, id, since, None);
@@ -157,7 +158,7 @@ impl Members {
         self.absent(cx).any(|(id, _)| !is_joiner(id))
     }
 
-    /// Whether there are absent processes that are not remembered one by one.
+    /// Whether any current absence did not fit into the list.
     pub(crate) fn has_unlisted_absences(&self, cx: &Context) -> bool {
         self.absences.unlisted.is_some_and(|(_, since)| cx.now() < since + cx.params.down_retention)
     }

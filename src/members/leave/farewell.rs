@@ -1,6 +1,6 @@
 //! Leaves the cluster.
 //!
-//! A leaving node sends its farewell directly to a few peers, until enough of them have acked it or three gossip
+//! A leaving node sends a leave message (its *farewell*) to a few peers, until enough have acked it or three gossip
 //! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `docs/rules.md`).
 
 use crate::config::FANOUT_MAX;
@@ -40,8 +40,7 @@ impl Members {
                 return Ok(());
             }
             Phase::Leaving if self.admission.rejoins_after_leaving() => {
-                // This node is leaving already, because there is no slot for it. Without this command, it would then join
-                // again.
+                // This node is already leaving after a failed admission check. The command cancels the rejoin.
                 self.admission.leave_for_good();
                 if cx.is_armed(Timer::Admission) {
                     // The farewell is over, and this timer would have begun to join again.

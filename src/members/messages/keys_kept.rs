@@ -1,7 +1,8 @@
-//! Section kind 77, keys-kept: the sender leaves with shared keys on its disk that no member has confirmed. It has no body.
+//! Section kind 77, keys-kept: the sender leaves with shared keys on its disk that no member has confirmed. It has no
+//! body.
 //!
-//! If the members folded meanwhile, its next process could not tell whether they had these keys, and would have to report
-//! them as dropped. So a fold waits for it, as for a member that has died.
+//! If the members compacted the shared keys meanwhile (a fold), the sender could not tell after a restart whether its
+//! keys were included, and would have to report them as dropped. So a fold waits for it, as for a dead member.
 
 use crate::context::{Context, Sender};
 use crate::members::Members;
@@ -25,7 +26,7 @@ impl Body<'_> for KeysKept {
 }
 
 impl Members {
-    /// Notes that a member that has left is absent, so that folds wait for it.
+    /// Records a member that has left as [absent](crate::members::leave::absences), so that folds wait for it.
     pub(crate) fn on_keys_kept(&mut self, cx: &Context, sender: Sender) {
         if sender.slot.is_some_and(|slot| self.table.get(slot).state == State::Left) {
             self.note_absence(cx, sender.id, cx.now(), None);

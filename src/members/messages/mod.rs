@@ -1,5 +1,5 @@
-//! The messages of members: their senders and receivers, their content, and the [extensions](crate::extensions) among
-//! them. `src/wire/sections/members` has the layouts of the others.
+//! Resolves the senders and receivers of membership messages, and writes their content. The layouts are in
+//! `src/wire/sections/members`, except for the two [extensions](crate::extensions) here.
 
 pub mod keys_kept;
 pub mod padding;

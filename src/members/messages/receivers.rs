@@ -6,9 +6,9 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{BootId, Instant};
 
 impl Members {
-    /// Whether it is possible that a member does not know this node yet, so that datagrams to it must contain this
-    /// node's whole boot id, and pings also its profile. This is so if the member has asked who this node is. It is
-    /// also so if this node has joined only recently, and the member has not acked a ping yet.
+    /// Whether a member may not know this node: it has sent a whois, or this node's join has not settled and the member
+    /// has not acked yet. Datagrams to it then carry the full boot id, and pings the profile. Introductions stop after
+    /// the settle time to keep pings short: a member that still lacks the profile sends a whois.
     pub(crate) fn may_be_unknown_to(&self, now: Instant, slot: u32) -> bool {
         let member = self.table.get(slot);
         member.needs_introduction() || now < self.join.known_from && !member.has_acked

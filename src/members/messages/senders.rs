@@ -35,15 +35,13 @@ impl Members {
         self.heard_anybody_at = now;
         member.counter = member.counter.max(counter);
         if member.state == State::Dead && silent_for > cx.params.ack_prior {
-            // The member is alive although it was declared dead. The ping contains this claim, so that the member can
-            // refute it.
+            // The member is alive although it was declared dead. The ping carries that claim, so that it can refute.
             self.probe(cx, slot);
         }
     }
 
-    /// Sends the sender the profile that the member table holds under the sender's name. This profile belongs to
-    /// another instance with the same name. If its generation is not lower than the sender's, the sender must begin a
-    /// higher one.
+    /// Sends the sender the profile of the other instance that the table holds under its name. The sender must then
+    /// take a higher generation, unless it has one already.
     pub(crate) fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: u32) {
         if cx.phase() == Phase::Joined && cx.admit_stranger(sender.addr) {
             let message = Message::HeldProfile { slot };
@@ -51,8 +49,7 @@ impl Members {
         }
     }
 
-    /// Returns the sender of a datagram and the sender's whole packet counter, of which the header may contain only a
-    /// part. If this node does not know the sender, asks it to introduce itself.
+    /// Returns the sender of a datagram and its full 64-bit packet counter. Sends a whois if the sender is unknown.
     pub(crate) fn identify(
         &mut self,
         cx: &mut Context,
@@ -68,7 +65,7 @@ impl Members {
         }
         let Some(member) = slot.map(|slot| self.table.get(slot)) else {
             if cx.phase() == Phase::Joining && self.sealer.is_some() && header.receiver.is_none() {
-                // A member asks who this node is, because it has no key for this node's hellos.
+                // This is a whois from a member that lacks the key of this node's hellos.
                 self.note_unopened(cx, from);
             }
             self.send_whois(cx, from, datagram);
@@ -79,7 +76,7 @@ impl Members {
             // a new one that wrongly assumes that this node knows it.
             self.send_whois(cx, from, datagram);
             if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
-                // Another instance asks who this node is, so the member may have restarted and know nobody.
+                // A whois from another instance: the member may have restarted with an empty table.
                 self.greet_successor(cx, slot);
             }
             return Err(DropReason::SenderOtherLife);
@@ -113,8 +110,8 @@ impl Members {
         Ok(())
     }
 
-    /// Estimates the time that a datagram of a member takes to this node, as half of the round-trip time. The ages of
-    /// the rumors in the datagram do not include this time. Returns `None` if the round-trip time is not known.
+    /// Estimates the one-way delay from a member as half the round-trip time, if that is known. The ages of the rumors
+    /// in a datagram do not include this delay.
     pub(crate) fn travel_time(&self, slot: u32) -> Option<Span> {
         self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
     }

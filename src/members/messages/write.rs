@@ -1,5 +1,4 @@
-//! Writes the content of pings, ping requests, cookies, listings and death notices, and of requests for profiles and the
-//! answers to them.
+//! Writes the content of membership messages: pings, ping requests, cookies, listings, death notices and profiles.
 
 use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
@@ -13,8 +12,8 @@ use crate::wire::{
     Writer,
 };
 
-/// Some members ask again and again who this node is, probably because their member tables are full. On average, one in
-/// this many pings to them contains this node's profile.
+/// One in this many pings carries this node's profile, to a member that keeps sending whois and so seems to have a full
+/// table. That is enough to notice when it has room again.
 const PROFILE_ONE_IN: u64 = 16;
 
 impl Members {
@@ -29,8 +28,6 @@ impl Members {
     ) {
         cx.put(writer, Kind::Ping, &RawPing { nonce: nonce.into() });
         let (slot, _) = self.resolve(outgoing.receiver);
-        // If the member's table seems to be full, only one ping in `PROFILE_ONE_IN` contains this node's profile. This
-        // is enough to notice when the table has room again.
         let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
         if unknown && (!seems_full || cx.me.counter % PROFILE_ONE_IN == 0) {
             self.write_own_profile(cx, writer);
@@ -55,8 +52,7 @@ impl Members {
             let claim = self.table.get(LOCAL_SLOT).claim();
             if self.table.profile(LOCAL_SLOT, claim).write(writer) {
                 cx.counters.sent_one(Kind::Profiles);
-                // The same profile may wait in the update queue, where each update is sent a limited number of times.
-                // This transmission counts there too.
+                // Count this transmission if the same profile waits in the update queue.
                 self.gossip.note_sent(LOCAL_SLOT, self.sends(cx), UpdatePriority::Refutation);
             }
         }
@@ -75,7 +71,8 @@ impl Members {
         let now = cx.now();
         let (_, boot) = self.resolve(outgoing.receiver);
         let Some(boot) = boot else { return };
-        // A log can outlast every record of its owner. If it is empty, the joiner does not receive it.
+        // A member's log of keys can outlast all other records of it. The joiner would not receive an empty log, so the
+        // cookie reports the log's generation.
         let of_log = || {
             let incarnation = Incarnation::new(last_logged_life()?, 0);
             Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })

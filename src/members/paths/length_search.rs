@@ -1,4 +1,4 @@
-//! Finds the maximum length of datagrams to a member: the length of the longest padded ping that the member has acked.
+//! Path MTU discovery: finds the longest datagram that reaches a member, by binary search with padded pings.
 //!
 //! The network does not report this length reliably. Routers drop datagrams that are too long for the next link,
 //! firewalls drop fragments, and the ICMP messages about it are often dropped as well. So this node only assumes that
@@ -23,31 +23,26 @@ use crate::context::PaddedPing;
 use crate::types::{Instant, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
 
-/// A length counts as lost after this many padded pings of the length had no ack, although other datagrams came from
-/// the member.
+/// A length counts as lost after this many unacked padded pings, if other datagrams came from the member meanwhile.
 const LOST_PINGS_MAX: u8 = 3;
-/// The search for the maximum datagram length ends when the longest length that has arrived and the shortest one that
-/// was lost are this close, in bytes.
+/// The search ends when the longest proven length and the shortest lost one are within this many bytes.
 const PRECISION: u16 = 64;
 /// After this time, a padded ping checks again whether datagrams of the longest known length still arrive.
 const PROVEN_FOR: Span = Span::secs(60);
-/// After this time, the search for the maximum datagram length begins again, because the path may have changed (RFC
-/// 8899, §5.1.1).
+/// After this time, the search begins again, because the path may have changed (RFC 8899, §5.1.1).
 const SETTLED_FOR: Span = Span::secs(600);
 
-/// The shortest time between two notices to the operator that only short datagrams reach a member. Otherwise, one bad
-/// link to many members would cause a notice for each of them.
+/// The minimum time between two notices about a small path MTU, so that one bad link causes no notice for each member.
 const REPORTS_APART: Span = Span::secs(60);
 
-/// The padded pings to a member are numbered from 1 up to this number, and then from 1 again. The nonce of a ping has 7
-/// bits for the number.
+/// The sequence numbers of padded pings wrap from this number to 1. The nonce has 7 bits for them.
 const PING_NUMBER_MAX: u8 = 127;
 
 const MIN_LEN: u16 = MIN_MAX_DATAGRAM as u16;
 
 const _: () = assert!(MAX_MAX_DATAGRAM < u16::MAX as usize, "`u16::MAX` stands for no lost length");
 
-/// The data about a member that are needed to find the maximum datagram length to it.
+/// The inputs about a member that the path MTU search needs.
 #[derive(Clone, Copy, Debug)]
 pub struct PathPeer {
     /// A part of the member's boot id. The search for the maximum length begins again for each instance of the member.
@@ -71,7 +66,7 @@ pub enum PathStep {
     TooLong,
 }
 
-/// The search for the maximum datagram length to one member, and its results so far.
+/// The path MTU search for one member, and its results so far.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::members) struct Path {
     boot: u32,
@@ -81,8 +76,7 @@ pub(in crate::members) struct Path {
     lost: u16,
     /// The maximum length of datagrams to the member according to the kernel; 0 if the kernel has reported nothing.
     kernel_limit: u16,
-    /// The length of the longest datagram that came from the member. The member accepts datagrams of at least this
-    /// length.
+    /// The length of the longest datagram received from the member, which therefore accepts at least this length.
     received: u16,
     fragments: Fragments,
     /// The number of the last padded ping.
@@ -94,7 +88,7 @@ pub(in crate::members) struct Path {
     settled_at: Instant,
 }
 
-/// Whether a datagram that is so long that it is sent in fragments reaches the member.
+/// Whether IP-fragmented datagrams reach the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fragments {
     Untried,
@@ -111,19 +105,17 @@ pub enum PathReport {
     Undeliverable = 1,
 }
 
-/// The state of the search for the maximum datagram length, as described at the head of this file.
+/// The state of the path MTU search. See the [module](self).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SearchStage {
     Searching,
-    /// Waits for the ack of a padded ping that left at the time `at`. Before it, `lost` pings of the same length were
-    /// lost.
+    /// Waits for the ack of a padded ping sent at `at`. `lost` earlier pings of the same length were lost.
     Pinging {
         ping: PaddedPing,
         lost: u8,
         at: Instant,
     },
-    /// The maximum length of datagrams to the member is known. The last padded ping was acked or given up at the time
-    /// `at`.
+    /// The search has ended. The last padded ping was acked or timed out at `at`.
     Settled {
         at: Instant,
     },
@@ -154,8 +146,7 @@ impl Path {
         }
     }
 
-    /// Returns the length of the next padded ping, or `None` once the maximum datagram length is known precisely
-    /// enough.
+    /// Returns the length of the next padded ping, or `None` if the path MTU is known precisely enough.
     fn next_len(&self, max_len: u16) -> Option<u16> {
         debug_assert!(self.proven < self.lost, "a length that has arrived is not lost");
         let lost = self.lost.min(max_len + 1);
@@ -213,8 +204,7 @@ impl Path {
             if now.since(at) < peer.ack_timeout {
                 return PathStep::Wait;
             }
-            // If the member has been silent since the ping, its ack may be missing for another reason than the length.
-            // So this ping does not count as lost.
+            // The ping counts as lost only if the member was heard since. Otherwise its length may not be the cause.
             let lost = lost + u8::from(peer.heard_at > at);
             if lost < LOST_PINGS_MAX {
                 return PathStep::Ping(self.begin_ping(now, (ping.len, ping.unfragmented), lost));
@@ -280,16 +270,14 @@ impl Path {
 /// The maximum datagram lengths to all members, as far as they are known.
 #[derive(Debug)]
 pub struct Paths {
-    /// One entry for each slot of the member table. The list is empty if this node only sends short datagrams, which
-    /// reach every member.
+    /// One entry for each slot of the member table. Empty if `max_datagram` is at most [`MIN_MAX_DATAGRAM`].
     paths: Box<[Path]>,
     /// The time of the last report about any path, indexed by [`PathReport`].
     reported_at: [Option<Instant>; 2],
 }
 
 impl Paths {
-    /// Creates one entry for each of `members` members, without any known lengths. Creates none if `max_datagram` is so
-    /// short that such datagrams reach every member.
+    /// Creates the entries for `members` slots, or none if `max_datagram` is at most [`MIN_MAX_DATAGRAM`].
     #[must_use]
     pub fn new(members: usize, max_datagram: usize) -> Self {
         Self { paths: boxed_slice(Self::entry_count(members, max_datagram), Path::unknown(0)), reported_at: [None; 2] }
@@ -375,8 +363,7 @@ impl Paths {
         let is_new = matches!(path.stage, SearchStage::Settled { .. }) && !path.reported[report as usize];
         if is_new {
             path.reported[report as usize] = true;
-            // An `Undeliverable` report also shows that only short datagrams arrive, so no `Narrow` report has to
-            // follow.
+            // `Undeliverable` implies `Narrow`, so no separate report follows.
             path.reported[PathReport::Narrow as usize] = true;
             self.reported_at[report as usize] = Some(now);
         }

@@ -1,4 +1,4 @@
-//! Checks the network paths: the longest datagram that reaches a member, and whether others reach this node.
+//! Checks the network paths: the path MTU to each member, and whether others can reach this node.
 
 pub(crate) mod length_search;
 mod padded_pings;

@@ -1,4 +1,4 @@
-//! Finds the longest datagram that reaches each member, by means of padded pings.
+//! Sends the padded pings of [path MTU discovery](super::length_search), and reports its results.
 
 use super::length_search::{PathPeer, PathReport, PathStep};
 use crate::context::{Context, Message, Outgoing, PaddedPing};
@@ -8,8 +8,7 @@ use crate::members::messages::padding;
 use crate::members::probes::nonce;
 use crate::wire::{Kind, MIN_MAX_DATAGRAM, RawPing, Writer};
 
-/// A datagram counts as full if fewer bytes are free in it than the permitted length divided by this number. If a
-/// datagram is full, a longer one might have contained more.
+/// A datagram counts as full if less than `1 / EMPTY_PART` of its permitted length is free.
 const EMPTY_PART: usize = 8;
 
 impl Members {
@@ -21,9 +20,8 @@ impl Members {
         max
     }
 
-    /// Takes the next step to find out whether datagrams of `bytes` bytes reach a member. This is called when a
-    /// datagram to the member was full, or when something did not fit into one. If it is known that such datagrams do
-    /// not arrive, counts and reports this.
+    /// Advances the path MTU search for a member, because a datagram was full or `bytes` bytes did not fit. Counts and
+    /// reports it if that length is known not to arrive.
     pub(crate) fn request_longer_datagrams(&mut self, cx: &mut Context, slot: u32, bytes: usize) {
         let now = cx.now();
         let peer = self.path_peer(cx, slot);
@@ -73,8 +71,7 @@ impl Members {
         }
     }
 
-    /// Handles a member's ack of a padded ping. Sends the next one if the longest datagram that arrives is not found
-    /// yet.
+    /// Handles the ack of a padded ping, and sends the next one if the search goes on.
     pub(in crate::members) fn on_path_ack(&mut self, cx: &mut Context, slot: u32, number: u8) {
         let now = cx.now();
         let peer = self.path_peer(cx, slot);
@@ -110,10 +107,9 @@ impl Members {
         PathPeer { boot, max_len: self.max_datagram_to(cx, slot), heard_at, ack_timeout: self.ack_timeout(cx, slot) }
     }
 
-    /// Returns the length in bytes of the longest datagram that this node may send and a member accepts. The path may
-    /// permit less. Members that speak only protocol version 1 accept no datagrams beyond their own `max_datagram`,
-    /// which this node does not know. So for such a member, this is the length of the longest datagram that came from
-    /// it.
+    /// Returns the longest datagram that this node may send and a member accepts, regardless of the path. Members of
+    /// protocol version 1 accept only their own `max_datagram`, which is unknown here. For them, the longest datagram
+    /// received from them is used.
     fn max_datagram_to(&self, cx: &Context, slot: u32) -> u16 {
         let member = self.table.get(slot);
         let max_len = cx.params.max_datagram as u16;

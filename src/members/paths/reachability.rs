@@ -1,5 +1,4 @@
-//! Checks whether other members can reach this node at the address that it advertises. Also lets the embedder change
-//! this address.
+//! Checks whether other members can reach this node at the address that it advertises.
 //!
 //! Members answer a datagram at the address from which it came, but they send pings to the address in the profile. So a
 //! node that advertises a wrong address does not notice it: all of its own probes are answered, but the other members
@@ -26,7 +25,7 @@ const ASKED_MAX: usize = 3;
 /// After this many probe intervals without a ping from any member, a node checks its address. On average, a reachable
 /// node is pinged once per interval. Even if all probes are random, only one node in 20,000 is not pinged for so long.
 const SILENT_INTERVALS: u32 = 10;
-/// The pause before the next check of this node's address doubles after each failed check, at most this many times.
+/// The maximum backoff exponent for the pause after failed checks.
 const DOUBLINGS_MAX: u32 = 8;
 
 /// The state of the checks whether other members reach this node.
@@ -37,8 +36,7 @@ pub(crate) struct ReachabilityChecks {
     pinged_at: Instant,
     /// The time before which no check begins.
     not_before: Instant,
-    /// Whether there is evidence that the advertised address is wrong. Either a node has reported another address while
-    /// this one was joining, or the last check has failed.
+    /// Whether the advertised address may be wrong: a peer observed another one during the join, or a check failed.
     pub is_doubtful: bool,
     /// The time at which the present check began.
     began_at: Instant,
@@ -114,9 +112,8 @@ fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
 }
 
 impl Members {
-    /// Ends the running check of this node's address if its time is over. If none is running, begins one if no member
-    /// has pinged this node for long, or if there is evidence that the address is wrong. This is called once in each
-    /// probe interval.
+    /// Ends a running check that has timed out. Otherwise begins a check if no ping has arrived for long, or if the
+    /// address may be wrong. Called once in each probe interval.
     pub(crate) fn review_reachability(&mut self, cx: &mut Context) {
         let now = cx.now();
         let interval = cx.params.probe_interval;
@@ -182,8 +179,7 @@ impl Members {
         let reaches = match answer {
             Ok(()) => true,
             Err(NackReason::Silent | NackReason::Refused) => false,
-            // The member does not know this instance of the node yet, so it has not sent a ping. Its answer shows
-            // nothing.
+            // The member does not know this instance yet, and has sent no ping.
             Err(NackReason::Unknown) => return,
         };
         match self.reachability.asked.get_mut(index as usize).filter(|asked| asked.boot == sender.boot) {

@@ -1,6 +1,6 @@
-//! Probes members: sends a direct ping, then a second one together with requests to helpers, then a third one. If a
-//! helper was silent, the last two steps are repeated with other helpers. A target in this node's zone that answers
-//! none of the pings is accused.
+//! Runs a probe: a direct ping, then a second ping together with ping requests to helpers, then a third ping. If a
+//! helper stays silent, the last two steps are repeated with other helpers. A near target that answers no ping is
+//! accused. With these retries, packet loss rarely causes an accusation, and nothing takes longer without loss.
 
 use super::in_flight::{Probe, ProbeStage};
 use super::nonce;
@@ -79,7 +79,7 @@ impl Members {
         let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
         let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
         if self.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
-            // The target is in another zone, and the members of that zone accuse it if it is dead.
+            // A far target is not accused: its own zone probes it, and a link fails more often than a whole zone.
             self.on_far_silence(cx, index);
             return;
         }
@@ -89,8 +89,7 @@ impl Members {
             return;
         }
         if self.has_enough_accusers(cx, target) && !probe.port_closed && !probe.accuses_far {
-            // Enough members have confirmed the suspicion already, and the ping contained the accusation, so that the
-            // suspect can refute it. Indirect probes would add nothing.
+            // The suspicion has enough confirmations, and the ping has told the suspect. Helpers would add nothing.
             self.end_probe(cx, index);
             return;
         }
@@ -102,8 +101,8 @@ impl Members {
         if cx.params.direct_pings > 1 {
             self.send_ping(cx, index, ProbeStep::Direct(1));
         }
-        // Send the third ping after the longest ack timeout of the helpers. By then, the helpers should have pinged the
-        // target. So the third ping and the pings of the helpers get the same time for an ack.
+        // Delay the third ping by the longest ack timeout of the helpers, so that it leaves at about the same time as
+        // their pings, and all get the same time for an ack.
         let wait = self.request_pings(cx, index, &helpers);
         cx.arm(Timer::ProbeInFlight(index), now + wait);
     }
@@ -125,9 +124,8 @@ impl Members {
         longest.unwrap_or(timeout)
     }
 
-    /// Chooses random members that ping the target of a probe for this node, and returns their number. If a second
-    /// group of helpers is needed, it has other members than the first. Only if there are not enough others, the
-    /// helpers that have sent no nack are asked again.
+    /// Fills `chosen` with random helpers for a probe, and returns their number. For a second group, prefers members
+    /// that were not asked yet, and fills up with the silent helpers of the first group.
     fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [u32]) -> usize {
         let can_help = |slot: u32| self.can_help(slot, probe.target);
         let is_new = |slot: u32| can_help(slot) && !probe.helpers().contains(&slot);
@@ -169,7 +167,7 @@ impl Members {
         }
     }
 
-    /// Returns the number by which a failed probe raises this node's own health score. By default, this is the number
+    /// Returns the amount by which a failed probe raises this node's local health score. By default, this is the number
     /// of missing nacks if no helper has responded, and zero otherwise.
     ///
     /// If any helper has responded, this node's network works, and the silent helpers are probably dead. If the probe
@@ -217,8 +215,8 @@ impl Members {
     /// Answers a ping.
     pub(crate) fn on_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> Result<(), DropReason> {
         if cx.phase() == Phase::Joining && self.admission.gave_up() {
-            // This node has left because there was no slot for it, but the sender has not received its farewell. If
-            // this node sent an ack, the sender would keep it as a member, although all others have removed it.
+            // This node has left because the cluster was full, but the sender missed its leave message. An ack would
+            // make the sender keep it as a member, although all others have removed it.
             return Err(DropReason::NotRunning);
         }
         if let Some(slot) = sender.slot {
@@ -231,7 +229,7 @@ impl Members {
         cx.answer(sender, Message::Ack { nonce })
     }
 
-    /// Handles an ack. Its nonce shows which ping, request or farewell of this node it answers.
+    /// Handles an ack. Its nonce shows which ping, ping request or leave message it answers.
     pub(crate) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
         let Some(slot) = sender.slot else { return };
         self.note_answer_from(cx, slot);
@@ -257,8 +255,8 @@ impl Members {
             self.on_late_ack(cx, slot);
             return;
         };
-        // If a second group of helpers was asked, the second and the third ping were sent again with the same nonces.
-        // Then an ack does not show which ping it answers, and gives no round-trip time.
+        // A second group of helpers repeats the second and third ping with the same nonces. Their acks are then
+        // ambiguous, and give no round-trip sample (Karn's rule).
         let (target, timeout, asks_about_zone) = (probe.target, probe.timeout, probe.asks_about_zone);
         let sent_at = match step {
             ProbeStep::Direct(0) => Some(probe.began_at),
@@ -285,7 +283,7 @@ impl Members {
             let rtt = sent_at.map(|sent_at| now.since(sent_at));
             if let Some(rtt) = rtt {
                 cx.histograms.probe_rtt.record(rtt);
-                // If the timeout has passed and the probe is still in flight, this node was paused.
+                // A sample above the timeout means that this node was paused, or the probe would have moved on.
                 if rtt <= timeout {
                     self.note_far_round_trip(target, rtt);
                 }
@@ -329,8 +327,7 @@ impl Members {
         }
     }
 
-    /// Ends a probe early if this node's host has received an ICMP message that the target's port is unreachable, and
-    /// every helper has sent a nack.
+    /// Fails a probe early if this host has received an ICMP port unreachable, and every helper has sent a nack.
     fn end_early_if_port_closed(&mut self, cx: &mut Context, index: u32) {
         let is_over = self
             .probes
@@ -355,7 +352,7 @@ impl Members {
             member.boot.tag() == raw.target_boot.get() && *slot != crate::members::table::LOCAL_SLOT
         });
         match target {
-            // This node knows the result, and more pings would only load the link.
+            // This node already knows that the target's zone does not answer it. A ping would only load the link.
             Some(target) if self.is_far(target) && self.zones.route(target) != Route::Direct => {
                 cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Silent })
             }
@@ -364,8 +361,8 @@ impl Members {
         }
     }
 
-    /// Ends the probe in flight to a member, because an authentic datagram from the member has arrived. If the member
-    /// has never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
+    /// Ends the probe of a member, because any authentic datagram proves that its sender is alive. If the member has
+    /// never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
     pub(crate) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
         let needs_ack = self.probes.get(index).is_some_and(|probe| probe.needs_ack);
@@ -375,8 +372,7 @@ impl Members {
         }
     }
 
-    /// Ends a probe if any datagram from its target has arrived since the probe began, even if it was not the awaited
-    /// ack. Returns whether the probe has ended.
+    /// Ends a probe if any datagram from its target has arrived since the probe began. Returns whether it did.
     fn end_if_proven_alive(&mut self, cx: &mut Context, index: u32) -> bool {
         let proved = cx.params.any_proof
             && self.probes.get(index).is_some_and(|p| !p.needs_ack && self.table.get(p.target).heard_at > p.began_at);
@@ -404,7 +400,8 @@ impl Members {
         }
     }
 
-    /// Handles the report of the kernel that the port of a member is closed.
+    /// Handles an ICMP port unreachable for a member. ICMP can be forged, so this only speeds up a probe, and never
+    /// declares the member dead by itself.
     pub(crate) fn on_port_closed(&mut self, cx: &mut Context, slot: u32) {
         if !cx.params.kernel_evidence || cx.phase() == Phase::Left || !self.table.get(slot).state.is_up() {
             return;

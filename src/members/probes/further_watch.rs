@@ -1,11 +1,11 @@
 //! Finds the members that this node watches besides its two neighbours, so that every member has two watchers.
 //!
-//! If there are several large zones, each has a ring of its own. Members outside of them (*outsiders*) are watched by
-//! their neighbours in the ring of all members, whatever the zones of these are.
+//! If there are several large zones, each has a ring of its own. Members in no large zone (*outsiders*) are watched by
+//! their neighbours in the ring of all members, in whatever zone. So all nodes compute the same watchers.
 //!
-//! Older members leave gaps. Those of protocol version 1 watch nobody. Those of version 3 have the outsiders in the
-//! ring of their zone, and so miss the member of their zone that follows an outsider. The nearest member of a later
-//! version fills the gap.
+//! *Older* members, those below protocol version 4, leave gaps. Version 1 watches nobody. Version 3 includes outsiders
+//! in its zone's ring, and so misses the member of its zone that follows an outsider. The nearest member of version 4
+//! fills the gap.
 
 use arrayvec::ArrayVec;
 
@@ -14,14 +14,14 @@ use crate::members::Members;
 use crate::members::table::{Direction, neighbour};
 use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
 
-/// A node looks for gaps behind at most this many older members in each direction.
+/// The maximum number of consecutive older members behind which a node looks for unwatched members, in each direction.
 pub(crate) const OLDER_PASSED_MAX: usize = 8;
 
-/// The slots of the further members that a node watches in one direction: those in two rings.
+/// The slots of the members that a node watches in one direction besides its neighbour, from both rings.
 pub(in crate::members) type Watched = ArrayVec<u32, { 2 * OLDER_PASSED_MAX + 1 }>;
 
 impl Members {
-    /// Whether the ring of this node's zone leaves out members that are near.
+    /// Whether this node's zone has a ring of its own that excludes some near members (the outsiders).
     pub(super) fn has_own_ring(&self, cx: &Context) -> bool {
         let near = self.roster.near().len();
         let has_outsiders_and_far = near >= self.zones.own_len() as usize && near < self.roster.up().len();
@@ -60,7 +60,7 @@ impl Members {
         watched.extend(first.into_iter().chain(unwatched).filter(|slot| self.zones.is_near_outsider(*slot)));
     }
 
-    /// Follows a ring from `first` on as long as the members are older ones. Returns each with the member after it.
+    /// Walks a ring from `first` while the members are below protocol version 4. Yields each with its next neighbour.
     fn behind_older(&self, first: Option<u32>, next: impl Fn(u32) -> Option<u32>) -> impl Iterator<Item = (u32, u32)> {
         let step = move |slot: u32| {
             let after = self.is_older(slot).then(|| next(slot)).flatten()?;

@@ -1,6 +1,4 @@
-//! Keeps the probes in flight. A probe first sends a direct ping. If no ack arrives, it sends a second ping and also
-//! asks other members (the helpers) to ping the target. Then it sends a third ping. If some helpers did not respond, it
-//! repeats the last two steps once with other helpers. It ends as soon as the target answers.
+//! The state of the probes in flight. [`super::direct`] describes and runs the steps of a probe.
 
 use super::nonce;
 use super::nonce::ProbeStep;
@@ -43,10 +41,9 @@ pub struct Probe {
     pub stage: ProbeStage,
     /// Whether the probe has asked a second group of helpers, because some helpers of the first group did not respond.
     pub asked_second_group: bool,
-    /// Whether this node accuses the target even if the target is in another zone, or has enough accusers. Usually only
-    /// the members of that zone accuse it.
+    /// Whether a failure accuses the target even if it is far, or already has enough accusers.
     pub accuses_far: bool,
-    /// Whether only an ack ends the probe, because it tests the way to another zone in both directions.
+    /// Whether only an ack ends the probe, because it tests the route to another zone in both directions.
     pub needs_ack: bool,
     /// Whether the helpers were asked to find out if the target's zone can be reached. Such a probe accuses nobody.
     pub asks_about_zone: bool,
@@ -56,11 +53,9 @@ pub struct Probe {
     asked_count: u8,
     /// The index in `asked` of the first helper in the group that was asked last.
     last_group: u8,
-    /// One bit for each of `asked`, which is set if the helper has sent a nack: a report that the target did not
-    /// answer.
+    /// A bitmask over `asked`: the helpers that have sent a nack.
     nacked: u16,
-    /// One bit for each of `asked`, which is set if the helper's host has received an ICMP message that the target's
-    /// port is unreachable.
+    /// A bitmask over `asked`: the helpers that have reported an ICMP port unreachable for the target.
     port_closed_at: u16,
     /// The slots of all helpers that were asked: first one group, then perhaps a second one.
     asked: [u32; 2 * HELPERS_MAX],
@@ -135,16 +130,14 @@ impl Probe {
         (self.last_group, self.asked_count) = (self.asked_count, end as u8);
     }
 
-    /// Notes a nack: a helper reports that the target has not answered. If the probe has asked two groups of helpers,
-    /// the nack may come from either. Returns `false` if this helper was not asked or has sent a nack before.
+    /// Records a nack from a helper of either group. Returns `false` if the helper was not asked, or has nacked before.
     pub fn note_nack(&mut self, helper: u32, reason: NackReason) -> bool {
         // If there were not enough other members, a silent helper was asked twice. Its last entry counts.
         let Some(i) = self.helpers().iter().rposition(|asked| *asked == helper) else { return false };
         let bit = 1 << i;
         let is_new = self.nacked & bit == 0;
-        // A helper that does not know the target counts as an accuser too. If a cluster has more nodes than the member
-        // tables can hold, each node is known to some members only. Without this rule, a dead node might never have
-        // enough accusers.
+        // A helper that does not know the target counts as an accuser too. In a cluster that exceeds the member tables,
+        // each node is known to only some members, and a dead one might otherwise never get enough accusers.
         self.nacked |= bit;
         if reason == NackReason::Refused {
             self.port_closed_at |= bit;
@@ -159,15 +152,14 @@ impl Probe {
         self.later_pings_at[1] = now;
     }
 
-    /// Whether all helpers in the group that was asked last have sent a nack. In this case the target itself is silent,
-    /// and the fault is not just the path from this node to it.
+    /// Whether all helpers of the latest group have sent a nack. Then the fault is not just this node's path to the
+    /// target.
     #[must_use]
     pub const fn all_helpers_nacked(&self) -> bool {
         self.asked_count > self.last_group && self.missing_nacks() == 0
     }
 
-    /// Whether helpers were asked and none of them has ever sent a nack. In this case, the connection of this node may
-    /// be broken, and not that of the target.
+    /// Whether helpers were asked and none has sent a nack. Then this node itself may be cut off.
     #[must_use]
     pub const fn no_helper_nacked(&self) -> bool {
         self.asked_count > 0 && self.nacked == 0
@@ -179,8 +171,7 @@ impl Probe {
         (self.asked_count - self.last_group) as u32 - (self.nacked as u32 >> self.last_group).count_ones()
     }
 
-    /// Returns the number of hosts that have received an ICMP message that the target's port is unreachable: this
-    /// node's host, and those of the helpers.
+    /// Returns the number of hosts, this one and the helpers, that got an ICMP port unreachable for the target.
     #[must_use]
     pub const fn closed_port_reports(&self) -> u8 {
         self.port_closed as u8 + self.port_closed_at.count_ones() as u8

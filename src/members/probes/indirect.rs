@@ -10,9 +10,8 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{DropReason, Instant};
 use crate::wire::{NackReason, RawPingRequest};
 
-/// The time at which a helper sends its nack, in thousandths of the time for which the requester waits. Lifeguard sends
-/// the nack at 80 %. This value is lower, because the nack also needs time for the way back. The nacks of memberlist
-/// leave at 100 %, and arrive too late to count.
+/// The time at which a helper sends its nack, in thousandths of the requester's timeout. Lifeguard uses 80 %, but the
+/// nack also needs time to travel back. memberlist sends its nacks at 100 %, and they arrive too late to count.
 const NACK_AT_PERMILLE: u64 = 700;
 /// The time at which the target is pinged again, in thousandths of the time for which the requester waits.
 const SECOND_PING_AT_PERMILLE: u64 = 350;
@@ -54,8 +53,7 @@ impl Members {
         Ok(())
     }
 
-    /// Sends an ack or a nack to the member that has requested a ping of another one (a relay). `message` creates the
-    /// answer from the nonce of the request.
+    /// Sends an ack or a nack to the requester of a relay. `message` builds it from the nonce of the request.
     fn answer_requester(&mut self, cx: &mut Context, index: u32, message: impl FnOnce(u32) -> Message) {
         let Some(request) = self.relays.get(index).map(|relay| relay.request) else { return };
         let receiver = Receiver::Member(request.requester.0, request.requester.1);
@@ -80,8 +78,8 @@ impl Members {
         self.end_relay(cx, index);
     }
 
-    /// Takes the next step of a relay, which is a ping on behalf of another member: pings the target a second time,
-    /// then sends the nack. Ends the relay when the requester has stopped waiting.
+    /// Advances a relay: sends the second ping, then the nack, and ends the relay when the requester has stopped
+    /// waiting.
     pub(crate) fn on_relay_timer(&mut self, cx: &mut Context, index: u32) {
         let now = cx.now();
         let Some(relay) = self.relays.get(index).copied() else { return };
@@ -109,8 +107,7 @@ impl Members {
         }
     }
 
-    /// Notes the progress of a relay, which is a ping on behalf of another member. Its next step follows at the time
-    /// `until`.
+    /// Sets the stage of a relay, and arms its timer for `until`.
     fn set_relay_stage(&mut self, cx: &mut Context, index: u32, stage: RelayStage, until: Instant) {
         if let Some(relay) = self.relays.get_mut(index) {
             relay.stage = stage;
@@ -118,8 +115,7 @@ impl Members {
         cx.arm(Timer::Relay(index), until);
     }
 
-    /// Sends a nack to each member for which this node has pinged the target at `slot`. This node's host has received
-    /// an ICMP message that the target's port is unreachable, so these members need not wait any longer.
+    /// Ends all relays to the target at `slot` with an early nack, after an ICMP port unreachable for that target.
     pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: u32) {
         for index in 0..cx.params.limits.relays {
             if self.relays.get(index).is_none_or(|r| r.request.target.0 != slot) {

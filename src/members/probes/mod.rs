@@ -1,4 +1,4 @@
-//! Finds members that do not answer: chooses whom to probe, pings it, and asks helpers to ping it too.
+//! Failure detection: chooses members to probe, pings them, and asks other members (*helpers*) for indirect probes.
 
 mod direct;
 pub(crate) mod further_watch;

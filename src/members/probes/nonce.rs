@@ -24,8 +24,8 @@ pub enum ProbeStep {
     Helpers,
 }
 
-/// The nonce of a ping that is only sent to get updates with its ack. No probe has this nonce, because the sequence
-/// numbers of probes begin at 1.
+/// The nonce of a ping that is only sent to get updates with its ack. It cannot collide with a probe's nonce, whose
+/// sequence number is at least 1. The same holds for [`self_ping`] and [`padded_ping`].
 pub const FOR_UPDATES: u32 = 0;
 
 /// Returns the nonce of one step of a probe. `index` is the index of the probe.
@@ -39,25 +39,22 @@ pub const fn probe(sequence: u32, index: u32, step: ProbeStep) -> u32 {
     (sequence << 9) | (index << 3) | (phase << 1)
 }
 
-/// Returns the nonce of a ping that this node sends for another member. `index` is the index of the ping in this node's
-/// list of relays.
+/// Returns the nonce of a ping that this node sends for another member. `index` is the index of the relay.
 #[must_use]
 pub const fn relay(sequence: u32, index: u32) -> u32 {
     debug_assert!(sequence < 1 << 19 && index < 1 << 12);
     (sequence << 13) | (index << 1) | 1
 }
 
-/// Returns the nonce of a request to ping this node itself. This node keeps a list of the members that it asks to check
-/// its address, and `index` is the position of the asked member in this list. No probe has this nonce, because the
-/// sequence numbers of probes begin at 1.
+/// Returns the nonce of a request to ping this node itself, for a [reachability check](crate::members::paths). `index`
+/// is the position of the asked member in that check.
 #[must_use]
 pub const fn self_ping(index: u32) -> u32 {
     debug_assert!(index < 1 << 7);
     1 << 8 | index << 1
 }
 
-/// Returns the nonce of a padded ping, which tests whether datagrams of a certain length reach a member. No probe has
-/// this nonce, because the sequence numbers of probes begin at 1.
+/// Returns the nonce of a padded ping, which probes the path MTU.
 #[must_use]
 pub const fn padded_ping(number: u8) -> u32 {
     debug_assert!(0 < number && number < 1 << 7, "0 is the nonce of a ping that only asks for updates");
@@ -69,14 +66,11 @@ pub const fn padded_ping(number: u8) -> u32 {
 pub enum Nonce {
     /// The index of a probe, and the step of the probe to which the nonce belongs.
     Probe(u32, ProbeStep),
-    /// The nonce belongs to a ping that this node sent for another member. The value is the index of that relay in this
-    /// node's list.
+    /// A ping that this node sent for another member, with the index of the relay.
     Relay(u32),
-    /// The nonce belongs to a request to ping this node itself. The value is the index of the asked member in this
-    /// node's list.
+    /// A request to ping this node itself, with the position of the asked member in the reachability check.
     SelfPing(u32),
-    /// The nonce belongs to a padded ping, which tests whether datagrams of a certain length arrive. The value is the
-    /// number of that ping.
+    /// A padded ping (a path MTU probe), with its sequence number.
     PaddedPing(u8),
 }
 

@@ -2,8 +2,9 @@
 //! [ring](crate::members::table::ring).
 //!
 //! Two neighbours watch each member. The predecessor notices a crash when it sends its next ping. The successor notices
-//! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher adds
-//! nothing. If they are half an interval apart, a crash is noticed twice as soon, with the same number of datagrams.
+//! it when the member's own next ping does not arrive. If both pings are due at the same moment, the second watcher
+//! adds nothing. If they are half an interval apart, a crash is noticed twice as soon, with the same number of
+//! datagrams.
 //!
 //! The *phase* of a node's probes is the moment within the interval at which it sends them. Most nodes shorten one
 //! probe interval if the two pings are too close. They never lengthen one for this purpose, because their successor
@@ -15,8 +16,7 @@
 use crate::bounded::NONE;
 use crate::types::{Instant, NodeId, Span};
 
-/// One in this many nodes keeps its own phase. Otherwise each move would make the next node move, around the whole ring
-/// and without an end.
+/// One in this many nodes never shifts its phase. Otherwise each shift would propagate around the ring for ever.
 pub(crate) const FIXED_PHASE_ONE_IN: u64 = 4;
 /// The tolerance is the probe interval divided by this number. It bounds both the distance of a probe from the midpoint
 /// between two pings of the predecessor, and the jitter of pings that count as regular.
@@ -27,7 +27,7 @@ pub(crate) const TOLERANCE_PART: u32 = 5;
 pub(crate) struct ProbePhase {
     /// The slot of the predecessor, or [`NONE`].
     predecessor: u32,
-    /// Whether this node moves its probes. If not, it keeps its phase.
+    /// Whether this node may shift its phase.
     adjusts: bool,
     /// The arrival times of the last two pings, the later one last.
     pings: [Option<Instant>; 2],
@@ -42,7 +42,8 @@ impl ProbePhase {
         if self.predecessor != slot {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
-        // Only the lowest id has a predecessor with a higher one. It keeps its phase, so every ring has a node that does.
+        // The node with the lowest id, whose predecessor has a higher one, never shifts. So every ring has a fixed
+        // node.
         self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
     }
 
@@ -66,8 +67,8 @@ impl ProbePhase {
         self.pings = [self.pings[1], Some(now)];
     }
 
-    /// Returns the time of the next probe, which is planned for `planned`. The result is never later, and less than one
-    /// interval earlier. Unless `grid` is zero, the probe moves by a multiple of it.
+    /// Returns the time of the next probe: `planned`, or less than one interval earlier to shift the phase. Unless
+    /// `grid` is zero, the shift is a multiple of `grid`.
     ///
     /// The plan changes only if the last two pings were an interval apart. Pings for other reasons, such as indirect
     /// probes, and pings that were delayed would otherwise move the probes again and again.

@@ -1,9 +1,9 @@
 //! Decides how late a ping from the predecessor in the [ring](crate::members::table::ring) may be before a node probes
 //! the predecessor.
 //!
-//! This time is the *margin*. If it is too short, the node sends needless probes. If it is too long, the node notices a
-//! crash later than it could. So the margin follows the jitter of the pings: it rises at once when a ping is early or
-//! late, and falls slowly while the pings are punctual.
+//! This time is the *margin*. Too short a margin costs a needless ping and ack, and too long a margin delays the
+//! detection of a crash. So it follows the jitter of the pings: it rises at once when a ping is early or late, and
+//! decays slowly while the pings are punctual.
 
 use crate::types::{Instant, Span};
 
@@ -13,7 +13,7 @@ pub(crate) const MARGIN_MIN_PART: u32 = 200;
 const MARGIN_MAX_PART: u32 = 20;
 /// Within its bounds, the margin is this many times the jitter.
 const JITTER_FACTOR: u32 = 3;
-/// Each punctual ping lowers the jitter by this part of it: an eighth.
+/// Each punctual ping lowers the jitter estimate by `1 / DECAY_PART`.
 const DECAY_PART: u32 = 8;
 
 /// The jitter of the predecessor's pings, from which the margin follows.

@@ -23,20 +23,19 @@ pub struct RelayRequest {
     pub budget: Span,
 }
 
-/// The progress of a ping that another member has requested.
+/// The progress of a [`Relay`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayStage {
     /// The first ping was sent. A second one follows if no ack comes.
     FirstPing,
-    /// The last ping was sent. If it was the second ping, an ack may belong to either ping, so the ack does not show
-    /// the round-trip time.
+    /// The last ping was sent. After two pings an ack is ambiguous, and gives no round-trip sample.
     LastPing,
     /// The target has not answered in time, so a nack was sent to the requester, unless `helper_nacks` is off. If an
     /// ack arrives later, this node still passes it on.
     Nacked,
 }
 
-/// A requested ping that waits for its ack.
+/// A ping that this node sends on behalf of another member, and that waits for its ack.
 #[derive(Clone, Copy, Debug)]
 pub struct Relay {
     /// The request that this node carries out.
@@ -91,8 +90,7 @@ impl Relays {
         self.used_count
     }
 
-    /// Begins a relay: a ping that another member has requested. Returns its index and the nonce of the ping, or `None`
-    /// if the maximum number of relays is waiting already.
+    /// Begins a relay. Returns its index and the nonce of its ping, or `None` if the list is full.
     pub fn begin(&mut self, request: RelayRequest) -> Option<(u32, u32)> {
         let n = self.relays.len() as u32;
         if self.used_count == n {
@@ -110,30 +108,30 @@ impl Relays {
         Some((index, nonce::relay(self.sequence, index)))
     }
 
-    /// Returns the relay (a ping for another member) at an index, if one waits there for an ack.
+    /// Returns the relay at an index, if one waits there for an ack.
     #[must_use]
     pub fn get(&self, index: u32) -> Option<&Relay> {
         self.relays.get(index as usize).filter(|r| r.in_use)
     }
 
-    /// Returns a mutable reference to the relay (a ping for another member) at an index, if one waits there for an ack.
+    /// Returns a mutable reference to the relay at an index, if one waits there for an ack.
     pub fn get_mut(&mut self, index: u32) -> Option<&mut Relay> {
         self.relays.get_mut(index as usize).filter(|r| r.in_use)
     }
 
-    /// Whether the relay (a ping for another member) at an index has this nonce.
+    /// Whether the relay at an index has this nonce.
     #[must_use]
     pub fn has_nonce(&self, index: u32, nonce: u32) -> bool {
         self.nonce(index) == Some(nonce)
     }
 
-    /// Returns the nonce of the relay (a ping for another member) at an index.
+    /// Returns the nonce of the relay at an index.
     #[must_use]
     pub fn nonce(&self, index: u32) -> Option<u32> {
         self.get(index).map(|r| nonce::relay(r.sequence, index))
     }
 
-    /// Ends the relay (a ping for another member) at an index.
+    /// Ends the relay at an index.
     pub fn end(&mut self, index: u32) {
         if let Some(relay) = self.get_mut(index) {
             relay.in_use = false;

@@ -1,5 +1,6 @@
-//! Chooses the members to probe. The two neighbours of each member in the [ring](crate::members::table::ring) watch it, so
-//! that the first ping after a crash comes within one probe interval.
+//! Chooses the members to probe. Each member is *watched* (probed regularly) by its two neighbours in the
+//! [ring](crate::members::table::ring), so the first ping after a crash comes within one probe interval, even if one
+//! neighbour is slow.
 //!
 //! SWIM probes members in random order. The first ping after a crash then comes one interval later on average, but
 //! without an upper bound: for one crash in a hundred it takes more than 4.6 intervals. Here each node pings its
@@ -7,10 +8,9 @@
 //! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
 //! [move their probes](super::phase::ProbePhase), so that the two watchers of a member take turns.
 //!
-//! Zones and older members add a few [further members](super::further_watch) to watch.
+//! Zones and members below protocol version 4 add a few [further members](super::further_watch) to watch.
 //!
-//! Besides, a node probes random members, for the following reasons. If several of them apply, their numbers are not
-//! added: the highest one counts.
+//! A node also probes random members. If several of these rules apply, the highest number counts, not the sum:
 //! - One member in about every eighth interval. This measures round-trip times, tests other paths, and finds members
 //!   whose neighbours have died with them.
 //! - As many members in every interval as there are suspects, but at most two, or eight if very many are suspected.
@@ -35,22 +35,17 @@ use crate::wire::{RING_VERSION, State};
 pub(crate) const RANDOM_ONE_IN: u32 = 8;
 /// In each probe interval, a node probes as many random members as there are suspects, but at most this many.
 const RANDOM_MAX: u32 = 2;
-/// The maximum number of random members that a node probes in each interval if very many members are suspected: more
-/// than this number, and more than a sixteenth of all ([`MANY_ONE_IN`]). Then many have probably died together, and
-/// some of them have no living neighbour.
+/// Replaces [`RANDOM_MAX`] in a mass failure, in which some dead members have no live neighbour. A mass failure is
+/// assumed if the suspects exceed both this number and the share [`MANY_ONE_IN`].
 const RANDOM_MAX_IF_MANY: u32 = 8;
-/// The second condition of [`RANDOM_MAX_IF_MANY`]: the number of suspected members must exceed the number of members
-/// that are up, divided by this number. Members of other zones do not count, because random probes do not reach them.
+/// In a mass failure, more than one in this many near members is suspected.
 const MANY_ONE_IN: u32 = 16;
-/// When a node has accused a member of a large cluster, and others are suspected too, it probes this many random
-/// members at once.
+/// The number of random members probed at once after an accusation in a large cluster, if there are other suspects.
 const RANDOM_AFTER_ACCUSATION: u32 = 4;
-/// The number of members from which on a cluster is large. In smaller ones, the neighbours of the dead find them soon
-/// enough.
+/// The minimum size of a large cluster. In smaller ones, the ring neighbours find dead members soon enough.
 const LARGE: usize = 128;
-/// A node begins random probes only while fewer probes are in flight than the maximum divided by this number. The
-/// probes of dead members take long. If random probes filled the table of probes, this node could not probe its
-/// neighbours, nor a suspect a last time.
+/// Random probes may fill only `1 / RANDOM_PROBES_PART` of the probe table. Probes of dead members take long, and would
+/// otherwise leave no room for probes of neighbours, or for the last probe of a suspect.
 const RANDOM_PROBES_PART: u32 = 2;
 
 /// Whether this node watches its neighbours. Otherwise it only probes random members.
@@ -71,8 +66,7 @@ impl Members {
                 .take()
                 .filter(|slot| self.table.at(*slot).is_some() && self.can_watch(*slot) && !self.is_far(*slot));
             unmeasured.into_iter().for_each(|slot| self.probe(cx, slot));
-            // If there is only one other member, it is the successor, which is probed in every interval anyway. So
-            // random probes need at least two other members.
+            // A single other member is the successor, which is probed in every interval anyway.
             let has_others = self.roster.near().len() > 1;
             let regular = u32::from(has_others && cx.rng.below(RANDOM_ONE_IN) == 0);
             let lacks_data = has_others && cx.differences.any_since(cx.now() - cx.params.probe_interval * 2);
@@ -109,8 +103,7 @@ impl Members {
         in_flight_max.saturating_sub(self.probes.len())
     }
 
-    /// Returns the number of suspects among the near members (those for which [`Members::is_far`] is false), including
-    /// those for which no record of a suspicion was free.
+    /// Returns the number of near suspects, including those that wait for a suspicion record.
     fn near_suspects(&self) -> u32 {
         let recorded = self.suspicions.len();
         if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
@@ -164,7 +157,7 @@ impl Members {
         if is_slow || moved <= cx.now() { planned } else { moved }
     }
 
-    /// Returns the earliest time, not before `at`, at which this node may begin probes.
+    /// Rounds `at` up to a multiple of `probe_grid`.
     pub(crate) fn next_on_grid(&self, at: Instant) -> Instant {
         let grid = self.probe_grid.as_nanos();
         let beyond = at.as_nanos() % grid.max(1);
@@ -178,8 +171,7 @@ impl Members {
         neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && self.can_watch(slot))
     }
 
-    /// Whether this node and a member can be neighbours in a ring, which probe each other. They cannot if the member
-    /// is not alive, or has no room for this node in its table.
+    /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.
     pub(super) fn can_watch(&self, slot: u32) -> bool {
         let member = self.table.get(slot);
         slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain

@@ -1,8 +1,8 @@
 //! Chooses helpers in other zones for indirect probes.
 //!
-//! If two sites have no link, all helpers in the prober's zone share its fault, and would confirm the death of a live
-//! member. A helper in a third zone may reach both sites. If only the prober or the target has lost its route, another
-//! member at its site still has one. The members without a zone count as one site.
+//! A *site* is a zone, or all members without a zone together. If the link between two sites fails, all helpers at the
+//! prober's site would confirm the death of a live member, but a helper at a third site may reach both. If only the
+//! prober or the target has lost its route, another member at the same site still has one.
 
 use arrayvec::ArrayVec;
 
@@ -33,7 +33,7 @@ impl Members {
     pub(super) fn detour(&self, cx: &Context, helper: u32, target: u32) -> Span {
         let site = self.zones.position(helper);
         if self.is_far(helper) {
-            // Its way to the target is hardly longer than the way through this node.
+            // The helper's route to the target is hardly longer than the route through this node.
             self.ack_timeout(cx, helper)
         } else if site != self.zones.position(LOCAL_SLOT) && site != self.zones.position(target) {
             // This node may be close to two sites that are far from each other.
@@ -49,14 +49,14 @@ impl Members {
         if !self.zones.is_any_known() || cx.params.helpers == 0 {
             return;
         }
-        // The near helpers may have died together with the target, if its zone is little.
+        // If the target's zone is small, the near helpers may have died together with the target.
         let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
         let is_elsewhere = self.zones.position(target) != self.zones.position(LOCAL_SLOT);
         if is_elsewhere {
             push_new(helpers, self.proven_helper(target));
         }
-        // The earlier probes have found a helper that reaches the target, if there is one. The last probe would only
-        // be slower with another far helper, unless a near zone is silent.
+        // Earlier probes have already found any helper that reaches the target. Another far helper would only slow the
+        // last probe, so that probe gets one only if the target's zone is near and silent.
         let is_last = self.suspicion(target).is_in_last_probe();
         let is_near_and_silent = !self.is_far(target) && self.silent_zone_of(target).is_some();
         if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
@@ -73,7 +73,7 @@ impl Members {
         }
     }
 
-    /// Adds a random helper in the zone with the index `site`, or without a zone, unless there is one.
+    /// Adds a random helper from the zone with the index `site` (`None`: no zone), unless `helpers` already has one.
     fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: u32, helpers: &mut Helpers) {
         let is_there =
             |slot: u32| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
@@ -82,7 +82,7 @@ impl Members {
         }
     }
 
-    /// Adds a helper from a random zone that answers, other than that of this node and that of `target`.
+    /// Adds a helper from a random responsive zone that is neither this node's zone nor that of `target`.
     pub(in crate::members) fn add_helper_in_third_zone(&self, cx: &mut Context, target: u32, helpers: &mut Helpers) {
         let excluded = [self.zones.position(LOCAL_SLOT), self.zones.position(target)];
         let mut thirds = ArrayVec::<usize, ZONES_MAX>::new();

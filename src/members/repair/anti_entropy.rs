@@ -15,26 +15,21 @@ use crate::members::zones::repair_lottery::RepairKind;
 use crate::types::{BootId, Instant, NodeId, Phase};
 use crate::wire::{BUCKETS, Claim, Listing, RawSums, RawWant, SECTION_HEADER, bucket_range};
 
-/// If a peer's table differs from this node's, this node answers with at most this many listings, each for a range of
-/// member ids.
+/// The maximum number of listings in the answer to one `Sums` message.
 const LISTINGS_MAX: usize = 32;
 /// The maximum number of profiles to request at once, and to send at once.
 const PROFILES_MAX: usize = 128;
 
-/// Each start of a member begins a new generation of it. If many members do so in a short time (a surge), for instance
-/// because a cluster starts, this node regularly compares its table with those of other members. These comparisons
-/// begin only after more than this number of members have begun a new generation.
+/// In a *surge*, many members begin a new generation in a short time, for instance because a cluster starts. This node
+/// then compares tables without waiting for a lasting difference. A surge has more than this many new generations.
 const SURGE_MIN: u32 = 4;
-/// The comparisons during a surge (see [`SURGE_MIN`]) have a second condition: the number of members that have begun a
-/// new generation must exceed the number of members that are up, divided by this number.
+/// In a [surge](SURGE_MIN), more than one in this many up members must have begun a new generation.
 const SURGE_SHARE: u32 = 8;
-/// The comparisons during a surge (see [`SURGE_MIN`]) end when few members have begun a new generation since the last
-/// one: at most the number of members that are up, divided by this number. This rate is normal in a large cluster, and
-/// gossip alone is enough for it.
+/// A [surge](SURGE_MIN) ends when at most one in this many up members has begun a new generation since the last
+/// comparison. That rate is normal in a large cluster, and gossip alone handles it.
 const CALM_SHARE: u32 = 64;
-/// When many members have restarted in a short time (a surge), this node compares its member table with those of
-/// others. After the surge, it does so this many more times, each time with a random peer. One comparison is not
-/// enough, because a single peer may lack the same updates as this node.
+/// The number of comparisons with random peers after a [surge](SURGE_MIN). One is not enough, because that peer may
+/// lack the same updates as this node.
 const CALM_COMPARISONS: u32 = 2;
 
 const _: () = assert!(SURGE_SHARE < CALM_SHARE, "the comparisons end at a lower rate than they begin");
@@ -49,21 +44,18 @@ pub(crate) struct Repair {
     last_difference: Option<(FingerprintPair, Instant)>,
     /// The last time at which a peer had the same fingerprint as this node.
     agreed_at: Instant,
-    /// The times since which the fingerprints of the predecessor in the ring, and those of all far members, have
-    /// differed from this node's without a comparison.
+    /// Since when the fingerprint has differed without a comparison: `[from the ring predecessor, from far members]`.
     witness_differs_since: [Option<Instant>; 2],
-    /// Whether the datagram that is being processed has claims about members whose profiles this node lacks. Their ids
-    /// are in `profiles_wanted`.
+    /// Whether the current datagram has claims about unknown members. Their ids are in `profiles_wanted`.
     lacks_subject: bool,
     /// The time before which this node does not begin another repair of its member table.
     not_before: Instant,
     /// The number of members that have begun a new generation since the last comparison by
     /// [`Members::on_catch_up_timer`].
     new_generations: u32,
-    /// The number of comparisons that this node still makes after a surge, in which many members have restarted.
+    /// The number of comparisons that remain after a [surge](SURGE_MIN).
     calm_comparisons: u32,
-    /// The ids of members whose profiles this node lacks. It requests these profiles from the member that has just sent
-    /// claims about these members.
+    /// The ids of the members whose profiles are to be requested from the sender of the current datagram.
     pub profiles_wanted: Box<[NodeId]>,
     /// The number of entries of `profiles_wanted` that are in use.
     pub wanted_len: usize,
@@ -97,9 +89,8 @@ impl Repair {
 
     /// Notes that a peer's fingerprint differs from this node's, and returns since when the difference has lasted.
     ///
-    /// It lasts while all peers differ, or while each peer that differs shows the same fingerprint, even if other peers
-    /// agree in between. The second rule is needed because a quiet node hears little else than its two neighbours in
-    /// the ring, and one of them may lack the same update as this node.
+    /// A difference lasts while all peers differ, or while the same differing fingerprint recurs, even if other peers
+    /// agree in between. A quiet node hears little but its two ring neighbours, and one may lack the same update.
     fn note_difference(&mut self, now: Instant, fingerprints: FingerprintPair) -> Instant {
         let same = self.last_difference.filter(|(last, _)| *last == fingerprints);
         let (_, first_seen) = *self.last_difference.insert(same.unwrap_or((fingerprints, now)));
@@ -141,12 +132,10 @@ impl Members {
         (slot, self.table.get(slot).boot)
     }
 
-    /// Compares a peer's fingerprint with this node's. If a repair is needed, sends the peer the fingerprint of each
-    /// range of ids (bucket), so that the peer can find the differences.
+    /// Compares a peer's fingerprint with this node's. If a repair is needed, sends the peer the sums of all buckets.
     ///
     /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
-    /// fingerprint has been stable for the settle time, in which an update reaches all members, and has differed from
-    /// those of peers for as long.
+    /// fingerprint has been stable, and different from the peers', for the settle time.
     pub(crate) fn compare_members(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let now = cx.now();
         if cx.phase() != Phase::Joined {
@@ -164,8 +153,9 @@ impl Members {
         }
     }
 
-    /// Returns since when the member at `slot` has differed, if it is a witness: the predecessor in the ring, or a far
-    /// member. Members that lack the same updates agree with each other, but the witness of one of them differs.
+    /// Returns since when the member at `slot` has differed, if it is a *witness*: the ring predecessor or a far
+    /// member. A group that lacks the same update agrees internally, but at least one of its members has a witness
+    /// outside it.
     fn witness_differs_since(&mut self, slot: u32) -> Option<&mut Option<Instant>> {
         let is_far = self.is_far(slot);
         let is_witness = is_far || self.probe_phase.is_predecessor(slot);
@@ -181,8 +171,8 @@ impl Members {
     /// Does the work of [`Self::compare_members`] if the fingerprints differ.
     fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
         let (now, peer, settle) = (cx.now(), self.peer_at(slot), self.settle_time());
-        // If members change all the time, the fingerprint is never stable. So compare anyway if the last peer with the
-        // same fingerprint was heard long ago, or if a witness has differed for as long.
+        // Under constant churn the fingerprint is never stable. So compare anyway if no peer has agreed for long, or if
+        // a witness has differed for as long.
         let witness_since = self.witness_differs_since(slot).map_or(now, |since| *since.get_or_insert(now));
         let is_overdue = now.since(witness_since) > settle * 10;
         let has_not_agreed_for_long = is_overdue || now.since(self.repair.agreed_at) > settle * 10;
@@ -194,8 +184,7 @@ impl Members {
             self.repair.differs_since = None;
             return;
         }
-        // A difference usually has to last before it is repaired. But datagrams from another zone are rare, so a
-        // difference to it counts at once.
+        // Datagrams from another zone are rare, so a difference from a far member need not last before it is repaired.
         let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
         let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
         if now.since(since) < settle && !is_overdue
@@ -227,8 +216,7 @@ impl Members {
         }
     }
 
-    /// Compares the member table with that of a random peer. This is repeated while many members restart in a short
-    /// time, and a few times after that.
+    /// Compares the member table with a random peer's. Repeats during a [surge](SURGE_MIN), and a few times after it.
     pub(crate) fn on_catch_up_timer(&mut self, cx: &mut Context) {
         let now = cx.now();
         if cx.phase() != Phase::Joined {
@@ -248,7 +236,7 @@ impl Members {
         }
     }
 
-    /// Returns the fingerprint of each range of ids (bucket) in this node's member table.
+    /// Returns the sums of all buckets of the member table.
     pub(crate) fn sums(&self) -> RawSums {
         let mut sums = [U64::ZERO; BUCKETS];
         for (bucket, sum) in sums.iter_mut().enumerate() {
@@ -257,8 +245,7 @@ impl Members {
         RawSums { sums }
     }
 
-    /// Handles the fingerprints of all ranges of ids (buckets) in a peer's member table. Answers with listings of the
-    /// buckets whose fingerprints differ from this node's.
+    /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
     pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
         let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
         let room = listing_room(self.datagram_max(cx, slot) - self.seal_len());
@@ -298,8 +285,7 @@ impl Members {
         }
     }
 
-    /// If the present datagram contains claims about members whose profiles this node lacks, requests these profiles
-    /// from the sender.
+    /// Requests from the sender the profiles of the unknown members that the current datagram had claims about.
     ///
     /// Most members receive a profile by gossip. Only those that the first few transmissions have missed need to ask
     /// for it.
@@ -320,11 +306,11 @@ impl Members {
         }
     }
 
-    /// Selects the profiles that the sender of a listing lacks. They belong to members in the range of the listing that
-    /// are up in this node's table, and that the listing omits or contains with an older incarnation.
+    /// Selects the profiles that the sender of a listing lacks: the up members in its range that it omits, or lists
+    /// with an older incarnation.
     ///
-    /// Returns a member of another zone whose death this node may have missed, if there is one: the listing omits it,
-    /// or has a later generation of it that has gone.
+    /// Returns a far member whose death this node may have missed: the listing omits it, or has a later generation of
+    /// it that is down.
     fn find_profiles_to_send(&mut self, listing: &Listing<'_>) -> Option<u32> {
         let mut unknown_far = None;
         for slot in self.table.range(listing.first(), listing.last()) {
@@ -364,8 +350,8 @@ impl Members {
         if let Some(slot) = self.find_profiles_to_send(listing) {
             self.probe_to_accuse(cx, slot);
         }
-        // The rate of listings is limited, and each listing causes a bounded number of datagrams. So the datagrams
-        // below need no rate limit of their own.
+        // Listings are rate-limited, and each causes a bounded number of datagrams. So these need no limit of their
+        // own.
         if self.repair.wanted_len > 0 {
             cx.push(self.outgoing(slot, Message::Want));
         }
@@ -374,7 +360,7 @@ impl Members {
         }
     }
 
-    /// Counts a listing, and forgets the differences that the last one has shown.
+    /// Counts a listing, and clears the profiles to request and to send that the previous listing left.
     pub(crate) fn begin_listing(&mut self, cx: &mut Context) {
         cx.counters.listings_received += 1;
         self.repair.wanted_len = 0;

@@ -1,7 +1,7 @@
-//! Schedules hellos to the addresses of members that have just gone: often at first, and rarely later.
+//! Schedules *greetings*: hellos, with backoff, to the addresses of members that have just died or left.
 //!
-//! Such a member may restart without a seed other than itself. It then founds an empty cluster, and only its former
-//! members can tell it otherwise.
+//! Such a member may restart with itself as its only seed. It then founds an empty cluster, which must not pass for the
+//! real one. Only its former peers can tell it that the cluster exists.
 
 use core::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use arrayvec::ArrayVec;
 
 use crate::types::{Instant, NodeId, Span};
 
-/// The maximum number of addresses that are greeted. The others take turns with all lost members and seeds.
+/// The maximum number of addresses that get greetings. Others only get the regular reconnection attempts.
 const GREETINGS_MAX: usize = 4;
 /// The interval between two greetings is the time since the member has gone, divided by this number.
 const AGE_PART: u32 = 16;
@@ -27,7 +27,7 @@ pub struct Greeting {
     pub due: Instant,
     /// The time of the last hello, if there was one.
     pub sent_at: Option<Instant>,
-    /// Whether other members greet the address too, because all know that the member has gone.
+    /// Whether all members know that the member is down. They then share the greetings, and each sends only some.
     pub is_shared: bool,
 }
 
@@ -44,8 +44,8 @@ impl Greeting {
 pub struct Greetings(ArrayVec<Greeting, GREETINGS_MAX>);
 
 impl Greetings {
-    /// Adds a greeting, in place of any other for its member or its address. If the list is full, the oldest one that
-    /// is not for a seed makes room, or else the oldest of all.
+    /// Adds a greeting, in place of any with the same member or address. A full list evicts the oldest greeting that is
+    /// not for a seed, or else the oldest of all.
     pub fn begin(&mut self, new: Greeting, is_seed: impl Fn(SocketAddr) -> bool) {
         self.end(new.id, new.addr);
         if self.0.is_full() {

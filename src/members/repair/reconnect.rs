@@ -1,8 +1,8 @@
-//! Tries to reach dead members, forgotten members and seeds, in turn. The attempts never end (rule R17 in
-//! `docs/rules.md`). Their rate is low and does not depend on the size of the cluster.
+//! Tries to reach dead members, forgotten members and seeds, in turn. The attempts never end, so that partitions heal
+//! (rule R17 in `docs/rules.md`). Their rate is low and does not depend on the size of the cluster.
 //!
-//! The last few members that have gone are also greeted by a schedule of their own (`Greetings`). A restarted founder
-//! relies on this: a missing seed gets a hello in every `revive_interval`, however long it has been away.
+//! The members that went down last also get [greetings](super::greetings). A seed that restarts and founds a cluster
+//! relies on this: it gets a hello in every `revive_interval`, however long it has been away.
 
 use core::net::SocketAddr;
 
@@ -13,10 +13,9 @@ use crate::members::join::targets::TargetKind;
 use crate::types::{Incarnation, Phase};
 use crate::wire::{Profile, State};
 
-/// A node regularly tries to reach missing nodes. While none is missing, or while the member table has no room for
-/// another member, the interval between two attempts is this many times longer.
+/// The reconnection interval is multiplied by this while no node is missing, or the member table is full.
 const IDLE_FACTOR: u32 = 8;
-/// About this many members of a cluster greet an address in each round, so that a large one does not flood it.
+/// About this many members send a hello to an address in each round, so that a large cluster does not flood it.
 const GREETERS: u32 = 3;
 
 impl Members {
@@ -44,8 +43,7 @@ impl Members {
         cx.arm_earlier(Timer::Greet, due);
     }
 
-    /// Sends the greetings that are due. Once they are as rare as the other attempts to reconnect, only those for seeds
-    /// and for the last member that has gone continue.
+    /// Sends the greetings that are due. At the longest interval, only those for seeds and the newest one continue.
     pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
         let (now, longest) = (cx.now(), cx.params.revive_interval);
         let all = self.greetings.all();
@@ -113,8 +111,7 @@ impl Members {
         if tried && has_room {
             cx.arm(Timer::Reconnect, now + wait + jitter);
         } else {
-            // No missing node was tried, or this node's table has no room for one. So try less often. When a member
-            // goes down, the timer is set to an earlier time.
+            // Nothing to try, or no room in the table: back off. When a member goes down, the timer is moved forward.
             cx.arm(Timer::Reconnect, now + wait * IDLE_FACTOR + jitter);
         }
     }
@@ -134,8 +131,8 @@ impl Members {
         true
     }
 
-    /// Sends a single hello to the address of a lost member, unless it was just greeted. The lost members of earlier
-    /// calls are no join targets any more. Returns `false` if there is no room for another join target.
+    /// Sends one hello to a dead or forgotten member, in place of the join targets of earlier calls. Skips an address
+    /// that has just had a greeting. Returns `false` if there is no room for another join target.
     fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
         let greetings = self.greetings.all();
         let is_greeted = |addr| greetings.iter().any(|greeting| greeting.addr == addr);
@@ -158,8 +155,8 @@ impl Members {
         self.send_hello_once(cx, entry.addr)
     }
 
-    /// Sends a forgotten member the claim that it is dead at the incarnation `floor`. This node does so when it
-    /// receives a profile which says that the member is up at that incarnation or a lower one.
+    /// Tells a forgotten member that it is dead at the incarnation `floor`, after a profile has claimed that it is up
+    /// at that incarnation or a lower one.
     ///
     /// The profile may be outdated, or may come from the other half of a partitioned cluster. The member may also have
     /// restarted, and joined through a seed that did not remember its generation. Only the member itself can show
@@ -185,8 +182,7 @@ impl Members {
         let addr = target.addr;
         let (table, roster) = (&self.table, &self.roster);
         let has_addr = |slot: &u32| roster.is_up(*slot) && table.addr(*slot) == addr;
-        // First check the slot at which the seed was found last time. All members are searched only if the seed is new
-        // or has moved.
+        // Try the cached slot first. All members are searched only if the seed is new or has moved.
         target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
         let is_known = target.member.is_some();
         if !is_known && !self.was_greeted(cx, addr) {

@@ -1,5 +1,4 @@
-//! Keeps the fingerprint of the membership up to date, by which two nodes notice that their member tables differ. A
-//! change becomes part of it only when it is old enough to have reached all members.
+//! Keeps the [`Fingerprint`](crate::members::table::Fingerprint) up to date: adds each change after the settle time.
 
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -37,9 +36,8 @@ impl Members {
                 self.fingerprint.settle(member.id, member.incarnation, &mut member.inclusion, now);
                 continue;
             }
-            // The queue holds the members whose latest change is not in the fingerprint yet. If the first of them has
-            // changed again, it may be due later than the next one. Then it moves to the end, so that it does not delay
-            // the others.
+            // If the first queued member has changed again, it may be due later than the next one. Move it to the back,
+            // so that it does not delay the others.
             let next = self.fingerprint.settling_slot(1).map(|next| self.table.get(next).settles_at());
             if next.is_none_or(|next| next >= due) {
                 cx.arm(Timer::Settle, due);

@@ -1,4 +1,5 @@
-//! Decides whether an authentic datagram is fresh, and challenges its sender if the replay windows cannot tell.
+//! Replay protection: checks that an authentic datagram is fresh, and challenges its sender if the replay windows
+//! cannot tell, for example because the sender's window was evicted.
 //!
 //! A challenge is a hello with a marked nonce, so members of every version answer it. The cookie in the answer repeats
 //! the nonce, and is bound to this instance. It therefore cannot have been recorded before the challenge was sent.
@@ -21,8 +22,8 @@ const CHALLENGE_LEN: usize = OVERHEAD_INTRO + OVERHEAD_SEALED + SECTION_HEADER +
 const MARK: u64 = 0x2d_c4a1;
 /// The number of bits that the epoch has in the nonce.
 const EPOCH_BITS: u32 = 35;
-/// After a datagram that is bound to this instance, its sender counts as running for this many times `hello_interval`.
-/// That covers several hellos at the longest interval.
+/// A datagram that is bound to this instance proves for this many times `hello_interval` that its sender is running.
+/// That covers several hellos at the longest backoff.
 const RUNNING_FOR: u32 = 200;
 
 const _: () = assert!(crate::types::LOOPS_MAX <= 32, "the index of an event loop has 5 bits in the nonce");
@@ -30,7 +31,7 @@ const _: () = assert!(crate::types::LOOPS_MAX <= 32, "the index of an event loop
 /// The question that a challenge asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Does the receiver run, and which packet counter has it reached?
+    /// Is the receiver running, and which packet counter has it reached?
     Freshness,
     /// Does the receiver accept the datagrams of this node as they are sealed now?
     PresentKey,
@@ -44,7 +45,7 @@ struct Challenge {
     purpose: Purpose,
     /// The event loop that has sent the challenge. Each has replay windows of its own.
     event_loop: u8,
-    /// The epoch of these windows at that time.
+    /// The epoch of that loop's replay windows when the challenge was sent.
     epoch: u64,
 }
 
@@ -54,7 +55,7 @@ impl Challenge {
         head << EPOCH_BITS | (self.epoch % (1 << EPOCH_BITS))
     }
 
-    /// Returns `None` for the nonce of an ordinary hello.
+    /// Decodes a nonce. Returns `None` for the nonce of an ordinary hello.
     fn read(nonce: u64) -> Option<Self> {
         let head = nonce >> EPOCH_BITS;
         let purpose = *[Purpose::Freshness, Purpose::PresentKey, Purpose::OtherKey].get((head >> 5) as usize % 4)?;
@@ -95,8 +96,8 @@ impl Members {
         self.heed(cx, verdict, datagram, sender).map(|()| true)
     }
 
-    /// Notes a datagram in the replay windows, unless it was addressed to another event loop, which has done so. A
-    /// datagram that is passed on may wait behind many later ones, and would seem too old here.
+    /// Checks a datagram against the replay windows, unless it was addressed to another event loop, which has checked
+    /// it. A forwarded datagram may be queued behind many later ones, and would seem too old here.
     fn consult_windows(&mut self, cx: &Context, datagram: &Datagram<'_>, arrival: &Arrival) -> Verdict {
         match &mut self.sealer {
             Some(sealer) if datagram.event_loop() == cx.division.part.index() => sealer.windows.accept(arrival),
@@ -142,7 +143,7 @@ impl Members {
         }
         let verdict = self.consult_windows(cx, datagram, arrival);
         if let (Some(Section::Hello(raw)), Verdict::New | Verdict::Unknown) = (first, verdict) {
-            // Answer even if the challenge may be a copy. Otherwise two nodes could challenge each other for ever.
+            // Answer even if the challenge may be a replay. Otherwise two nodes could challenge each other for ever.
             if let Some(challenge) = Challenge::read(raw.get().nonce) {
                 self.answer_challenge(cx, datagram, sender, challenge)?;
                 return if verdict == Verdict::New { Ok(false) } else { Err(SealDrop::Replayed.into()) };
@@ -160,9 +161,9 @@ impl Members {
         Ok(true)
     }
 
-    /// Whether a datagram may have been recorded on its way to another node, or to an earlier instance of this one, and
-    /// would do harm then. A profile would add a member that has gone, the hello of a namesake would take this node's
-    /// name, and the hello of a joining node would make this one found a cluster with it.
+    /// Whether a datagram may be a harmful replay of one sent to another node, or to an earlier instance of this one. A
+    /// replayed profile would add a member that has gone. A replayed hello could take this node's name, or make it
+    /// found a cluster with a node that no longer runs.
     fn may_be_stale(&self, cx: &Context, sender: &Sender, arrival: &Arrival, sections: Sections<'_>) -> bool {
         let has_effect = || {
             let has_profile = sections.into_iter().any(|section| matches!(section, Section::Profiles(_)));
@@ -175,8 +176,8 @@ impl Members {
         arrival.bound_at.is_none() && !arrival.is_present && has_effect() && !is_running()
     }
 
-    /// Returns the address to which a challenge for the sender of a datagram may go. Anybody can repeat the datagram from
-    /// any address, so this address gets one only if the challenge is not longer.
+    /// Returns the address to challenge. The source address may be spoofed, so it is used only if the challenge is not
+    /// longer than the datagram. Otherwise the address in the member table is used.
     fn address_to_challenge(&self, datagram: &Datagram<'_>, sender: &Sender) -> Option<SocketAddr> {
         if datagram.len() >= CHALLENGE_LEN {
             return Some(sender.addr);
@@ -187,14 +188,14 @@ impl Members {
 
     fn challenge_sender(&mut self, cx: &mut Context, datagram: &Datagram<'_>, sender: &Sender) {
         let Some(to) = self.address_to_challenge(datagram, sender) else { return };
-        // Members have the budget of acks, so that a flood of hellos does not keep them waiting.
+        // Challenges to members use the budget for acks, so that a flood of hellos does not delay them.
         let is_admitted = if sender.slot.is_some() { cx.admit_ping_of_stranger(to) } else { cx.admit_stranger(to) };
         if is_admitted {
             self.challenge(cx, to, Purpose::Freshness, None);
         }
     }
 
-    /// Answers a challenge. This changes nothing in this node.
+    /// Answers a challenge with a cookie, or with a whois if this node refuses the key in question.
     fn answer_challenge(
         &mut self,
         cx: &mut Context,
@@ -238,7 +239,7 @@ impl Members {
         Ok(())
     }
 
-    /// Reports it if a member remembers this node's boot id, although this node has never been a member.
+    /// Emits a notice if a member already knows this node's boot id before its first join: the boot id was reused.
     fn look_for_reused_boot_id(&mut self, cx: &mut Context, cookie: &Cookie) {
         let (boot, is_new) = (cx.me.boot, self.join.known_from == cx.me.started_at);
         if is_new && cx.phase() == Phase::Joining && cookie.held.is_some_and(|held| held.boot == boot) {

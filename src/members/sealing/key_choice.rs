@@ -4,8 +4,8 @@
 //! with a whois, whose header names the member's key. If this node has that key, it sends a challenge with it. Once the
 //! answer proves that a running member seals with the key, this node adopts it, until it is given keys again.
 //!
-//! That member may be the one that has missed the change. So the node then notes the keys of the members that it hears,
-//! and takes the adoption back if most of them seal with its former key.
+//! That member may itself be the one that has missed the change. So after an adoption, the node records which keys the
+//! members use, and reverts if more of them seal with its former key.
 
 use core::net::SocketAddr;
 
@@ -20,10 +20,10 @@ use crate::seal::{KeyId, Sealing};
 use crate::types::{DropReason, Instant, NodeId, Phase, Span};
 use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus};
 
-/// While peers seal with another key than this node, it asks one of them so often whether it accepts this node's key.
+/// The minimum time between two [`Purpose::PresentKey`] challenges, while peers seal with another key.
 const ASK_EVERY: Span = Span::secs(1);
-/// A stranger gets the question in place of the answer to its hello. Once one has accepted this node's key, no stranger
-/// is asked for this time.
+/// A non-member gets a key challenge instead of the answer to its hello. So after one has accepted this node's key, no
+/// non-member is challenged for this time.
 const STRANGERS_SPARED_FOR: Span = Span::secs(60);
 /// The number of members whose keys a node remembers after an adoption.
 const HEARD_MAX: usize = 16;
@@ -31,13 +31,13 @@ const HEARD_MAX: usize = 16;
 /// The state of the search for a key that the other members accept.
 #[derive(Debug, Default)]
 pub(super) struct KeyChoice {
-    /// The key that this node seals with, if its settings say otherwise.
+    /// The key that this node has adopted in place of the configured one.
     pub adopted: Option<KeyId>,
-    /// One bit for the id of each key that this node has stopped sealing with, or has removed.
+    /// A bitmap of the *retired* key ids: keys that this node has stopped sealing with, or has removed.
     retired: [u64; 4],
     /// The key that this node has sealed with before its last adoption.
     former: Option<KeyId>,
-    /// The last members that were heard since that adoption, with their keys, the latest last.
+    /// The members most recently heard since that adoption, with their keys, oldest first.
     heard: ArrayVec<(NodeId, Option<KeyId>), HEARD_MAX>,
     /// The last peer that was asked whether it accepts this node's key, until it has accepted it.
     asked: Option<(NodeId, SocketAddr)>,
@@ -45,9 +45,9 @@ pub(super) struct KeyChoice {
     asked_at: Option<Instant>,
     /// When a stranger has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
-    /// The key to try in the next probe interval, and where.
+    /// The key to try in the next probe interval, and the address to challenge with it.
     untried: Option<(KeyId, SocketAddr)>,
-    /// The last key that was tried, and where.
+    /// The last key that was tried, and the address that was challenged.
     tried: Option<(KeyId, SocketAddr)>,
     /// When a key was last tried.
     tried_at: Option<Instant>,
@@ -78,23 +78,23 @@ impl KeyChoice {
         self.heard.push((id, key));
     }
 
-    /// Ends the search at a peer that has accepted this node's key. Its whois was no refusal: a member also sends one
-    /// for a datagram whose sender it does not know.
+    /// Cancels the key search for a peer that has accepted this node's key. An earlier whois from it then only meant
+    /// that it did not know this node.
     pub(super) fn note_accepted(&mut self, sender: &Sender) {
         self.asked.take_if(|(id, _)| *id == sender.id);
         self.untried.take_if(|(_, to)| *to == sender.addr);
         self.tried.take_if(|(_, to)| *to == sender.addr);
     }
 
-    /// Whether the last adoption has replaced `key`, although more of the members that are up seal with it than with
-    /// `present`.
+    /// Whether the last adoption replaced `key`, although more reachable members seal with `key` than with `present`.
     fn was_mistaken(&self, members: &Members, key: KeyId, present: Option<KeyId>) -> bool {
         let is_up = |id: NodeId| members.table.find(id).is_some_and(|slot| members.is_reachable(slot));
         let count = |key: Option<KeyId>| self.heard.iter().filter(|(id, used)| *used == key && is_up(*id)).count();
         self.former == Some(key) && count(Some(key)) > count(present)
     }
 
-    /// Notes that the settings change. A node that is no member yet may only be trying its keys in turn.
+    /// Updates the retired keys for new settings, and resets the search. A non-member retires no key, because it may
+    /// only be trying its keys in turn.
     pub(super) fn on_settings(&mut self, old: &Sealing, new: &Sealing, is_member: bool) {
         for id in old.keys().ids().filter(|id| new.keys().get(*id).is_none()) {
             self.set_retired(id, is_member);
@@ -113,13 +113,13 @@ impl KeyChoice {
 }
 
 impl Members {
-    /// Whether a peer was asked if it accepts this node's key, and has not accepted it. It refuses with a whois.
+    /// Whether the peer `id` has a pending challenge about this node's key. A whois from it then refuses the key.
     pub(in crate::members) fn is_asking_about_key(&self, id: NodeId) -> bool {
         self.sealer.as_ref().and_then(|sealer| sealer.choice.asked).is_some_and(|(asked, _)| asked == id)
     }
 
-    /// Asks a member that does not answer whether it accepts this node's key. It may have restarted with another one, and
-    /// then sends nothing by itself.
+    /// Asks a silent member whether it accepts this node's key. It may have restarted with another key, and would then
+    /// never send first.
     pub(in crate::members) fn ask_about_key(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
         let Some(sealer) = self.sealer.as_mut().filter(|sealer| sealer.settings.keys().ids().count() > 1) else {
             return;
@@ -143,20 +143,20 @@ impl Members {
         }
     }
 
-    /// Whether this event loop chooses the key now.
+    /// Whether this event loop chooses the key: it is the first loop, and the node is joining or a member.
     fn chooses_key(&self, cx: &Context) -> bool {
         matches!(cx.phase(), Phase::Joining | Phase::Joined) && !cx.division.only_rumors
     }
 
-    /// Whether this node may take the key of a node that is still joining. It may if it is the last member, and the other
-    /// one has restarted: no member is left that could tell it of a change of keys, or lack the key.
+    /// Whether this node may adopt the key of a joining node: only if it is the last member up, and the joiner is a
+    /// restarted member. Then no other member could report a key change, or be locked out by the adoption.
     fn may_follow_joiner(&self, cx: &Context, sender: &Sender) -> bool {
         let has_restarted = |slot| slot != LOCAL_SLOT && sender.slot.is_none();
         cx.phase() == Phase::Joined && self.up_count() == 1 && self.table.find(sender.id).is_some_and(has_restarted)
     }
 
-    /// Asks the sender of an authentic datagram with another key whether it accepts this node's key. It does during an
-    /// orderly change of keys. Returns an error if the datagram must get no other answer.
+    /// Handles an authentic datagram with another key: asks its sender whether it accepts this node's key, as it does
+    /// during an orderly key rotation. Returns an error if the datagram must get no other answer.
     pub(super) fn on_other_key(
         &mut self,
         cx: &mut Context,
@@ -197,8 +197,7 @@ impl Members {
         }
     }
 
-    /// Notes the key of a whois, if the whois may answer a hello of this node. Only its header is known, so it may be
-    /// forged.
+    /// Notes the key in the header of a whois that may refuse a hello of this node. The header is not authenticated.
     pub(crate) fn on_hello_refused(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let (now, chooses) = (cx.now(), self.chooses_key(cx));
         let is_awaited = self.awaits_cookie_from(from);
@@ -209,7 +208,7 @@ impl Members {
             Some(_) | None => return,
         };
         sealer.choice.untried = Some((key, to));
-        // A node that was cut off probes rarely. So a member gets the challenge at once, unless one has just left.
+        // A node that was cut off probes rarely. So challenge a member at once, unless a key was just tried.
         let table = &self.table;
         let is_member = table.find(datagram.header.sender).is_some_and(|slot| table.addr(slot) == to);
         if is_member && sealer.choice.tried_at.is_none_or(|at| now.since(at) >= ASK_EVERY) {
@@ -217,7 +216,7 @@ impl Members {
         }
     }
 
-    /// Tries the key of the last refusal. This is called in each probe interval and with each round of hellos, so forged
+    /// Sends a challenge with the key of the last refusal. Runs once per probe interval and round of hellos, so forged
     /// refusals cause little traffic.
     pub(crate) fn try_other_key(&mut self, cx: &mut Context) {
         let Some(sealer) = &mut self.sealer else { return };
@@ -230,7 +229,7 @@ impl Members {
     /// Adopts the key that was tried, because a member has answered with it.
     ///
     /// A member that lacks the new key must not make the others return to the old one. So a retired key is adopted only
-    /// from a larger part of the cluster, which does not count this node as up, or to take a mistaken adoption back.
+    /// to revert a mistaken adoption, or from a larger partition that does not count this node as up.
     pub(super) fn on_other_key_accepted(
         &mut self,
         cx: &mut Context,
@@ -245,8 +244,8 @@ impl Members {
         if !chooses || !was_tried || present == Some(key) || !is_witness {
             return;
         }
-        // A node that has never been a member has missed nothing. Its settings are wrong, and the operator is told so.
-        // And a stranger at the address of a lost member may belong to another cluster with the same keys.
+        // A node that has never been a member has missed no key change: it is misconfigured, which a notice reports.
+        // And an unknown node at a lost member's address may belong to another cluster with the same keys.
         if cookie.held.is_none() && (cx.phase() == Phase::Joining || self.is_unrelated(sender)) {
             return;
         }
@@ -270,8 +269,8 @@ impl Members {
         }
     }
 
-    /// Whether this node has adopted another key than that of a datagram. It then refuses a challenge about this key,
-    /// as the member did from which it has learned. So a whole group that was cut off follows its first member.
+    /// Whether this node has adopted a key other than the datagram's. It then refuses challenges with the datagram's
+    /// key, so that a whole group that was cut off follows the first of its members that adopts.
     pub(super) fn knows_key_is_refused(&self, datagram: &Datagram<'_>) -> bool {
         self.adopted_key().is_some_and(|key| Some(key) != datagram.sealed_by())
     }

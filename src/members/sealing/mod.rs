@@ -1,5 +1,4 @@
-//! Holds the keys with which this node seals its datagrams. Opens the datagrams of others, and refuses forged and repeated
-//! ones.
+//! Seals (encrypts and authenticates) this node's datagrams. Opens those of others, and rejects forgeries and replays.
 //!
 //! This belongs to the members, because each member has a replay window, and a node follows the others when they change
 //! their key. The format is in `src/wire/sealed.rs`, and the ciphers are in `src/seal`.
@@ -24,8 +23,7 @@ pub(crate) struct Sealer {
     pub settings: Sealing,
     choice: KeyChoice,
     windows: Windows,
-    /// The buffer into which datagrams are decrypted. While the node handles a sealed datagram, the buffer is taken
-    /// out, and an empty one is here instead.
+    /// The buffer for decrypted sections. [`Members::take_plaintext_buffer`] borrows it while a datagram is handled.
     room: Box<[u8]>,
 }
 
@@ -85,14 +83,16 @@ impl Members {
         self.sealer.as_ref().is_some_and(|sealer| sealer.choice.is_retired(key))
     }
 
-    /// Notes that the instance `boot` has lost its slot in the member table, or was replaced there by the next one.
+    /// Tells the replay windows that the instance `boot` was removed from `slot`, or replaced there by a newer
+    /// instance.
     pub(super) fn note_departure(&mut self, slot: u32, boot: BootId) {
         if let Some(sealer) = &mut self.sealer {
             sealer.windows.on_departure(slot, boot);
         }
     }
 
-    /// Reports a boot id that must not be the nonce of a cipher, if this node has keys.
+    /// Emits a notice if this node has keys and its boot id does not look random. The boot id is part of the cipher's
+    /// nonce.
     pub(crate) fn check_boot_id(&mut self, cx: &mut Context) {
         if self.sealer.is_some() && !cx.me.boot.looks_random() {
             cx.notify(Notice::UnsafeBootId { boot: cx.me.boot, reused: false });
@@ -109,14 +109,12 @@ impl Members {
         if self.sender_key().is_some() { OVERHEAD_SEALED } else { 0 }
     }
 
-    /// Returns the number of bytes that a datagram of this node needs in addition to its sections, if it introduces its
-    /// sender.
+    /// Returns the bytes of a datagram besides its sections, with the long header that introduces the sender.
     pub(crate) fn overhead(&self) -> usize {
         OVERHEAD_INTRO + self.seal_len()
     }
 
-    /// Returns the reason to drop a datagram if this node lacks the key with which it is sealed, or if it is not sealed
-    /// although this node demands that. Otherwise returns `None`.
+    /// Returns the reason to drop a datagram that has an unknown key or lacks a required seal, or else `None`.
     pub(crate) fn refuses_seal(&self, datagram: &Datagram<'_>) -> Option<SealDrop> {
         match (datagram.sealed_by(), &self.sealer) {
             (None, None) => None,

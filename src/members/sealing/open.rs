@@ -35,9 +35,9 @@ impl Members {
             (Some(_), Some(sealer)) => sealer.unseal(datagram, binding, room).map_err(Dropped::from),
             (Some(_), None) => Err(SealDrop::UnknownKey.into()),
         };
-        // Checksum and tag cover the sender's whole packet counter, but the header contains only the lower half. If no
-        // datagram of this sender has arrived before, the upper half was assumed to be 0. If it is not, the check fails,
-        // and the sender has to introduce itself.
+        // Checksum and tag cover all 64 bits of the packet counter, but the header has only the lower half. For a
+        // sender's first datagram, the upper half is assumed to be 0. If that is wrong, the sender must introduce
+        // itself.
         if matches!(body, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)))
             && sender.slot.is_some_and(|slot| self.table.get(slot).counter == 0)
             && (datagram.header.intro.is_none() || key.is_none())
@@ -60,7 +60,7 @@ impl Members {
         Ok(Some(sections))
     }
 
-    /// Returns the sections of a datagram if it is authentic, without a look at its sender.
+    /// Verifies a datagram and returns its sections, without the replay check and without updating any state.
     pub(in crate::members) fn read_sections<'a>(
         &self,
         datagram: &Datagram<'a>,

@@ -14,8 +14,8 @@ use crate::wire::State;
 const SILENT_INTERVALS: u32 = 30;
 
 impl Members {
-    /// Whether a failed probe of a member shows nothing: the member advertises an address of the other family, it has
-    /// never acked a ping of this node, and members of its family are heard.
+    /// Whether a failed probe of `target` is no evidence: it has the other IP address family, it has never acked a ping
+    /// of this node, and members of that family were heard recently.
     pub(in crate::members) fn is_beyond_family(&self, cx: &Context, target: u32) -> bool {
         let is_v4 = |slot: u32| self.table.addr(slot).ip().to_canonical().is_ipv4();
         let member = self.table.get(target);

@@ -1,4 +1,4 @@
-//! Keeps a node that was paused from blaming others for the silence.
+//! Keeps a node whose process was paused from accusing others: their answers may still wait in its socket.
 
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -16,8 +16,8 @@ impl Members {
         cx.now() < self.reads_old_until || overdue >= cx.params.pause_to_forgive
     }
 
-    /// Whether this node must not declare a suspect dead now, because its own timers have fired late. If so, sets
-    /// `timer` to the time at which it may do so again.
+    /// Whether verdicts are suspended, because this node's timers fired late. If so, arms `timer` for the end of that
+    /// time.
     pub(super) fn wait_after_lag(&mut self, cx: &mut Context, timer: Timer) -> bool {
         let now = cx.now();
         let must_wait = now < self.grace_until;
@@ -36,9 +36,8 @@ impl Members {
         }
     }
 
-    /// Reacts to timers that fired late by `lag`, which means that this node was paused. Other members may seem silent
-    /// only because of the pause. So this node declares none of them dead for as long as the pause lasted, up to a
-    /// limit. It also raises its own health score, so that it probes more slowly.
+    /// Handles timers that fired late by `lag`, which means that this node was paused. Declares no member dead for as
+    /// long as the pause lasted, up to a limit, and raises the local health score, which slows the probes.
     pub(crate) fn on_lag(&mut self, cx: &mut Context, lag: Span) {
         let now = cx.now();
         let forgiven = cx.params.pause_to_forgive;

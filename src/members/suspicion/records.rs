@@ -49,8 +49,7 @@ pub enum Evidence {
     Hearsay,
     /// A probe that this node has sent to the suspect has failed.
     ProbeFailed,
-    /// This node has begun the last probe before it declares the suspect dead. That probe has not failed yet, or its
-    /// failure does not count, because this node itself may be cut off.
+    /// The last probe before the verdict is running, or its failure did not count because this node may be cut off.
     LastProbe,
     /// The last probe before this node declares the suspect dead has failed too.
     LastProbeFailed,
@@ -66,10 +65,9 @@ pub struct Suspicion {
     pub since: Instant,
     /// The evidence that this node itself has against the suspect.
     pub evidence: Evidence,
-    /// The number of hosts that have received an ICMP message that the suspect's port is unreachable. These are the
-    /// host of this node, and those of the members that probe the suspect on its behalf.
+    /// The number of hosts, this one and its helpers, that got an ICMP port unreachable for the suspect.
     pub closed_port_reports: u8,
-    /// The members that accuse the suspect. Each is stored as the upper 32 bits of its id.
+    /// The accusers, each as the upper 32 bits of its id, as in a claim. A collision only delays the verdict.
     accusers: [u32; ACCUSERS_MAX],
     accuser_count: u8,
 }
@@ -91,8 +89,7 @@ impl Suspicion {
         self.slot
     }
 
-    /// Begins the suspicion with one accuser, or with none if `accuser` is 0. If the suspicion had begun before, its
-    /// earlier accusers are removed.
+    /// Restarts the suspicion with `accuser` as its only accuser, or with none if `accuser` is 0.
     pub fn begin(&mut self, since: Instant, accuser: u32) {
         *self = Self { slot: self.slot, since, ..Self::BLANK };
         self.add(accuser);
@@ -104,9 +101,8 @@ impl Suspicion {
         &self.accusers[..usize::from(self.accuser_count)]
     }
 
-    /// Returns the accuser that the next claim about the suspect names, as the upper 32 bits of its id. `sent` is the
-    /// number of times that the claim was sent before. The accusers take turns, so that all members learn of every
-    /// accuser.
+    /// Returns the accuser to name in the next claim about the suspect. `sent` counts the earlier transmissions. The
+    /// accusers rotate, so that all members learn of each.
     #[must_use]
     pub fn accuser_to_name(&self, sent: u32) -> u32 {
         match self.accuser_count {
@@ -234,8 +230,8 @@ impl Suspicions {
         self.waiting.check_invariants();
     }
 
-    /// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If the member
-    /// is suspected, successive transmissions name its accusers in turn.
+    /// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If
+    /// the member is suspected, successive transmissions name its accusers in turn.
     pub(in crate::members) fn claim_about(&self, member: &Member, sends: u32) -> Claim {
         let claim = member.claim();
         match claim.state {

@@ -1,7 +1,7 @@
-//! Holds back the verdict on a member of another zone if this node may only have lost its route there.
+//! Delays declaring a member of another zone dead if this node may only have lost its route to that zone.
 //!
-//! An indirect probe takes one detour. If two routes are bad at once, a live member can be out of the reach of all
-//! helpers, although the cluster is connected. For far zones, `zones/contacts.rs` finds that out, but it needs time.
+//! An indirect probe has one intermediate hop. If two routes fail at once, no helper may reach a live member, although
+//! the cluster is connected. For far zones, [`crate::members::zones::contacts`] detects that, but needs time.
 
 use crate::context::Context;
 use crate::members::Members;
@@ -12,23 +12,23 @@ use crate::members::zones::zone::Zone;
 use crate::wire::State;
 
 impl Members {
-    /// Returns the zone of a suspect, if it is another one and nothing has arrived from it during the suspicion. Leaves
-    /// out far zones whose route is known to be bad.
+    /// Returns the suspect's zone if it is not this node's, and has sent nothing since the suspicion began. Returns
+    /// `None` for a far zone whose route is already known to be bad.
     pub(in crate::members) fn silent_zone_of(&self, suspect: u32) -> Option<&Zone> {
         let is_elsewhere = self.zones.position(suspect) != self.zones.position(LOCAL_SLOT);
         let is_open = is_elsewhere && (!self.is_far(suspect) || self.zones.route(suspect) == Route::Direct);
         self.zones.get(suspect).filter(|zone| is_open && zone.received_at < self.suspicion(suspect).since)
     }
 
-    /// Finds out whether helpers reach the zone of a suspect, if this node hears nothing from there.
+    /// If the suspect's zone is silent, probes two other members of it, to learn whether helpers reach the zone.
     pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: u32) {
         if self.silent_zone_of(suspect).is_some() {
             self.probe_two_beside(cx, suspect);
         }
     }
 
-    /// Whether only helpers reach the zone of a suspect, and that zone has a member that this node does not accuse. That
-    /// member can judge the suspect better.
+    /// Whether the suspect's own zone should declare it dead instead: only helpers reach that zone, and it has another
+    /// member that is up and that this node does not accuse.
     pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: u32) -> bool {
         let is_witness = |slot: u32| {
             let (state, is_there) =
@@ -40,8 +40,8 @@ impl Members {
             && self.table.slots().any(is_witness)
     }
 
-    /// Returns a helper at a third site that has not responded, if the zone of the target is silent and only helpers at
-    /// this node's own site have confirmed that. These may share the bad route.
+    /// Returns a silent helper in a third zone, neither this node's nor the target's. Applies only if the target's zone
+    /// is silent and all nacks came from this node's zone, whose members may share the bad route.
     fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<u32> {
         self.silent_zone_of(probe.target)?;
         let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));
@@ -51,14 +51,15 @@ impl Members {
         probe.silent_helpers().filter(is_up).find(is_third).filter(|_| !is_confirmed)
     }
 
-    /// Probes a silent helper at a third site, to find out whether that site is alive.
+    /// Probes the result of [`Self::silent_helper_at_third_site`], to find out whether its zone is alive.
     pub(super) fn check_third_site(&mut self, cx: &mut Context, probe: &Probe) {
         if let Some(helper) = self.silent_helper_at_third_site(probe) {
             self.probe(cx, helper);
         }
     }
 
-    /// Whether a helper at a third site was silent although its zone is alive. The ping-request has then not reached it.
+    /// Whether a helper in a third zone was silent although its zone is alive. The ping request was then lost on the
+    /// way.
     pub(super) fn lacks_route_to_third_site(&self, probe: &Probe) -> bool {
         let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
         zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)

@@ -1,4 +1,4 @@
-//! Handles suspicions: begins and confirms them, declares suspects dead, and refutes claims about this node itself.
+//! Begins and confirms suspicions, declares suspects dead (the *verdict*), and refutes claims about this node itself.
 
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
@@ -15,28 +15,26 @@ use crate::members::zones::reach::Route;
 use crate::types::{BootId, Incarnation, Instant, Phase, Span};
 use crate::wire::{Claim, State};
 
-/// In clusters of at least this many members, a suspect is declared dead only if two of its accusers are up.
+/// From this cluster size on, a verdict needs two live accusers, so that one member with a faulty network cannot
+/// declare others dead.
 pub(crate) const TWO_ACCUSERS_FROM: u32 = 4;
 /// After this many times the longest suspicion timeout, a single accuser is enough to declare a suspect dead. Without
 /// this rule, a node that is cut off from all others would suspect them for ever.
 pub(crate) const ONE_ACCUSER_AFTER: u32 = 3;
-/// A probe with one group of helpers takes this many ack timeouts until it fails: one each for the first ping, for the
-/// helpers, and for the last ping.
+/// A probe with one group of helpers fails after this many ack timeouts: first ping, helpers, and last ping.
 const LAST_PROBE_TIMEOUTS: u32 = 3;
 
-/// Returns the incarnation with which a node refutes a claim about itself. `own` is its present one.
+/// Returns the incarnation with which this node refutes a claim about itself. `own` is its current incarnation.
 ///
-/// If the claim names a generation that the node has not begun, its sender may also have invented an address and tags for
-/// that generation. Members replace these only with the profile of a later generation, so the node begins one. The only
-/// exception is a generation so high that members which have not heard the claim would not accept the next one.
+/// A claim with a generation above `own` may come with a false address and tags. Only the profile of a later generation
+/// replaces these, so the node begins one, unless other members would reject that generation as implausible.
 fn refutation_of(claimed: Incarnation, own: Incarnation) -> Option<Incarnation> {
     let next = claimed.next_life().filter(|next| claimed.life() > own.life() && next.plausible_after(own));
     next.or_else(|| claimed.above())
 }
 
 impl Members {
-    /// Returns the suspicion against the member at a slot. The result is an empty suspicion if the member is not
-    /// suspected, or if all records for suspicions are in use.
+    /// Returns the suspicion against the member at a slot, or an empty one if the member has no suspicion record.
     pub(crate) fn suspicion(&self, slot: u32) -> &Suspicion {
         self.suspicions.get(self.table.get(slot).suspicion)
     }
@@ -108,9 +106,8 @@ impl Members {
         suspicion.begin(since, accuser);
         self.arm_suspicion(cx, slot);
         if accuser != cx.me.id.tag() && !self.is_far(slot) && cx.rng.below(self.up_count()) < cx.params.volunteers {
-            // Some of the members that receive the suspicion probe the suspect themselves: on average, as many as the
-            // setting `volunteers` says. If the probe fails, this node has evidence of its own. If the suspect is
-            // alive, it receives the accusation with the ping.
+            // On average, `volunteers` of the members that hear of a suspicion probe the suspect themselves. A failure
+            // confirms the suspicion, and a live suspect learns of it from the ping.
             self.probe(cx, slot);
         }
     }
@@ -148,15 +145,13 @@ impl Members {
         }
     }
 
-    /// Returns the shortest suspicion timeout, which is the sum of two times. The first is the longest time for which a
-    /// live process may pause without being declared dead. The second is the time in which the accusation reaches the
-    /// suspect and the refutation reaches all members.
+    /// Returns the minimum suspicion timeout: the longest tolerated pause of a process, plus one settle time for the
+    /// accusation to reach the suspect, and another for the refutation to reach all members.
     fn shortest_suspicion(&self, cx: &Context) -> Span {
         cx.params.pause_to_forgive + self.settle_time() * 2
     }
 
-    /// Returns the number of confirmations that lead to the shortest timeout. Normally, this is the configured number.
-    /// In a small cluster, it is the number of members that could confirm.
+    /// Returns the number of confirmations for the minimum timeout: as configured, or fewer in a small cluster.
     fn confirmations_expected(&self, cx: &Context) -> u32 {
         cx.params.confirmations.min(self.up_count().saturating_sub(2))
     }
@@ -180,19 +175,18 @@ impl Members {
         let min = self.shortest_suspicion(cx);
         let suspicion = self.suspicion(slot);
         let wait = if suspicion.closed_port_reports >= 2 && self.live_accuser_count(cx, slot) >= 2 {
-            // Two hosts have received ICMP messages that no process listens at the suspect's port. So the suspect is
-            // almost certainly dead, and gets only one ack timeout to refute the suspicion.
+            // Two hosts got an ICMP port unreachable, so the suspect is almost certainly dead. But ICMP can be forged,
+            // so the suspect still gets one ack timeout to refute.
             self.ack_timeout(cx, slot)
         } else {
-            // If only other members have accused the suspect, it is their task to declare it dead. This node does so
-            // only after the longest timeout, in case the accusers die before they have done it.
+            // Without evidence of its own, this node leaves the verdict to the accusers. It acts only after the longest
+            // timeout, in case they die first.
             let is_hearsay = cx.params.accusers > 0 && suspicion.evidence == Evidence::Hearsay;
             let confirmed = if is_hearsay { 0 } else { suspicion.confirmations() };
             let expected = self.confirmations_expected(cx);
             suspicion_timeout(min, min * cx.params.suspicion_factor, confirmed, expected)
         };
-        // If a probe of this node has failed, this timer starts the last probe. So it fires before the timeout ends,
-        // early enough for the last probe to be over by then.
+        // If this timer starts the last probe, it fires early enough for that probe to end with the timeout.
         let last_probe_time =
             if self.needs_last_probe(cx, slot) && self.suspicion(slot).evidence == Evidence::ProbeFailed {
                 self.ack_timeout(cx, slot) * (self.health.factor() * LAST_PROBE_TIMEOUTS)
@@ -200,8 +194,7 @@ impl Members {
                 Span::ZERO
             };
         let wait = wait.saturating_sub(last_probe_time);
-        // A timer that is armed for the past would seem to fire late, and late timers make this node postpone all
-        // verdicts.
+        // Never arm the timer in the past: it would seem to fire late, and that postpones all verdicts.
         cx.arm(Timer::Suspicion(record), (suspicion.since + wait).max(now));
     }
 
@@ -214,14 +207,12 @@ impl Members {
         self.suspicion(slot).accusers().iter().filter(is_alive).count() as u32
     }
 
-    /// Returns the time after which a single accuser is enough to declare a suspect dead. It counts from the beginning
-    /// of the suspicion.
+    /// Returns the age of a suspicion from which a single accuser is enough for a verdict.
     fn one_accuser_wait(&self, cx: &Context) -> Span {
         self.shortest_suspicion(cx) * (cx.params.suspicion_factor * ONE_ACCUSER_AFTER)
     }
 
-    /// Whether this node may be cut off from the others, so that its failed probe does not count. This is assumed if no
-    /// helper has responded.
+    /// Whether a failed probe must not count, because no helper has responded and this node itself may be cut off.
     ///
     /// If nothing from any member has arrived for very long, the probe counts nevertheless. Otherwise a node that is
     /// cut off from all others would never declare them dead.
@@ -299,9 +290,8 @@ impl Members {
         self.declare_dead(cx, slot);
     }
 
-    /// Whether the last probe of a suspect must still fail before this node declares the suspect dead. The last probe
-    /// is not needed if two hosts have received an ICMP message that the suspect's port is unreachable, or if the
-    /// configuration requires no accusers.
+    /// Whether the verdict still needs a failed last probe. It needs none after ICMP port unreachables at two hosts, or
+    /// if the configuration requires no accusers.
     fn needs_last_probe(&self, cx: &Context, slot: u32) -> bool {
         let suspicion = self.suspicion(slot);
         cx.params.accusers > 0 && suspicion.closed_port_reports < 2 && suspicion.evidence != Evidence::LastProbeFailed
@@ -312,9 +302,8 @@ impl Members {
     fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: u32) {
         let now = cx.now();
         cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
-        // The last probe is repeated as long as no helper responds. Keep one of the `limits.probes` slots free for
-        // regular probes. If the others have forgotten this node, they ignore its ping-requests until a ping introduces
-        // it.
+        // The last probe repeats while no helper responds, so keep one of the `limits.probes` entries free for regular
+        // probes. Members that have forgotten this node ignore its ping requests until a regular ping introduces it.
         let is_repeated = self.suspicion(slot).evidence == Evidence::LastProbe;
         if is_repeated && self.probes.len() + 1 >= cx.params.limits.probes {
             return;
@@ -341,9 +330,9 @@ impl Members {
     /// Postpones the verdict on a suspect from which a datagram has arrived. Only the suspect's own refutation ends the
     /// suspicion. So this node probes the suspect, because the ping contains the accusation.
     ///
-    /// The number of records of suspicions is limited. If other suspects wait for a record, the first of them gets the
-    /// record of this suspect, which then waits itself. Otherwise a live suspect that never receives the accusation
-    /// could keep a record for ever, and dead members that wait for a record would not be declared dead.
+    /// If other suspects wait for a suspicion record, this suspect hands its record to the first of them, and waits
+    /// itself. Otherwise a live suspect that never hears the accusation could hold a record for ever, and block
+    /// verdicts on dead members.
     fn postpone_for_life(&mut self, cx: &mut Context, slot: u32) {
         let now = cx.now();
         cx.counters.verdicts_put_off_by_life += 1;
@@ -380,19 +369,18 @@ impl Members {
         let own = self.table.get(LOCAL_SLOT).incarnation;
         let is_other_instance = instance.map_or(claim.boot != cx.me.boot.short(), |(boot, _)| boot != cx.me.boot);
         if is_other_instance {
-            // The claim is about another instance with this node's name. In each generation, members accept only one
-            // instance. So only the generations in the two incarnations are compared, and not the refutation numbers.
+            // The claim is about another instance with this node's name. Members accept only one instance in each
+            // generation, so compare the generations and ignore the refutation numbers.
             if claim.incarnation.life() >= own.life() {
                 self.raise_above_claim(cx, claim, instance);
             }
             return;
         }
-        // A claim of `Left` supersedes this node's entry in the same generation, even if this node has a higher
-        // refutation number.
+        // `Left` supersedes this node's entry in the same generation, even if the entry has a higher refutation number.
         if !supersedes((claim.state, claim.incarnation), (State::Alive, own)) {
             if claim.state == State::Dead {
-                // The sender still believes that this node is dead, because it has not received the refutation. So send
-                // the refutation with the next datagrams, such as the ack to this one.
+                // The sender has missed the refutation. Piggyback it on the next datagrams, such as the ack to this
+                // one.
                 self.gossip.announce(LOCAL_SLOT, Form::Piggyback, UpdatePriority::Refutation);
             }
             cx.counters.claims_known += 1;
@@ -439,8 +427,8 @@ impl Members {
         cx.emit(Event::SelfRefuted { incarnation: next });
     }
 
-    /// Raises this node's generation above `generation`. In that generation, another instance with this node's name has
-    /// written data, which other members hold. `generation` is this node's present generation or a later one.
+    /// Raises this node's generation above `generation`, in which another instance with this node's name wrote data
+    /// that other members hold. `generation` is at least this node's current generation.
     pub(crate) fn raise_above_generation(&mut self, cx: &mut Context, generation: u32) {
         let (own, theirs) = (self.table.get(LOCAL_SLOT).incarnation, Incarnation::new(generation, 0));
         if cx.phase() != Phase::Joined || theirs.life() > own.life() && !theirs.plausible_after(own) {
@@ -454,8 +442,8 @@ impl Members {
 
     /// Stops sending claims that other members are dead, because this node itself was declared dead.
     ///
-    /// This node may have been cut off from the others, so the members that it has declared dead may be alive. It
-    /// continues to ping them (`reconnect.rs`), and those that are alive then refute the claims.
+    /// This node may have been cut off, so the members that it has declared dead may be alive. It keeps pinging them
+    /// ([`Self::on_reconnect_timer`]), and the live ones then refute the claims.
     fn withdraw_death_claims(&mut self) {
         for slot in self.roster.down() {
             self.gossip.forget(*slot);
@@ -474,8 +462,7 @@ impl Members {
         self.note_changed(LOCAL_SLOT);
         self.update_fingerprint(cx, LOCAL_SLOT);
         if to.life() > from.life() {
-            // `Node::report_changes` first writes this node's keys again for the new generation, and then announces
-            // it.
+            // `Node::report_changes` rewrites this node's keys for the new generation, and then announces it.
             self.changes.note(MembershipChange::Raised(from.life()));
         } else if claimed == State::Suspect {
             self.announce_suspicion(cx, LOCAL_SLOT, None);

@@ -16,7 +16,7 @@ pub struct Address {
 const _: () = assert!(size_of::<Address>() == 18 && align_of::<Address>() == 1);
 
 impl Address {
-    /// Stands for the address in a slot of the member table that has no member.
+    /// The placeholder address of a free slot.
     pub const NONE: Self = Self { ip: [0; 16], port: [0; 2] };
 }
 

@@ -24,7 +24,7 @@ pub(crate) enum MembershipChange {
     Forgotten(NodeId),
     /// This node has begun another generation without a restart. The value is the former generation.
     Raised(u32),
-    /// A process that had been absent since this time is a member again.
+    /// A process that had been [absent](crate::members::leave::absences) since this time is a member again.
     Returned(Instant),
 }
 
@@ -33,7 +33,7 @@ pub(crate) enum MembershipChange {
 pub(crate) struct Changes(ArrayVec<MembershipChange, CHANGES_MAX>);
 
 impl Changes {
-    /// Notes a change, to report it when the present call into `Members` returns.
+    /// Records a change. The node reports it when the current call into `Members` returns.
     pub(crate) fn note(&mut self, change: MembershipChange) {
         let noted = self.0.try_push(change);
         debug_assert!(noted.is_ok(), "more changes than one call may make");

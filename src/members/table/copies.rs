@@ -9,8 +9,8 @@ use crate::types::NodeId;
 use crate::wire::{Claim, Profile, State, protocols};
 
 impl Members {
-    /// Copies the member in one slot of the first event loop. `before` is the member that the slot held at the last
-    /// call.
+    /// Mirrors one slot of the first event loop's table. `before` is the member that the slot held at the last call.
+    /// `member` is its current member, with the upper 32 bits of that member's packet counter.
     pub(crate) fn copy_member(
         &mut self,
         cx: &mut Context,
@@ -29,7 +29,8 @@ impl Members {
         let copy = self.table.get_mut(slot);
         (copy.state, copy.incarnation, copy.has_acked) = (state, member.incarnation, member.verified);
         if copy.counter == 0 || copy.counter >> 32 < u64::from(counter_high) {
-            // Headers have only the low half of a packet counter. The middle of the range is near enough to each value.
+            // Only the upper half of the counter is copied. Start in the middle of the lower half, from where
+            // `whole_counter` can expand any value in a header.
             copy.counter = u64::from(counter_high) << 32 | 1 << 31;
         }
         match (was_up, state.is_up()) {
@@ -44,8 +45,8 @@ impl Members {
         }
     }
 
-    /// Returns the slot of a member here. Adds this instance of the member if it is new. Returns `None` if there is no
-    /// room, which the first event loop has reported then.
+    /// Returns the slot of `member` in this loop's table, and inserts this instance if it is new. Returns `None` if the
+    /// table is full, which the first event loop reports.
     fn slot_for_copy(&mut self, cx: &mut Context, member: &MemberView<'_>) -> Option<u32> {
         if let Some(slot) = self.table.find(member.id) {
             let held = self.table.get(slot);

@@ -1,14 +1,14 @@
 //! Computes the fingerprint of the membership: sums of hashes that are updated with each change.
 //!
-//! Each member that is up contributes a hash of its id and incarnation. A suspect counts as up. Members that are dead
-//! or have left contribute nothing.
+//! Each member that is up contributes a hash of its id and incarnation. A suspect counts as up, because a suspicion is
+//! over before a repair would pay off. Members that are down contribute nothing.
 //!
-//! The root is the sum over all members, and is sent in every header. It includes a member only after the member's last
-//! change has settled. A change settles when it is old enough that all members should have received it. If the root
-//! included newer changes, two healthy nodes would differ all the time.
+//! The *root* is the sum over all members whose last change has *settled*: it is older than the settle time. If the
+//! root included newer changes, healthy nodes would differ all the time. Each header carries 32 bits of the root. More
+//! would cost bytes in every datagram, and any later change reveals a difference that a collision has hidden.
 //!
-//! The id space is divided into buckets, and each bucket has a sum of its own. These sums are sent only to repair a
-//! difference, and include all changes at once.
+//! The id space is divided into ranges, the *buckets*. Each has a sum of its own, which includes unsettled changes too,
+//! and is only sent to repair a difference.
 //!
 //! The sums do not depend on the order of the changes, and each change costs O(1). The hashes have no secret key, so
 //! the sums reveal accidental differences, but no forgeries.
@@ -19,32 +19,26 @@ use crate::bounded::SetQueue;
 use crate::types::{Incarnation, Instant, NodeId};
 use crate::wire::{BUCKETS, bucket_of};
 
-/// Says which sums of the [`Fingerprint`] include a member. It is stored with the member, so that an update of the sums
-/// reads no other memory.
+/// Which sums of the [`Fingerprint`] include a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inclusion {
     /// No sum includes the member, for instance because the member is dead.
     No,
-    /// The sum of the member's bucket includes the member. The root (the sum over all members) will include it as soon
-    /// as all other nodes should know of its last change.
+    /// The bucket sum includes the member. The root will include it when its last change has settled.
     Settling,
-    /// The sum of the member's bucket and the root (the sum over all members) include the member.
+    /// Both the bucket sum and the root include the member.
     Settled,
 }
 
-/// The fingerprint of the member table: sums of hashes, by which two nodes find out whether their tables differ. The
-/// root is the sum over all members. Each bucket, which is a range of ids, also has a sum of its own. The root leaves
-/// out changes that are too recent for all members to know.
+/// Sums of hashes over the member table, by which two nodes detect that their tables differ. See the [module](self).
 #[derive(Debug)]
 pub struct Fingerprint {
-    /// For each bucket (a range of ids), the sum of the hashes of its members that are up.
+    /// For each bucket, the sum of the hashes of its members that are up.
     sums: [u64; BUCKETS],
-    /// The slots of the members whose last change is so recent that some nodes may not know it yet.
+    /// The slots of the members whose last change has not settled yet.
     settling: SetQueue,
-    /// The time at which the root (the sum over all members) last changed.
+    /// The time at which the root last changed.
     changed_at: Instant,
-    // Keep the root at the end of the struct. It is read for each datagram, like the fields that follow the fingerprint
-    // in `Members`, so they should share a cache line. The sums are rarely read.
     root: u64,
 }
 
@@ -61,22 +55,19 @@ impl Fingerprint {
         SetQueue::memory_bytes(members)
     }
 
-    /// Returns the root: the sum of the hashes of all members that are up. It leaves out changes that are too recent
-    /// for all members to know.
+    /// Returns the root: the sum of the hashes of all members that are up and whose last change has settled.
     #[must_use]
     pub const fn root(&self) -> u64 {
         self.root
     }
 
-    /// Returns the sum of the hashes of those members that are up and have an id in one bucket, which is a range of
-    /// ids.
+    /// Returns the sum of the hashes of the members that are up in one bucket.
     #[must_use]
     pub const fn bucket(&self, bucket: usize) -> u64 {
         self.sums[bucket]
     }
 
-    /// Returns the time since which the root (the sum over all members) has not changed. Returns `None` while any
-    /// change is too recent for all members to know.
+    /// Returns the time of the last change of the root, or `None` while any change has not settled yet.
     #[must_use]
     pub fn stable_since(&self) -> Option<Instant> {
         if self.settling.is_empty() { Some(self.changed_at) } else { None }
@@ -97,8 +88,7 @@ impl Fingerprint {
         }
     }
 
-    /// Adds a living member to the sum of its bucket. [`Fingerprint::settle`] later adds it to the root (the sum over
-    /// all members). Before this call, no sum may include the member.
+    /// Adds a member that is up, and in no sum, to its bucket. [`Fingerprint::settle`] later adds it to the root.
     pub fn add(&mut self, slot: u32, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion) {
         debug_assert_eq!(*inclusion, Inclusion::No, "the member was removed with its former incarnation");
         let sum = &mut self.sums[bucket_of(id)];
@@ -107,31 +97,27 @@ impl Fingerprint {
         self.settling.push(slot);
     }
 
-    /// Puts a member into the queue of recent changes, because it has gone down. The caller must have removed the
-    /// member with [`Fingerprint::remove`], so the root (the sum over all members) leaves it out already. But the root
-    /// does not count as [stable](Fingerprint::stable_since) until the change settles.
+    /// Queues a member that has gone down, after [`Fingerprint::remove`]. The root then does not count as
+    /// [stable](Fingerprint::stable_since) until this change has settled.
     pub fn queue_removal(&mut self, slot: u32) {
         self.settling.push(slot);
     }
 
-    /// Returns the slot at position `nth` in the queue of members that have changed recently. They wait there until all
-    /// other nodes should know of the change. The order by time is not exact, because a member that changes again keeps
-    /// its position.
+    /// Returns the slot at position `nth` in the queue of unsettled changes. The queue is only roughly in order of
+    /// time, because a member that changes again keeps its position.
     #[must_use]
     pub fn settling_slot(&self, nth: usize) -> Option<u32> {
         self.settling.nth(nth)
     }
 
-    /// Moves the first member in the queue of recent changes to its end. The caller does so if this member has changed
-    /// again, so that it does not delay the others.
+    /// Moves the first unsettled member to the back, so that it does not delay the others after it has changed again.
     pub fn settle_later(&mut self) {
         if let Some(front) = self.settling.pop() {
             self.settling.push(front);
         }
     }
 
-    /// Removes the first member from the queue of recent changes, because all other nodes should know of its change by
-    /// now. If the member is up, adds it to the root (the sum over all members).
+    /// Pops the first member from the queue of unsettled changes, and adds it to the root if it is up.
     pub fn settle(&mut self, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion, now: Instant) {
         let first = self.settling.pop();
         debug_assert!(first.is_some(), "each change waits in the queue until it settles");

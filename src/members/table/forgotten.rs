@@ -9,7 +9,7 @@ use core::net::SocketAddr;
 use crate::bounded::boxed_slice;
 use crate::types::{BootId, Incarnation, NodeId};
 
-/// The record of a forgotten member.
+/// The last known data of a member that was removed from the member table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForgottenMember {
     /// The id of the member.
@@ -53,8 +53,7 @@ impl ForgottenMembers {
         self.len
     }
 
-    /// Adds a record. It replaces any record of the same member. Records are written at all indices in turn, so if the
-    /// list is full, the new record replaces the oldest one.
+    /// Adds a record, in place of any record of the same member. In a full list, it overwrites the oldest record.
     pub fn remember(&mut self, entry: ForgottenMember) {
         self.forget(entry.id);
         if self.entries[self.write_at].is_none() {
@@ -87,10 +86,9 @@ impl ForgottenMembers {
         (first..self.entries.len()).find_map(|at| Some((at, self.entries[at]?)))
     }
 
-    /// Returns the record of the forgotten member to which this node should send a hello next. All records take turns.
+    /// Returns the next record in round-robin order, for a reconnection attempt.
     pub fn next(&mut self) -> Option<ForgottenMember> {
         if self.len == 0 {
-            // Usually there are no records, and the search can be skipped.
             return None;
         }
         for _ in 0..self.entries.len() {

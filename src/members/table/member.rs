@@ -13,8 +13,7 @@ use crate::wire::{Claim, LONG_DATAGRAMS_VERSION, State, ZONES_VERSION};
 pub struct Member {
     /// The id of the member.
     pub id: NodeId,
-    /// The last known incarnation. It must not change while a sum in the fingerprint of the member table includes the
-    /// member.
+    /// The last known incarnation. Remove the member from the fingerprint before changing it.
     pub incarnation: Incarnation,
     /// The boot id of the instance to which the incarnation belongs.
     pub boot: BootId,
@@ -23,11 +22,9 @@ pub struct Member {
     /// The last time at which the member was known to be alive: an authentic datagram from it arrived, or a helper
     /// reported that it had answered.
     pub heard_at: Instant,
-    /// If the member is up, the time from which on all members should know of its last change. If it is down, the time
-    /// at which it went down.
+    /// If the member is up, the time at which its last change settles. Otherwise, the time at which it went down.
     pub settles_or_down_at: Instant,
-    /// The offset of the member's name, zone and tags in the memory for texts. In a free slot, this is the index of the
-    /// next free slot.
+    /// The offset of the member's name, zone and tags in the arena. In a free slot, the index of the next free slot.
     pub(in crate::members) texts_or_next_free: u32,
     /// The record of the suspicion against the member. `None` if the member is not suspected, or if its suspicion still
     /// waits for a free record.
@@ -42,8 +39,7 @@ pub struct Member {
     pub state: State,
     /// Whether the member has acked a ping of this node since both were started.
     pub has_acked: bool,
-    /// Whether the member is new to the cluster: this node has learned of it by gossip after joining, and had no entry
-    /// for an earlier instance of it.
+    /// Whether this node learned of the member by gossip after joining, and had no entry for an earlier instance of it.
     pub newcomer: bool,
     /// Whether the member knows this node's profile (name, zone and tags), as far as its datagrams have shown.
     pub introduction: Introduction,
@@ -69,17 +65,16 @@ const _: () = assert!(size_of::<Contact>() == 24);
 pub enum Introduction {
     /// The member seems to know this node.
     NotNeeded,
-    /// The member has asked who this node is, and has not acked a ping since.
+    /// The member has sent a whois (it does not know this node), and has not acked a ping since.
     Requested,
-    /// The member has asked who this node is, and has acked a ping since.
+    /// The member has sent a whois, and has acked a ping since.
     Acked,
-    /// The member has asked who this node is, has acked a ping since, and has then asked again. So it seems to have no
-    /// room for this node in its member table.
+    /// The member has sent another whois after its ack. Its member table probably has no room for this node.
     InVain,
 }
 
 impl Member {
-    /// Notes that the member does not know this node, usually because it has asked who this node is.
+    /// Notes that the member does not know this node, usually because it has sent a whois.
     pub const fn note_whois(&mut self) {
         self.introduction = match self.introduction {
             Introduction::NotNeeded | Introduction::Requested => Introduction::Requested,
@@ -87,8 +82,7 @@ impl Member {
         };
     }
 
-    /// Whether datagrams to the member must introduce this node, because the member cannot decode datagrams without an
-    /// introduction.
+    /// Whether datagrams to the member must carry this node's full boot id, without which it cannot verify them.
     #[must_use]
     pub const fn needs_introduction(&self) -> bool {
         matches!(self.introduction, Introduction::Requested | Introduction::InVain)
@@ -102,8 +96,8 @@ impl Member {
         }
     }
 
-    /// Returns the time at which the fingerprint's root (the sum over all members) will include the member, or zero if
-    /// the root already does or if the member is down.
+    /// Returns the time at which the member's last change settles. Returns zero if it has settled, or the member is
+    /// down.
     #[must_use]
     pub fn settles_at(&self) -> Instant {
         match self.inclusion {
@@ -144,13 +138,13 @@ impl Member {
         }
     }
 
-    /// Returns the whole packet counter of a datagram from the member. The datagram contains only `low`, the lower half
-    /// of the counter. The result is the value nearest to the highest counter seen (RFC 4303, appendix A).
+    /// Expands `low`, the lower 32 bits of a packet counter in a header, to the 64-bit value that is nearest to the
+    /// highest counter seen (RFC 4303, appendix A).
     #[must_use]
     pub const fn whole_counter(&self, low: u32) -> u64 {
         // The distance from the highest counter seen, between -2^31 and 2^31.
         let ahead = low.wrapping_sub(self.counter as u32) as i32;
-        // The addition wraps around if a peer claims that its counter is near the end of the range. No counter is below 0.
+        // The addition may wrap if a peer claims a counter near `u64::MAX`. A result below 0 is replaced by `low`.
         let near = self.counter.wrapping_add_signed(ahead as i64);
         if ahead < 0 && near > self.counter { low as u64 } else { near }
     }
@@ -188,8 +182,7 @@ impl Rtt {
     /// The estimate before the first round trip was measured.
     pub const UNKNOWN: Self = Self { smoothed: Micros([0; 3]), deviation: Micros([0; 3]) };
 
-    /// Updates the estimate with one round trip. The caller must know which ping was acked (Karn's rule). If an ack may
-    /// belong to either of two pings, the caller must leave it out.
+    /// Adds a round-trip sample. The caller must skip acks that may belong to either of two pings (Karn's rule).
     pub fn add_sample(&mut self, sample: Span) {
         let sample = sample.as_micros().clamp(1, u64::from(Micros::MAX)) as u32;
         let (smoothed, deviation) = (self.smoothed.get(), self.deviation.get());

@@ -1,4 +1,7 @@
 //! The table of members. It is allocated once. Members are addressed by slot and found by id.
+//!
+//! The *texts* of a member are its name, zone and tags. Most are short, so the texts of all members share one
+//! [`Arena`].
 
 mod address;
 mod changes;
@@ -41,19 +44,16 @@ use member::Contact;
 /// The slot of this node itself in the member table.
 pub const LOCAL_SLOT: u32 = 0;
 
-/// One in this many bytes for texts (names, zones and tags) is reserved for members that are in the table already,
-/// since they may restart with longer texts. While only the reserved bytes are free, this node lets no new node join
-/// through it. Members that have joined through other nodes may use the reserved bytes.
+/// One in this many bytes for texts is reserved for existing members, which may restart with longer texts. This node
+/// does not admit a joiner into the reserve, but members that have joined through other nodes may use it.
 const RESERVED_ONE_IN: usize = 8;
 /// The maximum length in bytes of a member's name, zone and tags together. [`Limits::profile_bytes`] limits only those
 /// of this node itself.
 const TEXT_MAX: usize = crate::config::PROFILE_BYTES_MAX as usize;
 /// The size of the header before the texts of a member: the lengths of its name and its zone.
 const TEXT_HEADER: usize = 2;
-/// The texts are stored in an [`Arena`], a ring buffer that moves old texts so that its free bytes stay together. For
-/// each byte that is written, the arena moves at most this many bytes. A higher value saves memory and makes writes
-/// slower. With 64, the arena takes about 3 % more memory than the texts. Texts are only written when a member starts
-/// or changes its tags.
+/// The compaction rate of the [`Arena`]: it moves at most this many bytes for each byte written. A higher value saves
+/// memory and slows writes, which are rare. With 64, the arena takes about 3 % more memory than the texts.
 const TEXT_PACE: usize = 64;
 
 /// The table of members. Slot 0 is this node. When a member is removed, another one can get its slot. The id and the
@@ -98,13 +98,12 @@ const BLANK: Member = Member {
 
 const NO_CONTACT: Contact = Contact { addr: Address::NONE, rtt: Rtt::UNKNOWN };
 
-/// Converts a text of the table. The table only stores valid UTF-8, so the default (an empty text) is never returned.
+/// Converts stored bytes to a string. The table only stores valid UTF-8, so the empty default is never returned.
 fn text(bytes: &[u8]) -> &str {
     core::str::from_utf8(bytes).unwrap_or_default()
 }
 
-/// Returns the maximum number of bytes for the names, zones and tags of all members together. This is enough for at
-/// least one profile of the permitted length.
+/// Returns the capacity for the texts of all members in bytes. It is enough for at least one profile of maximum length.
 const fn text_capacity(limits: &Limits) -> usize {
     let (all, one) = (limits.members as usize * limits.text_bytes as usize, limits.profile_bytes as usize);
     if all > one { all } else { one }
@@ -239,16 +238,14 @@ impl Table {
         self.range(first, last).next()
     }
 
-    /// Whether a profile is short enough for the table. Its name, zone and tags may have up to `TEXT_MAX` bytes
-    /// together.
+    /// Whether the name, zone and tags of a profile have at most [`TEXT_MAX`] bytes together.
     #[must_use]
     pub const fn fits(profile: &Profile<'_>) -> bool {
         profile.text_len() <= TEXT_MAX
     }
 
-    /// Returns the resource that would run out if another node joined whose name, zone and tags take `text_len` bytes.
-    /// Returns `None` if there is room. The bytes that the present members may need for longer texts count as taken, up
-    /// to an eighth of all bytes for texts.
+    /// Returns the capacity that is too small for a joiner with `text_len` bytes of texts, or `None` if there is room.
+    /// The reserve for existing members ([`RESERVED_ONE_IN`]) counts as used.
     #[must_use]
     pub fn missing_capacity(&self, text_len: usize) -> Option<Capacity> {
         let may_grow = (self.len as usize * self.own_text_max).saturating_sub(self.text_used());

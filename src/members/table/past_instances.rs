@@ -1,9 +1,8 @@
-//! Remembers the first instances that have left the member table, because a restart has replaced them or because their
-//! member was forgotten.
+//! Remembers the first instances that were removed from the member table, because they restarted or were forgotten.
 //!
-//! A node that has just joined needs this when it misses rumors of an instance that is not in its table. If the
-//! instance has been there, the rumors are lost. Otherwise they were probably published before the join. The list is
-//! only consulted shortly after the join, so it is short, and no entry is ever replaced.
+//! A node that has just joined uses this to classify missing rumors of an instance that is not in its table. If the
+//! instance is listed here, the rumors are lost. Otherwise they were probably published before the join. The list only
+//! matters shortly after the join, so it is short, and no entry is ever replaced.
 
 use arrayvec::ArrayVec;
 
@@ -12,8 +11,7 @@ use crate::types::BootId;
 /// The number of instances that are remembered.
 const INSTANCES_MAX: usize = 64;
 
-/// The first instances that have left the member table. Each is given by the lower half of its boot id, which is
-/// random.
+/// The first instances that were removed from the member table, each as the lower half of its boot id.
 #[derive(Debug, Default)]
 pub struct PastInstances(ArrayVec<u32, INSTANCES_MAX>);
 
@@ -31,7 +29,7 @@ impl PastInstances {
         self.0.contains(&boot)
     }
 
-    /// Whether the list is full. If so, instances that it does not hold may have left the table too.
+    /// Whether the list is full, and may therefore lack some removed instances.
     #[must_use]
     pub const fn is_full(&self) -> bool {
         self.0.is_full()

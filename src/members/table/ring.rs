@@ -4,7 +4,7 @@
 use super::Table;
 use crate::types::NodeId;
 
-/// A search reads one range of ids after another. On average, a range contains the ids of this many members.
+/// A search scans the id space in steps. Each step covers the ids of this many members on average.
 const MEMBERS_IN_STEP: u64 = 4;
 
 /// Returns the first member for which `wanted` holds, in ascending order of the ids, beginning with the id `from`.

@@ -48,8 +48,7 @@ impl Members {
     /// Forgets the members that had been down for long enough when the timer was due.
     pub(crate) fn on_forget_timer(&mut self, cx: &mut Context, due: Instant) {
         let retention = cx.params.down_retention;
-        // Each forgotten member is added to a list of changes. If that list is full, the timer fires again at once for
-        // the remaining members.
+        // If the list of changes fills up, the timer fires again at once for the remaining members.
         while self.changes.has_room() {
             let first = self.roster.first_down();
             let Some(slot) = first.filter(|slot| self.table.get(*slot).settles_or_down_at + retention <= due) else {
@@ -64,8 +63,7 @@ impl Members {
     pub(in crate::members) fn refuse_member(&mut self, cx: &mut Context, refused: NodeId, capacity: Capacity) {
         cx.counters.members_refused += 1;
         let table = &self.table;
-        // The setting `text_bytes` is the average for each member, while the table has one limit for all texts
-        // together.
+        // `limits.text_bytes` is an average per member, so report the average use.
         let (used, max) = match capacity {
             Capacity::TextBytes => (table.text_bytes().0 / table.len(), table.text_bytes().1),
             Capacity::Members | Capacity::Origins => (table.len(), table.capacity()),
@@ -112,8 +110,7 @@ impl Members {
         cx.emit(Event::Forgotten(forgotten));
     }
 
-    /// Removes the member at a slot from the table, and ends its probe, its suspicion and everything else that concerns
-    /// it.
+    /// Removes the member at a slot from the table, with its probe, its suspicion and all other state about it.
     pub(crate) fn free_slot(&mut self, cx: &mut Context, slot: u32) {
         let now = cx.now();
         self.end_probe_of(cx, slot);

@@ -1,11 +1,9 @@
-//! Keeps two lists of slots: the members that are up, which are probed in a shuffled round robin, and the members that
-//! are down, which this node tries to reach now and then, because they may be back.
+//! Keeps two lists of slots: the members that are up, which are probed in shuffled round-robin order, and the members
+//! that are down, to which this node tries to reconnect.
 //!
-//! One array holds both lists. The list of members that are up grows from its front, the list of members that are down
-//! from its end. The latter is a binary heap, ordered by the time at which the members went down. Each member is
-//! removed from the table after it has been down for a fixed time, so only the first member of the heap needs a timer.
-//! A member that goes down has the latest time of all, so it usually stays at the end of the heap, where it is
-//! inserted.
+//! One array holds both lists: the up list grows from the front, the down list from the back. The down list is a binary
+//! min-heap, ordered by the time at which the members went down. All down members are retained for the same time, so
+//! only the top of the heap needs a timer.
 //!
 //! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
@@ -18,8 +16,7 @@ use crate::types::{Instant, Rng};
 pub struct Roster {
     listed: Box<[u32]>,
     up_len: u32,
-    /// The members at `up()[..near_len]` are near: this node exchanges most data with them. The others are far, in
-    /// other zones.
+    /// The members at `up()[..near_len]` are near. The others are far.
     near_len: u32,
     /// The members at `up()[..probed_len]` have been probed in this round, the others have not.
     probed_len: u32,
@@ -69,7 +66,7 @@ impl Roster {
         self.index_of[slot as usize] < self.up_len
     }
 
-    /// Returns the slots of the near members, with which this node exchanges most data. Their order has no meaning.
+    /// Returns the slots of the near members. Their order has no meaning.
     #[must_use]
     pub fn near(&self) -> &[u32] {
         &self.listed[..self.near_len as usize]
@@ -87,8 +84,7 @@ impl Roster {
         &self.listed[self.listed.len() - self.down_len as usize..]
     }
 
-    /// Returns the slot of the member that went down first. If several went down at the same time, returns the lowest
-    /// slot.
+    /// Returns the slot of the member that went down first. Ties go to the lowest slot.
     #[must_use]
     pub fn first_down(&self) -> Option<u32> {
         (self.down_len > 0).then(|| self.heap_slot(0))
@@ -104,7 +100,7 @@ impl Roster {
         debug_assert!(self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
     }
 
-    /// Sets whether a member that is up counts as near or as far. This node exchanges most data with near members.
+    /// Sets whether a member that is up counts as near or as far.
     pub fn set_near(&mut self, slot: u32, near: bool) {
         let index = self.index_of[slot as usize];
         debug_assert!(index < self.up_len, "only members that are up are near or far");
@@ -165,8 +161,7 @@ impl Roster {
         self.swap_up(index, self.up_len);
     }
 
-    /// Marks the near member at an index of `up()` as far, which means that this node exchanges little data with it.
-    /// Returns the new index of the member.
+    /// Moves the near member at an index of `up()` to the far ones. Returns its new index.
     fn make_far(&mut self, mut index: u32) -> u32 {
         if index < self.probed_len {
             self.probed_len -= 1;
@@ -184,7 +179,7 @@ impl Roster {
         self.put(b, x);
     }
 
-    /// Returns the slot at an index of the heap of members that are down. The first of them to go down has the index 0.
+    /// Returns the slot at an index of the heap of down members. Index 0 is the top.
     fn heap_slot(&self, node: u32) -> u32 {
         self.listed[self.listed.len() - 1 - node as usize]
     }
@@ -234,9 +229,8 @@ impl Roster {
         }
     }
 
-    /// Returns the next slot to probe. Each round contains every near member (one with which this node exchanges most
-    /// data) once, in a new random order (SWIM §4.3). Each call makes one step of the shuffle, so that all calls cost
-    /// the same.
+    /// Returns the next slot to probe. Each round visits every near member once, in a new random order (SWIM §4.3).
+    /// Each call makes one step of a Fisher-Yates shuffle, so all calls cost the same.
     pub fn next_to_probe(&mut self, rng: &mut Rng) -> Option<u32> {
         if self.near_len == 0 {
             return None;
@@ -264,9 +258,8 @@ impl Roster {
         Some(self.heap_slot(self.down_cursor))
     }
 
-    /// Fills `chosen` with distinct slots of near members (those with which this node exchanges most data) for which
-    /// `wanted` returns true, drawn at random. Returns the number of slots found. If more than 32 near members are up,
-    /// this method makes a bounded number of draws, so it may miss some slots that would fit.
+    /// Fills `chosen` with distinct random near members for which `wanted` holds, and returns their number. With more
+    /// than 32 near members the number of draws is bounded, so some matching members may be missed.
     pub fn sample(&self, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
         self.sample_from(self.near_len, rng, chosen, wanted)
     }
@@ -282,8 +275,7 @@ impl Roster {
         let mut found = 0;
         let candidates = &self.listed[..len as usize];
         if candidates.len() <= FEW {
-            // With so few members, most draws with replacement would repeat earlier ones. So draw from a copy without
-            // replacement.
+            // With so few members, draws with replacement would mostly repeat. So draw from a copy without replacement.
             let mut rest = [NONE; FEW];
             rest[..candidates.len()].copy_from_slice(candidates);
             let mut left = len;

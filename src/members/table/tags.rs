@@ -38,8 +38,7 @@ fn text(bytes: &[u8]) -> Option<(&str, &[u8])> {
     Some((core::str::from_utf8(part).ok()?, rest))
 }
 
-/// Writes tags in their wire form. `others` is the length of the name and the zone. Together with the tags, they may
-/// have `max` bytes.
+/// Encodes tags for the wire. `others` is the length of name and zone, and `max` the limit for all three together.
 pub fn encode_tags<'a>(
     tags: impl IntoIterator<Item = (&'a str, &'a str)>,
     others: usize,

@@ -21,7 +21,7 @@ impl Members {
         MemberView { state: self.shown_state(slot), ..self.entry(slot) }
     }
 
-    /// Does the same as [`Self::view`], with the state that the member has in the protocol.
+    /// Like [`Self::view`], but with the state in the table: a member of an unreachable zone is not shown as dead.
     pub(crate) fn entry(&self, slot: u32) -> MemberView<'_> {
         let m = self.table.get(slot);
         let (name, zone, raw_tags) = self.table.texts(slot);

@@ -8,8 +8,8 @@ use crate::types::Phase;
 use crate::wire::State;
 
 impl Members {
-    /// Queues an update that this node has received. Does nothing if the update comes from a copy of another member's
-    /// table, and the other members should have it already.
+    /// Queues a received update for forwarding, unless it is from a [`UpdateSource::TableCopy`] that is not to be
+    /// spread.
     pub(super) fn announce_received(
         &mut self,
         cx: &mut Context,
@@ -25,10 +25,9 @@ impl Members {
         }
     }
 
-    /// Returns the form in which suspicions are sent, and in which a suspect sends its refutation. By default they are
-    /// only piggybacked, because most suspicions are refuted soon. Each member probes a suspect once more before
-    /// declaring it dead, and a live suspect answers. Only the claim that a member is dead has to reach all members
-    /// soon.
+    /// Returns the form in which suspicions and their refutations are first sent. By default they are only piggybacked:
+    /// most suspicions are refuted soon, and a live suspect answers the last probe before a verdict. Only a death has
+    /// to reach all members quickly.
     ///
     /// Members that receive the refutation of a suspicion forward it in gossip rounds.
     pub(super) fn suspicion_form(&self, cx: &Context) -> Form {
@@ -84,8 +83,8 @@ impl Members {
         });
     }
 
-    /// Queues the claims about the latest deaths once more, because many members seem to have died at once. The first
-    /// claims were sent to members that were dead too, so some members have missed them.
+    /// Queues the recent deaths again during a mass failure. Many of the first transmissions went to members that were
+    /// dead too, so some live members have missed them.
     pub(crate) fn repeat_latest_deaths(&mut self, cx: &Context) {
         let since = cx.now() - self.settle_time() * LATEST_DEATHS;
         let Self { roster, table, gossip, zones, .. } = self;
@@ -99,6 +98,5 @@ impl Members {
     }
 }
 
-/// If many members die at once, the claims about deaths of the last so many settle times are sent once more. The settle
-/// time is the time in which an update reaches all members.
+/// [`Members::repeat_latest_deaths`] repeats the deaths of this many settle times.
 const LATEST_DEATHS: u32 = 8;

@@ -21,8 +21,8 @@ pub(crate) enum UpdateSource {
         /// The slot of the sender, if the sender is a member.
         from: Option<u32>,
     },
-    /// The claim is in a copy of a part of another member's table, and may be old. If it says that its subject is dead,
-    /// it counts only as a suspicion, so that the subject can refute it.
+    /// The claim is from a page or listing of another member's table, and may be stale. So a claim of death counts only
+    /// as a suspicion, which the subject can refute.
     TableCopy {
         /// The member from whose table the claim comes. If the claim counts as a suspicion, this member is the accuser.
         holder: NodeId,
@@ -43,8 +43,8 @@ pub(crate) struct ClusterTiming {
     pub(crate) sends: u32,
 }
 
-/// Returns the incarnation after which that of an unknown member must be plausible. A node that joins knows nothing yet,
-/// and accepts nearly everything that the members hold: a member that has refuted many lies has a high generation.
+/// Returns the baseline for the plausibility check of an unknown member's incarnation. A joining node accepts nearly
+/// any value, because a member that has refuted many false claims has a high generation.
 fn known_before(cx: &Context) -> Incarnation {
     if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
 }
@@ -92,7 +92,7 @@ impl Members {
             self.apply_known(cx, slot, &claim, source);
         } else {
             cx.counters.claims_known += 1;
-            // If the other instance is the sender, `after_sections` replies with the profile that is held here.
+            // If the other instance is the sender, `send_held_profile` replies with the profile that is held here.
             let is_from_third_member = sender != claim.subject && source != UpdateSource::Gossip { from: None };
             if is_from_third_member && self.is_namesake_in_generation(slot, &claim) {
                 self.send_held_profile_to_namesake(cx, slot, profile);
@@ -100,10 +100,8 @@ impl Members {
         }
     }
 
-    /// Handles received claims that this node knew already. Such a claim shows that other members spread it too. So if
-    /// the same update waits in this node's own queue, it may be sent less often. Urgent claims do not count, since
-    /// they have to reach all members soon. `new_claims` has one bit for each claim, which is set if the claim may be
-    /// new.
+    /// Counts duplicate claims as receipts ([`note_received`](super::queue::UpdateQueue::note_received)), so that this
+    /// node sends them less often. Urgent claims are exempt. `new_claims` is a bitmask of the claims that may be new.
     pub(crate) fn note_redundant_claims(&mut self, cx: &mut Context, claims: &[RawClaim], new_claims: u64) {
         let limits = self.sends(cx);
         for (_, raw) in claims.iter().enumerate().filter(|(at, _)| new_claims & (1 << at) == 0) {
@@ -115,8 +113,8 @@ impl Members {
         }
     }
 
-    /// Whether the member table already holds what a claim about another member says. Returns `false` for every
-    /// suspicion, because its accuser may be new.
+    /// Whether a claim about another member matches its table entry. Always `false` for a suspicion, whose accuser may
+    /// be new.
     pub(crate) fn equals_entry(&self, raw: &RawClaim) -> bool {
         let Some(slot) = self.table.find(raw.subject()) else { return false };
         let member = self.table.get(slot);
@@ -143,8 +141,7 @@ impl Members {
     fn want_profile(&mut self, cx: &mut Context, claim: &Claim, source: UpdateSource) {
         let sender = match source {
             UpdateSource::Gossip { from } => from,
-            // The claim comes from a copy of a part of the sender's table. This node asks the sender for all missing
-            // profiles of that part anyway.
+            // `answer_listing` requests the missing profiles of a listing, and pages contain the profiles.
             UpdateSource::TableCopy { .. } => None,
         };
         let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
@@ -177,19 +174,18 @@ impl Members {
         let is_copy = matches!(source, UpdateSource::TableCopy { .. });
         let is_new = claim.boot == boot.short() && supersedes((claim.state, claim.incarnation), held);
         if is_death && is_copy && is_new && self.is_unreachable(slot) {
-            // The other member has given up the zone, which this node cannot reach either.
+            // The sender has declared the whole zone dead, and this node cannot reach that zone either.
             return self.give_up(cx, slot, claim);
         }
         let is_doubtful = is_death && self.may_rest_on_one_route(slot, source);
         let is_left_to_zone = self.is_far(slot) && self.zones.route(slot) != Route::Detour;
         if is_death && is_copy && !is_left_to_zone {
-            // The claim is from a copy of another member's table, so the others have declared this member dead long
-            // ago, and will not accuse it again. With this claim alone, the suspicion would last for the longest
-            // timeout. A failed probe of this node shortens it.
+            // The others declared this member dead long ago, and will not confirm a new suspicion. A failed probe of
+            // this node shortens the timeout, which would otherwise be the longest one.
             self.probe(cx, slot);
         }
         if is_doubtful && is_new && !self.accuses(cx, slot) {
-            // If the claim is true, its zone has finished with the member, so only a probe of this node is evidence.
+            // If the member is dead, its zone will send no more accusations, so this node needs evidence of its own.
             self.probe_to_accuse(cx, slot);
         }
         let claim = match is_death.then(|| self.hearsay_accuser(cx, source, is_doubtful)).flatten() {
@@ -214,6 +210,8 @@ impl Members {
             cx.counters.deaths_heard += 1;
         }
         self.apply_member_state(cx, slot, claim, now);
+        // Every member forwards a refutation, even if it never believed the death. Those that did may be few, and the
+        // last of them would otherwise have to wait for anti-entropy.
         let (form, priority) = match (held.0, claim.state) {
             (_, State::Suspect) => (self.suspicion_form(cx), UpdatePriority::Urgent),
             (_, State::Dead | State::Left) => (Form::Claim, UpdatePriority::Urgent),
@@ -224,8 +222,8 @@ impl Members {
         self.announce_received(cx, slot, form, priority, source);
     }
 
-    /// Whether a claim that the member at `slot` is dead comes from an older member in another zone. Such a member
-    /// declares a whole zone dead if it cannot reach the zone itself.
+    /// Whether a claim of death comes from another zone than the subject's, and from a member below protocol version 4.
+    /// Such a sender declares a whole zone dead if only its own route there fails.
     fn may_rest_on_one_route(&self, slot: u32, source: UpdateSource) -> bool {
         let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
         let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
@@ -255,8 +253,8 @@ impl Members {
         }
     }
 
-    /// Whether a member may have begun this generation, as far as this node knows. Anything else is a lie, or comes from
-    /// defective memory.
+    /// Whether a member can plausibly have reached this generation. A jump of more than 2^20 is treated as forged or
+    /// corrupt, so that one bad number cannot block a name for ever.
     pub(crate) fn is_plausible_life(&self, cx: &Context, id: NodeId, life: u32) -> bool {
         let known = match self.table.find(id) {
             Some(slot) => self.table.get(slot).incarnation,
@@ -265,7 +263,7 @@ impl Members {
         Incarnation::new(life, 0).plausible_after(known)
     }
 
-    /// Applies the profile of a new generation of a member in the table.
+    /// Applies the profile of a new generation of a member in the table. Only this can change the member's address.
     fn begin_generation(&mut self, cx: &mut Context, slot: u32, profile: &Profile<'_>, source: UpdateSource) {
         let now = cx.now();
         let before = *self.table.get(slot);
@@ -278,8 +276,7 @@ impl Members {
             return;
         }
         if !self.make_room_for_next_profile(cx, slot, profile.text_len()) {
-            // There is no room for the new profile, so the entry of the old generation stays. Probes of that generation
-            // will fail.
+            // There is no room for the new profile. The old generation stays in the table, and its probes will fail.
             self.refuse_member(cx, profile.claim.subject, Capacity::TextBytes);
             return;
         }
@@ -297,8 +294,7 @@ impl Members {
         self.table.set_profile(slot, profile);
         self.warn_when_texts_fill(cx, texts_before);
         if profile.boot == before.boot {
-            // The same instance has begun its next generation, so its packet counter and round-trip time are still
-            // valid.
+            // The instance is the same, so its packet counter and round-trip time are still valid.
             let member = self.table.get_mut(slot);
             member.counter = before.counter;
             member.has_acked = before.has_acked;

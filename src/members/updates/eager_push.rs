@@ -67,8 +67,8 @@ impl Members {
                 peers.extend(targets[..found].iter().copied());
             }
             if !zones.uses_bridges() || roster.near().len() >= zones.own_len() as usize {
-                // Members that are in no large zone are reached along the graph that all members would form without
-                // zones. If this node itself is in no large zone, it reaches all members along that graph.
+                // Members in no large zone are reached along the graph of all members. If this node is in no large
+                // zone, it uses only that graph.
                 let found = self.graph.ranks.forward_targets(me, fanout, &mut targets, up);
                 let outsiders =
                     targets[..found].iter().filter(|slot| !zones.uses_bridges() || zones.is_near_outsider(**slot));
@@ -87,7 +87,8 @@ impl Members {
     }
 
     /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
-    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip round.
+    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip
+    /// round.
     pub(crate) fn push_new_updates(&mut self, cx: &mut Context) {
         let now = cx.now();
         let Some(updates) = self.unpushed.take() else { return };
@@ -108,9 +109,9 @@ impl Members {
 
     /// Chooses the peers to which new updates are forwarded.
     ///
-    /// A single death or departure takes the graph of urgent rumors, which connects all members. Four random peers would
-    /// miss 2 % of the members, who would then use the dead member until the next gossip round. Every other push goes to
-    /// random peers: while members join, their tables differ too much to agree on a graph.
+    /// A single death or departure follows the [push graph](super::push_graph), which reaches all members. Four random
+    /// peers would miss 2 % of them until the next gossip round. All other pushes go to random peers, because the
+    /// tables of joining members differ too much to agree on a graph.
     fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
         let is_not_sender = |slot: u32| Some(slot) != updates.from;
         if updates.has_down_member && self.can_use_graph(cx) {
@@ -122,22 +123,20 @@ impl Members {
         peers
     }
 
-    /// Whether the graph of urgent rumors is suitable for the next push. With a fanout of 1, it falls apart into pairs.
+    /// Whether the next push may follow the push graph. With a fanout of 1, the graph falls apart into pairs.
     ///
-    /// A push also carries all other claims that wait. If many members die, the same few peers would use up the
-    /// transmissions of each claim, and members whose senders in the graph have all died would have to wait for
-    /// anti-entropy. So a claim takes the graph only if no other claim is queued.
+    /// The graph is used only if no other claim is queued, because a push carries all queued claims. In a mass failure,
+    /// the same few peers would use up all their transmissions, and members whose senders in the graph have died would
+    /// have to wait for anti-entropy.
     fn can_use_graph(&self, cx: &Context) -> bool {
         cx.params.fanout > 1 && self.gossip.waiting(Form::Claim) <= 1
     }
 
-    /// Takes one datagram from the budget for claims, which limits the datagrams that are only sent for updates.
-    /// Returns `false` if the budget does not permit it: of many deaths and suspicions, only the first few are sent at
-    /// once, and the others travel together.
+    /// Takes a token from the budget for datagrams that carry only updates. Returns `false` if there is none. So in a
+    /// mass failure only the first few deaths are sent at once, and the others are batched.
     ///
-    /// Every datagram is permitted, and takes nothing from the budget, while the cluster learns that a member has
-    /// joined, has left or was wrongly declared dead. The same holds while there are so many claims that each datagram
-    /// is full.
+    /// The budget does not apply while a join, a departure or the refutation of a death spreads. Nor does it apply
+    /// while the claims fill whole datagrams, since delaying those gains nothing.
     pub(crate) fn spend_on_updates(&mut self, cx: &mut Context) -> bool {
         let now = cx.now();
         now < self.claims_unlimited_until

@@ -21,8 +21,8 @@ pub(crate) enum UpdateClass {
 }
 
 impl UpdateClass {
-    /// The classes in their order, each with the part of the room for updates that it may fill at first, in
-    /// thousandths. Afterwards, every class may use the room that is still free.
+    /// The classes in order of priority, each with its share of the room in the first pass, in thousandths. In a second
+    /// pass, every class may use the remaining room.
     pub(crate) const SHARES: [(Self, usize); 3] =
         [(Self::Refutation, 1_000), (Self::Claims, 500), (Self::Profiles, 500)];
 }
@@ -33,11 +33,10 @@ impl Members {
         self.suspicions.claim_about(self.table.get(slot), sends)
     }
 
-    /// Returns two limits for the number of times that an update is sent. The first applies while the update is sent as
-    /// a claim, the second while it is sent as a profile.
+    /// Returns the maximum numbers of transmissions of an update: `[as a claim, as a profile]`.
     pub(crate) fn sends(&self, cx: &Context) -> [u32; 2] {
-        // If many members die at once, half of the datagrams may go to members that are dead too. And the more claims
-        // there are, the more likely is it that one of them misses a member. So each of them is sent more often.
+        // In a mass failure, half of the datagrams may go to dead members. And with more claims, it is more likely that
+        // one of them misses a member. So each claim is sent more often.
         let together = self.gossip.claims_together().map_or(1, |claims| claims.saturating_pow(2));
         let derived = || self.spread.sends(self.up_count().saturating_mul(together));
         match cx.params.sends {
@@ -65,9 +64,8 @@ impl Members {
         }
     }
 
-    /// Whether datagrams to a member must contain the claim about that member, because it is suspected, dead or has
-    /// left. For a suspect, the setting `buddy` decides. For a member that is dead or has left, the answer is always
-    /// yes, because it gets few datagrams from other members.
+    /// Whether datagrams to a member must carry the claim about that member, so that it can refute. For a suspect, the
+    /// setting `buddy` decides. A member that is down always gets the claim, because it receives few datagrams.
     pub(crate) fn needs_own_claim(&self, cx: &Context, receiver: u32) -> bool {
         match self.table.get(receiver).state {
             State::Alive => false,
@@ -112,8 +110,8 @@ impl Members {
         }
     }
 
-    /// Writes the next group of claims. After the first claim, it stops when at most `reserved` bytes remain free. Returns
-    /// `false` if no claim fits.
+    /// Writes the next group of claims. After the first claim, it stops when at most `reserved` bytes remain free.
+    /// Returns `false` if no claim fits.
     fn write_claims(
         &mut self,
         cx: &mut Context,

@@ -101,7 +101,7 @@ impl Ranks {
     }
 }
 
-/// The number of members in each bucket, and in all of them together.
+/// The number of members in each bucket, and their total.
 struct BucketCounts<'a> {
     counts: &'a [u32],
     len: usize,

@@ -10,9 +10,9 @@ use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, RawClaim, State};
 
 /// A limit with this value means that updates are sent for ever.
 pub const ENDLESS: u32 = u32::MAX;
-/// The maximum number of datagrams that are sent to one peer in succession to bring it all waiting updates.
+/// The maximum number of datagrams in a [burst](UpdateQueue::begin_burst).
 pub const DATAGRAMS_IN_A_BURST: usize = 8;
-/// From this number on, claims that are sent together fill a whole datagram of the length that reaches every member.
+/// The number of claims that fill a datagram of [`MIN_MAX_DATAGRAM`] bytes.
 const MANY_CLAIMS: u32 = (MIN_MAX_DATAGRAM / size_of::<RawClaim>()) as u32;
 /// The number of updates that fit into one datagram.
 const UPDATES_IN_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawClaim>();
@@ -20,11 +20,9 @@ const UPDATES_IN_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawClaim>();
 /// The form in which an update is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// The update is sent as a claim (the member's id, incarnation and state) without the profile, which most receivers
-    /// know already.
+    /// A claim: the member's id, incarnation and state. Most receivers already have the rest of the profile.
     Claim = 0,
-    /// The update is sent as a whole profile (with address, name, zone and tags), because most receivers do not have
-    /// this profile yet.
+    /// The whole profile, with address, name, zone and tags, which most receivers do not have yet.
     Profile = 1,
     /// The update is sent as a claim, but only piggybacked on datagrams that leave anyway.
     Piggyback = 2,
@@ -46,12 +44,10 @@ impl Form {
 /// The importance of an update: whether all members must get it, and how soon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpdatePriority {
-    /// A new generation of a member (for example after a restart), a suspicion, or a claim that a member is down. It is
-    /// sent as often as the limit allows: when many members die together, many of these datagrams go to dead members
-    /// and are lost.
+    /// A new generation, a suspicion, a death or a departure. It is always sent up to the limit, because in a mass
+    /// failure many transmissions go to dead members.
     Urgent,
-    /// The refutation of a claim that a member is dead, or a refutation whose cause is not known. The last few members
-    /// may receive it later than the others.
+    /// The refutation of a death, or a refutation of unknown cause. The last few members may receive it late.
     Refutation,
     /// The refutation of a suspicion. It is sent less often than other updates: since many members send it, each member
     /// receives it several times.
@@ -73,27 +69,24 @@ impl UpdatePriority {
 /// The queue of updates about members.
 #[derive(Debug)]
 pub struct UpdateQueue {
-    /// The number of times that the profile of a member that has started or restarted is sent in full. After that, only
-    /// the claim is sent.
+    /// The number of times that a new profile is sent in full. After that, only the claim is sent.
     profile_sends: u32,
     /// Once a refutation was sent and received this many times in total, gossip rounds no longer send it. It is then
     /// only piggybacked on other datagrams. 0 means that gossip rounds send it until it leaves the queue.
     quiet_after: u32,
-    /// If a refutation is queued as [`Form::Piggyback`], its count of transmissions begins at this value instead of 0.
-    /// So it reaches its limit earlier and is sent less often.
+    /// The initial transmission count of a refutation that is queued as [`Form::Piggyback`], so that it is sent less
+    /// often.
     piggyback_start: u32,
     waiting: TransmitQueue<{ Form::COUNT }>,
-    /// The highest number of claims that waited at the same time, since there was none.
+    /// The peak number of queued claims since the last time that none was queued.
     claims_together: u32,
 }
 
 impl UpdateQueue {
-    /// Creates an empty queue with room for all slots. The profile of a member that has started or restarted is sent in
-    /// full `profile_sends` times, while most receivers do not have it yet. After that, only the shorter claim is sent,
-    /// and the few members that still lack the profile ask for it.
+    /// Creates an empty queue for `members` slots. A new profile is sent in full `profile_sends` times, and then as a
+    /// claim. The few members that still lack the profile request it.
     ///
-    /// Until [`UpdateQueue::set_quiet_after`] is called, every update is sent as often as its limit allows, however
-    /// often this node receives the same update from others.
+    /// Received duplicates do not reduce the transmissions until [`UpdateQueue::set_quiet_after`] is called.
     #[must_use]
     pub fn new(members: usize, profile_sends: u32) -> Self {
         Self {
@@ -105,11 +98,7 @@ impl UpdateQueue {
         }
     }
 
-    /// Sets when gossip rounds stop sending a refutation: after it was sent and received `times` times in total. From
-    /// then on, it is only piggybacked. With 0, receipts do not count, and gossip rounds send it up to its limit.
-    ///
-    /// If a refutation is only piggybacked from the beginning, its count begins at `piggyback_start`, so it is sent
-    /// less often.
+    /// Sets the two counts that limit the transmissions of refutations: [`Self::quiet_after`] and the initial count.
     pub fn set_quiet_after(&mut self, times: u32, piggyback_start: u32) {
         self.quiet_after = times.min(SENDS_MAX);
         self.piggyback_start = piggyback_start.min(self.quiet_after);
@@ -133,14 +122,14 @@ impl UpdateQueue {
         self.waiting.is_empty()
     }
 
-    /// Notes how many claims wait now. Returns whether they have just become so many that they fill a whole datagram.
+    /// Updates the peak number of queued claims. Returns whether the peak has just become enough to fill a datagram.
     pub fn note_claims(&mut self) -> bool {
         let (before, waiting) = (self.claims_together(), self.waiting(Form::Claim));
         self.claims_together = if waiting == 0 { 0 } else { self.claims_together.max(waiting) };
         before.is_none() && self.claims_together().is_some()
     }
 
-    /// Returns how many claims are being sent together, if they fill at least one datagram.
+    /// Returns the peak number of queued claims, if they fill at least one datagram. This indicates a mass failure.
     #[must_use]
     pub fn claims_together(&self) -> Option<u32> {
         Some(self.claims_together).filter(|claims| *claims >= MANY_CLAIMS)
@@ -161,8 +150,8 @@ impl UpdateQueue {
 
     /// Queues an update about the member at a slot. It replaces an earlier update about this member that still waits.
     ///
-    /// Some members may not have received the earlier update. So if that was waiting as a profile, the new one is sent
-    /// as a profile too. If it was waiting for gossip rounds, the new one is not only piggybacked.
+    /// Some members may have missed the earlier update, so the form is never downgraded: a queued profile stays a
+    /// profile, and a queued claim does not become [`Form::Piggyback`].
     pub fn announce(&mut self, slot: u32, form: Form, priority: UpdatePriority) {
         let form = match self.get(slot) {
             Some((Form::Profile, _)) => Form::Profile,
@@ -188,8 +177,7 @@ impl UpdateQueue {
         self.waiting.begin_burst();
     }
 
-    /// Whether an update for gossip rounds is left that the present burst (one datagram, or several in succession to
-    /// one peer) does not contain yet.
+    /// Whether any update for gossip rounds is not in the current burst yet.
     #[must_use]
     pub fn has_more(&self) -> bool {
         [Form::Claim, Form::Profile].into_iter().any(|form| self.least_sent(form).is_some())
@@ -215,11 +203,12 @@ impl UpdateQueue {
         self.count(slot, limits, priority);
     }
 
-    /// Sends a group of updates: the [least sent](UpdateQueue::least_sent) one of a form, and those after it that move from
-    /// the same list to the same next list. The result is the same as that of [`UpdateQueue::note_sent`] for each of them.
+    /// Sends the [least sent](UpdateQueue::least_sent) update of a form, and the following ones that have the same
+    /// count and move to the same list. This equals [`UpdateQueue::note_sent`] for each, but moves the group in one
+    /// step.
     ///
-    /// `write` gets the slot of each update and the number of times that it was sent before. If it returns `false`, that
-    /// update stays where it is, and the group ends.
+    /// `write` gets the slot of each update and the number of times that it was sent before. If it returns `false`,
+    /// that update stays where it is, and the group ends.
     pub fn send_group(
         &mut self,
         form: Form,
@@ -237,14 +226,12 @@ impl UpdateQueue {
         });
     }
 
-    /// Notes that this node has received an update that may also wait in its own queue. Since other members spread the
-    /// update too, this node then sends it less often: a receipt counts like a transmission. Receipts do not count for
-    /// profiles, nor for urgent claims that wait for gossip rounds.
+    /// Counts a received duplicate of a queued update like a transmission, since other members spread it too.
+    /// Duplicates do not count for profiles, nor for urgent claims that wait for gossip rounds.
     ///
-    /// For the refutation of a claim that a member is dead, receipts count only at the beginning, until transmissions
-    /// and receipts together reach `piggyback_start`. After that, only this node's own transmissions count. In a large
-    /// cluster, many receipts come from the same few senders. If all of them counted, this node would stop too early,
-    /// and some members would never receive the refutation by gossip.
+    /// For the refutation of a death, duplicates count only until the total reaches `piggyback_start`. In a large
+    /// cluster, many duplicates come from the same few senders. If all counted, this node would stop too early, and
+    /// gossip would miss some members.
     pub fn note_received(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
         let Some((form, times)) = self.get(slot).filter(|_| self.quiet_after > 0) else { return };
         match (form, priority) {
@@ -273,8 +260,8 @@ impl UpdateQueue {
         }
     }
 
-    /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves the
-    /// queue.
+    /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves
+    /// the queue.
     fn after_count(
         &self,
         (form, times): (Form, u32),
@@ -289,17 +276,15 @@ impl UpdateQueue {
         if limit == ENDLESS {
             return Some((form, times.min(SENDS_MAX)));
         }
-        // Gossip rounds miss a few members. These members have to receive the update with pings and acks, so an update
-        // that is only piggybacked is sent a quarter more often than the limit says. The factor was found by
-        // measurement. With a lower factor, some member misses the update in one case in a hundred, and has to fetch it
-        // later. With twice the limit, these updates take half of all bytes at 30 % packet loss.
+        // The few members that gossip rounds miss depend on piggybacking, so such a refutation is sent a quarter more
+        // often. The factor is measured: with less, one update in a hundred misses a member. With twice the limit,
+        // these updates take half of all bytes at 30 % packet loss.
         let limit = if form == Form::Piggyback && priority != UpdatePriority::Urgent { limit * 5 / 4 } else { limit };
         if times >= limit.min(SENDS_MAX) {
             return None;
         }
         let form = match form {
-            // If claims have no limit, an update that changed from a profile to a claim would stay in the queue for
-            // ever. So the update remains a profile, and leaves the queue when it reaches the limit for profiles.
+            // Without a limit for claims, the update would stay queued for ever as a claim. So it remains a profile.
             Form::Profile if times < self.profile_sends || limits[Form::Claim as usize] == ENDLESS => Form::Profile,
             Form::Claim if priority != UpdatePriority::Urgent && self.quiet_after > 0 && times >= self.quiet_after => {
                 Form::Piggyback

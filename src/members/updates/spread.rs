@@ -39,7 +39,7 @@ pub struct Spread {
     pub fanout: u32,
     /// The expected share of datagrams that are lost, in thousandths.
     pub loss_permille: u32,
-    /// One update in this many may fail to reach some member.
+    /// The tolerated failure rate: one update in this many may miss some member.
     pub one_miss_in: u32,
     /// The time between two gossip rounds.
     pub interval: Span,
@@ -55,9 +55,8 @@ impl Spread {
         (ln_milli(n) + ln_milli(self.one_miss_in)).div_ceil(1_000 - self.loss_permille.min(999)).max(1)
     }
 
-    /// Returns after how many copies an update is stale, which means that nearly all of `n` members should have it. The
-    /// copies that a node has sent and those that it has received are counted together. The result is `times · ln n`,
-    /// rounded down, where `times` is [`Config::quiet_after`](crate::Config::quiet_after).
+    /// Returns the number of copies, sent plus received, after which nearly all of `n` members should have an update:
+    /// `⌊times · ln n⌋`, where `times` is [`Config::quiet_after`](crate::Config::quiet_after).
     ///
     /// Fewer than 100 members count as 100. In small clusters a few more datagrams cost little, and a member that has
     /// missed the update would have to fetch it later.

@@ -1,4 +1,7 @@
-//! Enters members in their zones, and selects the members through which this node exchanges data with other zones.
+//! Assigns members to zones, and selects the *bridges*: the members of another zone to which this node sends its data.
+//!
+//! Any member can be a bridge, and each sender hashes to different ones. So no member needs a role, the load is spread,
+//! and a failed bridge is replaced by the next member in the order of ids.
 
 use arrayvec::ArrayVec;
 
@@ -14,15 +17,14 @@ use crate::wire::State;
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(crate) type Bridges = ArrayVec<u32, { BRIDGES * ZONES_MAX }>;
 
-/// Returns the member id at which a node begins to search for its `nth` bridge to a zone. A bridge is a member through
-/// which the node exchanges data with that zone. The id is a hash, so that different nodes choose different bridges.
+/// Returns the id from which the node `id` searches the ring for its `nth` bridge to `zone`.
 fn bridge_point(id: NodeId, zone: NodeId, nth: u64) -> NodeId {
     let mixed = xxhash_rust::xxh3::xxh3_64_with_seed(&id.as_u64().to_le_bytes(), zone.as_u64().wrapping_add(nth));
     NodeId::from_u64(mixed)
 }
 
-/// Chooses this node's bridges to the zone at an index of [`Zones::all`]: the members through which it exchanges data
-/// with that zone. Suspects and members that did not answer are only chosen if there are no others.
+/// Chooses this node's bridges to the zone at index `at` of [`Zones::all`]. Suspects and unresponsive members are only
+/// chosen if there are no others.
 fn choose_bridges(
     cx: &Context,
     (zones, table, roster): (&Zones, &Table, &Roster),
@@ -47,8 +49,7 @@ fn choose_bridges(
 }
 
 impl Members {
-    /// Returns this node's bridges to the zone at an index of [`Zones::all`]: the members through which it exchanges
-    /// data with that zone. There are none if this node treats the members of the zone like those of its own.
+    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`]. There are none unless the zone is far.
     pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<u32, BRIDGES> {
         if !self.zones.is_far_zone(at) {
             return ArrayVec::new_const();
@@ -57,12 +58,11 @@ impl Members {
         present.unwrap_or_else(|| choose_bridges(cx, (&self.zones, &self.table, &self.roster), at))
     }
 
-    /// Enters a member in its zone after it has come up, or removes it after it has gone down. Then updates which
-    /// members are near, which means that this node probes them itself.
+    /// Adds a member to its zone, or removes it if it is not up. Then updates which members are near.
     pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: u32, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
         if self.zones.take_new_room() {
-            // Enter the members for whose zone there was no room.
+            // The zone table has room again, so retry the members whose zone was refused.
             for slot in 1..self.table.end() {
                 if self.zones.is_entered(slot) && self.zones.get(slot).is_none() {
                     self.enter_or_leave_zone(cx, slot, true);
@@ -95,8 +95,8 @@ impl Members {
         }
     }
 
-    /// Decides for all members whether they are near or far (see [`Self::is_far`]), because a zone has become large or
-    /// small. Then plans the first contact with the zones that are far now.
+    /// Reclassifies all members as near or far, because a zone has become large or small. Then schedules the first ping
+    /// to each far zone.
     pub(super) fn regroup_members(&mut self, cx: &mut Context) {
         for slot in self.table.slots() {
             if self.roster.is_up(slot) {
@@ -107,15 +107,15 @@ impl Members {
             let is_far = self.zones.is_far_zone(at);
             let zone = &mut self.zones.all_mut()[at];
             if !is_far {
-                // Near members are probed one by one. Only unreachable ones stay so until their zone answers.
+                // Near members are probed individually, so reset the route. An unreachable zone stays so until it
+                // answers.
                 if zone.reach.unreachable_since().is_none() {
                     zone.reach = Reach::default();
                 }
                 continue;
             }
             if zone.contact_at <= cx.now() {
-                // The first contact is at a random time, so that the nodes of a zone do not all contact the other zones
-                // at once.
+                // A random offset keeps the nodes of a zone from all pinging the other zones at once.
                 let within = zone.link.interval.as_micros().min(u64::from(u32::MAX)) as u32;
                 zone.contact_at = cx.now() + Span::micros(u64::from(cx.rng.below(within.max(1))));
                 zone.heard_at = cx.now();
@@ -124,25 +124,22 @@ impl Members {
         }
     }
 
-    /// Whether a member is far: it is in another zone, whose members probe it.
+    /// Whether a member is far: it is in another large zone, and this node's zone is large too.
     pub(crate) fn is_far(&self, slot: u32) -> bool {
         self.zones.is_far(slot)
     }
 
-    /// Returns this node's bridges to all other zones: the members to which it sends new updates, rumors and state. The
-    /// bridges differ from node to node, so the load is spread.
+    /// Returns this node's bridges to all far zones.
     pub(crate) fn bridges(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |_| true)
     }
 
-    /// Returns the members (bridges) through which this node exchanges data with other zones, but only for zones in
-    /// which a bridge has failed to answer since the last call.
+    /// Returns the bridges to those zones in which a bridge has failed to answer since the last call.
     pub(crate) fn bridges_after_a_loss(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |zone| core::mem::take(&mut zone.has_lost_bridge))
     }
 
-    /// Returns the members (bridges) through which this node exchanges data with other zones, for the zones that
-    /// `wanted` accepts.
+    /// Returns the bridges to the far zones for which `wanted` holds.
     fn bridges_where(&mut self, cx: &Context, wanted: impl Fn(&mut Zone) -> bool) -> Bridges {
         let mut all = Bridges::new();
         let Self { zones, table, roster, .. } = self;
@@ -156,14 +153,14 @@ impl Members {
         all
     }
 
-    /// Whether this node forwards an update about a member of its zone to the other zones. Two members of the zone do
-    /// so. They are computed from the id of the member that the update is about, so all members of the zone agree about
-    /// them.
+    /// Whether this node forwards updates about the near member at `slot` to other zones. See
+    /// [`Self::is_in_charge_of`].
     pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: u32) -> bool {
         self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
     }
 
-    /// Whether this node is one of the two members of its zone that the id of the member at `slot` selects.
+    /// Whether this node is one of the two members of its zone that are responsible for the member at `slot`. They are
+    /// chosen by a hash of that member's id, so the whole zone agrees on them.
     pub(super) fn is_in_charge_of(&self, cx: &Context, slot: u32) -> bool {
         let subject = self.table.get(slot).id;
         let is_candidate =
@@ -172,14 +169,14 @@ impl Members {
             .any(|nth| first_from(&self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
     }
 
-    /// Returns a random member that takes part in the zone at an index of [`Zones::all`], and for which `wanted` holds.
+    /// Returns a random up member of the zone at index `at` of [`Zones::all`] that supports zones and matches `wanted`.
     pub(in crate::members) fn random_in(&self, rng: &mut Rng, at: usize, wanted: impl Fn(u32) -> bool) -> Option<u32> {
         let is_candidate = |slot: u32| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
         first_from(&self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
     }
 
-    /// Returns a member to ask for the data of the zone of the member at a slot: a random one of that zone, or the helper
-    /// through which this node hears the zone.
+    /// Returns a member to ask for data from the zone of the member at `slot`: a random member of that zone, or the
+    /// helper that reaches the zone if this node cannot.
     pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: u32) -> Option<u32> {
         if self.zones.route(slot) == Route::Detour {
             return self.proven_helper(slot);

@@ -1,8 +1,7 @@
 //! Pings the other zones, and finds out whether they can be reached.
 //!
-//! The members of another zone probe each other. This node only pings random ones of them at long intervals. If one
-//! does not answer, it pings others, and then asks helpers to ping them. [`Reach`](super::reach::Reach) draws the
-//! conclusion.
+//! The members of a far zone probe each other. This node only pings a random one at long intervals (a *contact*). If it
+//! gets no ack, it pings others, and then asks helpers. [`Reach`](super::reach::Reach) evaluates the results.
 //!
 //! A helper whose ping fails begins the same check. So if a zone is lost, the first member that notices it alerts the
 //! others, and yet each of them relies only on its own observation.
@@ -58,7 +57,7 @@ impl Members {
         let is_there = |slot: &u32| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
         let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
         if preferred.is_none() && zone.reach.unreachable_since().is_some() {
-            // A seed may restart and found a cluster, and must be found before it is ready. Two members look for one.
+            // A restarted seed may found a cluster, and must be found before it reports ready. Two members ping it.
             let is_seed = |slot: &u32| self.join.targets.is_seed(self.table.addr(*slot));
             let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
             preferred = seeds.next().filter(|slot| self.is_in_charge_of(cx, *slot));
@@ -123,14 +122,14 @@ impl Members {
         }
     }
 
-    /// Whether a member is in another large zone, and near because this node is in none.
+    /// Whether a member is in another large zone, but counts as near because this node is in no large zone.
     fn is_near_in_large_zone(&self, slot: u32) -> bool {
         let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
         self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
     }
 
-    /// Probes two more members of the zone of a member that this node has accused, if that is another large zone. If
-    /// the whole zone is lost, no member of a large zone reports it, so members outside of them must find out themselves.
+    /// Probes two more members of the zone of `accused`, if it is another large zone and near. No member of a large
+    /// zone reports the loss of a whole zone, so nodes outside the large zones must detect it themselves.
     pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: u32) {
         if self.is_near_in_large_zone(accused) {
             self.probe_two_beside(cx, accused);
@@ -149,9 +148,9 @@ impl Members {
         }
     }
 
-    /// Probes a member whose death its zone may never report to this node, and accuses it if it does not answer. Usually
-    /// only the members of that zone accuse each other. But they may have forgotten the dead member while this node was
-    /// paused, or their verdict has come through an older member, and counts only as a suspicion.
+    /// Probes a member, and accuses it on failure even if it is far. Usually only its own zone accuses it. But that
+    /// zone may have forgotten the death while this node was paused, or the claim came through a member below protocol
+    /// version 4, and counts only as a suspicion.
     pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: u32) {
         if self.is_unreachable(slot) {
             return;
@@ -163,8 +162,7 @@ impl Members {
         }
     }
 
-    /// Probes a member of another zone to which this node has just sent data, unless a datagram from it has arrived
-    /// recently, or its whole zone is known not to answer.
+    /// Probes a bridge to which this node has just sent data, unless it was heard recently or its zone does not answer.
     pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: u32) {
         let is_silent = cx.now().since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
         if cx.phase() == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
@@ -196,8 +194,8 @@ impl Members {
         }
     }
 
-    /// Ends a probe that a far member has not answered. Unless the route to its zone is clear, pings another member
-    /// there at once. If the link is slow, does so only once in an interval, and otherwise after a pause.
+    /// Ends a probe that a far member has not answered. While the route is undecided, pings another member of the zone
+    /// at once. On a slow link, only one such retry in each interval is immediate, and the others wait.
     pub(in crate::members) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
         let now = cx.now();
         let Some((slot, pinged_at)) = self.probes.get(index).map(|probe| (probe.target, probe.began_at)) else {
@@ -211,7 +209,7 @@ impl Members {
         let before = zone.reach;
         zone.reach.note_silence(silence, zone.last_sign_of_life());
         let reach = zone.reach;
-        // If the silent member was a bridge, another member replaces it, unless no other would answer either.
+        // Replace a silent bridge, unless its whole zone does not answer.
         zone.has_lost_bridge |= is_bridge && reach.route() == Route::Direct;
         if reach.is_settled() {
             if reach.route() != before.route() {
@@ -219,7 +217,7 @@ impl Members {
                 self.report_route(cx, at, before.route());
             }
         } else if pause == Span::ZERO || zone.retry_from <= now {
-            // Any link may lose a ping now and then. Only frequent silence shows that this one may be too busy.
+            // Any link loses a ping now and then, so retry at once. Only repeated losses suggest congestion.
             zone.retry_from = now + zone.link.interval;
             self.contact_zone(cx, at);
         } else {
@@ -230,7 +228,7 @@ impl Members {
         }
     }
 
-    /// Contacts the zones that seem to answer. They may have been cut off too, and only those that do answer can help.
+    /// Pings the zones that still count as responsive. They may be cut off too, and then cannot provide helpers.
     fn contact_other_zones(&mut self, cx: &mut Context) {
         for at in 0..self.zones.all().len() {
             if self.zones.is_far_zone(at) && self.zones.all()[at].reach.answers() {
@@ -239,8 +237,8 @@ impl Members {
         }
     }
 
-    /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the sender,
-    /// which is known to be alive.
+    /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the
+    /// sender, which is known to be alive.
     pub(in crate::members) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
         if self.zones.note_received(cx.now(), slot, len) {
             self.contact_sender(cx, slot);
@@ -274,7 +272,7 @@ impl Members {
         }
     }
 
-    /// Forgets the unanswered pings to the zone of a member.
+    /// Resets the route to a member's zone to [`Route::Direct`], and reports it if that is a change.
     fn reset_route(&mut self, cx: &mut Context, slot: u32) {
         let Some(at) = self.zones.position(slot) else { return };
         let zone = &mut self.zones.all_mut()[at];
@@ -285,7 +283,7 @@ impl Members {
         }
     }
 
-    /// Reports that the route to a zone has changed. The timer then reports the members of the zone.
+    /// Emits a notice that the route to a zone has changed. [`Timer::Zones`] then emits the events for its members.
     fn report_route(&mut self, cx: &mut Context, at: usize, before: Route) {
         cx.arm_earlier(Timer::Zones, cx.now());
         if let Route::Unreachable { since } = before {
@@ -311,7 +309,7 @@ impl Members {
         }
     }
 
-    /// Whether a member's zone has shown a sign of life since a certain time. Also true if the member is in no zone.
+    /// Whether this node or a helper has heard from a member's zone since `since`. True if the member has no zone.
     pub(in crate::members) fn is_zone_heard_since(&self, slot: u32, since: Instant) -> bool {
         self.zones.get(slot).is_none_or(|zone| match zone.reach.route() {
             Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),

@@ -25,16 +25,15 @@ impl Zones {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now + ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES)))
     }
 
-    /// Whether this node has not exceeded its share of the link to a member's zone. Only then does it begin a
-    /// comparison of data, so that budget is left for new data and for answers.
+    /// Whether this node is within its share of the link to a member's zone. Anti-entropy begins only then, which
+    /// leaves budget for new data and answers.
     #[must_use]
     pub fn is_idle(&self, now: Instant, slot: u32) -> bool {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now)
     }
 
-    /// Returns the least time between two pings to a zone that does not answer; zero if the link has no limit. If many
-    /// nodes pinged such a zone without pauses, they could keep a slow link busy for ever, and no ack would arrive in
-    /// time.
+    /// Returns the minimum time between pings to an unresponsive zone; zero if the link has no limit. Without it, the
+    /// pings of many nodes could congest a slow link for ever, and no ack would arrive in time.
     #[must_use]
     pub fn pause_between_pings(&self, at: usize) -> Span {
         self.time_on_link(&self.all()[at], PING_BYTES)
@@ -91,12 +90,11 @@ impl Zones {
 /// advance, or send [`BURST_BYTES`] at once if that is more.
 const ADVANCE_MAX: Span = Span::secs(1);
 
-/// A node may send this many bytes at once, however small its share of the link to another zone is. That is enough for
-/// a new rumor or a write to both bridges, and for the answers by which two nodes find and repair a difference. Without
-/// this minimum, a share of some bytes a second would only permit single datagrams with long pauses between them.
-/// Repairs would never be completed, and the zones would never agree.
+/// The minimum burst size, however small a node's share of the link is. It fits a rumor or a write to both bridges, and
+/// the messages of one repair. With less, a tiny share would permit only isolated datagrams, and no repair would
+/// finish.
 pub(super) const BURST_BYTES: u64 = 4_800;
 
-/// Three times the length of a ping and its ack with all headers, because pings may use a third as much of a link as
-/// data.
+/// The bytes charged for one ping: three times a ping and its ack with all headers, because pings get a third as much
+/// of a link as data.
 const PING_BYTES: u64 = 480;

@@ -1,15 +1,15 @@
-//! Decides from the results of pings whether this node reaches another zone: itself, through others, or not at all.
+//! Classifies the route to another zone from the results of pings: direct, only through helpers, or unreachable.
 //!
 //! Only an ack proves that a zone can be reached, because other datagrams also arrive over a link that has failed in
 //! one direction. Before a node concludes anything from silence, it asks other members to ping the zone.
 
 use crate::types::Instant;
 
-/// A verdict is due after this many unanswered pings, if nothing at all has arrived from the zone meanwhile.
+/// The route is reclassified after this many unanswered pings, if no datagram has come from the zone meanwhile.
 const SILENT_MAX: u8 = 10;
-/// A verdict is due after this many unanswered pings, even if other datagrams arrive from the zone.
+/// The route is reclassified after this many unanswered pings, even if other datagrams come from the zone.
 const UNANSWERED_MAX: u8 = 30;
-/// Helpers are asked about this many of the last pings before a verdict.
+/// The number of final pings before a reclassification for which helpers are asked too.
 const ASKED: u8 = 3;
 /// Helpers must have reached the zone this often before it counts as reachable only through them. After a single
 /// success, the link may just have been repaired.
@@ -19,7 +19,7 @@ const UNCONFIRMED_MAX: u8 = 6;
 /// After this many unanswered pings, the silence is probably not caused by loss or by a single dead member.
 const DOUBTFUL_FROM: u8 = 3;
 
-/// The way on which this node reaches a zone.
+/// How this node reaches a zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Route {
     /// The zone answers this node.
@@ -29,7 +29,7 @@ pub enum Route {
     Detour,
     /// The zone answers neither this node nor the members that it has asked.
     Unreachable {
-        /// The time of the last sign of life before the verdict.
+        /// The last time at which the zone was heard before it became unreachable.
         since: Instant,
     },
 }
@@ -54,18 +54,18 @@ pub struct Reach {
     silent: u8,
     /// The number of times that helpers have reached the zone.
     confirmed: u8,
-    /// The number of times in a row that they have not.
+    /// The number of consecutive times that helpers have failed to reach the zone.
     unconfirmed: u8,
 }
 
 impl Reach {
-    /// Returns the way on which this node reaches the zone.
+    /// Returns how this node reaches the zone.
     #[must_use]
     pub const fn route(&self) -> Route {
         self.route
     }
 
-    /// Returns the time of the last sign of life, if the zone is unreachable.
+    /// Returns when the zone was last heard, if it is unreachable.
     #[must_use]
     pub const fn unreachable_since(&self) -> Option<Instant> {
         if let Route::Unreachable { since } = self.route { Some(since) } else { None }
@@ -89,7 +89,7 @@ impl Reach {
         self.route != Route::Direct || self.is_due_within(ASKED)
     }
 
-    /// Whether the last results agree with the route, so that the next ping can wait.
+    /// Whether the latest results confirm the current route, so that no immediate retry is needed.
     #[must_use]
     pub const fn is_settled(&self) -> bool {
         match self.route {
@@ -108,8 +108,8 @@ impl Reach {
         self.silent = 0;
     }
 
-    /// Notes an unanswered ping, and changes the route if there is enough evidence. `heard_at` is the time of the
-    /// zone's last sign of life.
+    /// Counts an unanswered ping, and changes the route if the evidence suffices. `heard_at` is when the zone was last
+    /// heard.
     pub fn note_silence(&mut self, silence: Silence, heard_at: Instant) {
         (self.unanswered, self.silent) = (self.unanswered.saturating_add(1), self.silent.saturating_add(1));
         match silence {

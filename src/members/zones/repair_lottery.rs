@@ -4,10 +4,10 @@
 //! from another member of the other zone, and no sender would exceed its burst. Together they would flood the link,
 //! although one copy is enough for the zone.
 //!
-//! So a node draws lots before it begins such a repair. Its chance is its *credit*, divided by the time that the repair
-//! occupies its share of the link. The credit is the time since its last draw, up to a maximum. For each kind of
-//! repair, the zone then begins roughly as many as the link can carry. A repair that takes less time than the maximum
-//! credit needs no draw.
+//! So a node begins such a repair only with a certain probability, which needs no leader and no message. The
+//! probability is the node's *credit* (the time since its last draw, up to a maximum), divided by the time for which
+//! the repair occupies its share of the link. For each kind of repair, the zone then begins roughly as many as the link
+//! can carry.
 
 use super::link_budget::BURST_BYTES;
 use super::table::{ZONES_MAX, Zones};

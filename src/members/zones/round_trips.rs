@@ -35,8 +35,8 @@ impl Members {
         }
     }
 
-    /// Handles an ack that belongs to no probe in flight. If this node has just given up a ping to this far member, the
-    /// wait was too short.
+    /// Handles an ack that belongs to no probe in flight. If it answers a ping to a far member that has timed out, it
+    /// raises the round-trip estimate of the zone.
     pub(in crate::members) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
         cx.counters.late_answers += 1;
         let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now().since(pinged_at));

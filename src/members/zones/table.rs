@@ -22,7 +22,7 @@ use crate::types::{Instant, Name, Span};
 /// One more than the maximum number of zones, because 0 stands for no zone. The members of any further zone count as
 /// members without a zone.
 pub const ZONES_MAX: usize = 32;
-/// This node remembers at most this many members that did not answer.
+/// The maximum number of remembered members that did not answer a ping.
 const SILENT_MAX: usize = 16;
 /// For this time after a member did not answer, it is chosen as a bridge only if there is no other.
 const SILENT_FOR: Span = Span::secs(30);
@@ -33,14 +33,13 @@ const ZONE_MASK: u8 = ZONES_MAX as u8 - 1;
 const UP: u8 = 1 << 7;
 /// The flag in `Zones::by_slot` for a member that supports zones.
 const SUPPORTS_ZONES: u8 = 1 << 6;
-/// The flag in `Zones::by_slot` for a member that is down at this node only, because its zone does not answer. With
-/// `UP`, the member is unreachable. Without it, this node has given the member up.
+/// The flag in `Zones::by_slot` for a member that only this node treats as down, because its zone does not answer. With
+/// `UP`, the member is marked unreachable. Without `UP`, this node has declared it dead locally (*given it up*).
 const SILENT_ZONE: u8 = 1 << 5;
 
 const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
 
-/// Says which members may have become near or far because of a change. A node exchanges most of its data with near
-/// members, and little with far ones.
+/// Which members may have switched between near and far because of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Regrouped {
     /// Only the member that has changed.
@@ -62,8 +61,7 @@ pub struct Zones {
     uses_bridges: bool,
     /// The members that did not answer this node, each with the time of the ping.
     silent: ArrayVec<(u32, Instant), SILENT_MAX>,
-    /// This number grows whenever the node may have to choose other bridges, the members that forward its data in other
-    /// zones.
+    /// Incremented whenever the cached bridges may be out of date.
     version: u32,
     /// The number of members for which [`Zones::is_unreachable`] holds.
     unreachable_len: u32,
@@ -141,8 +139,7 @@ impl Zones {
         &mut self.known
     }
 
-    /// Whether the zone at index `at` of [`Zones::all`] is far: it is not this node's own zone, and both zones are
-    /// large.
+    /// Whether the zone at index `at` of [`Zones::all`] is far: it is another zone, and both zones are large.
     #[must_use]
     pub fn is_far_zone(&self, at: usize) -> bool {
         self.uses_bridges && at + 1 != usize::from(self.own) && self.known[at].is_large()
@@ -164,7 +161,7 @@ impl Zones {
         self.own != 0 && self.by_slot[slot as usize] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
     }
 
-    /// Whether this node treats a member like those of its own zone, although the member is not in this zone.
+    /// Whether a member is near although it is not in this node's zone.
     #[must_use]
     pub fn is_near_outsider(&self, slot: u32) -> bool {
         !self.is_own(slot) && !self.is_far(slot)
@@ -176,8 +173,7 @@ impl Zones {
         self.own.checked_sub(1).map_or(0, |at| self.known[usize::from(at)].up_count)
     }
 
-    /// Whether [`Zones::enter`] has added the member at a slot, and [`Zones::leave`] has not removed it since. This is
-    /// so for all members that are up.
+    /// Whether the member at a slot is between [`Zones::enter`] and [`Zones::leave`], which means that it is up.
     #[must_use]
     pub fn is_entered(&self, slot: u32) -> bool {
         self.by_slot[slot as usize] & UP != 0
@@ -244,7 +240,7 @@ impl Zones {
         self.own = renumbered(self.own);
     }
 
-    /// Whether there is room again after the zone of a member was refused. Returns `true` once for each such case.
+    /// Returns `true`, once, when the zone table has room again after it has refused a zone.
     pub fn take_new_room(&mut self) -> bool {
         let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.entered == 0);
         self.has_refused && has_room() && core::mem::take(&mut self.has_refused)
@@ -256,7 +252,7 @@ impl Zones {
         self.index(slot) != 0 && self.by_slot[slot as usize] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
     }
 
-    /// Returns the way on which this node reaches the zone of a member.
+    /// Returns how this node reaches the zone of a member.
     #[must_use]
     pub fn route(&self, slot: u32) -> Route {
         self.get(slot).map_or(Route::Direct, |zone| zone.reach.route())
@@ -268,7 +264,7 @@ impl Zones {
         self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
     }
 
-    /// Whether a member takes part in a zone that is unreachable. [`Zones::is_unreachable`] follows a moment later.
+    /// Whether a member [takes part](Self::takes_part) in an unreachable zone. A timer then marks it as unreachable.
     #[must_use]
     pub fn is_in_unreachable_zone(&self, slot: u32) -> bool {
         self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
@@ -392,23 +388,21 @@ impl Zones {
         Some(self.silent.remove(at).1)
     }
 
-    /// Whether a member is a good bridge, because it has not recently failed to answer. `heard_at` is the time at which
-    /// its last datagram arrived.
+    /// Whether a member has no recent unanswered ping, or was heard after it. `heard_at` is the time of its last
+    /// datagram.
     #[must_use]
     pub fn is_responsive(&self, now: Instant, slot: u32, heard_at: Instant) -> bool {
         !self.silent.iter().any(|(silent, at)| *silent == slot && heard_at <= *at && now < *at + SILENT_FOR)
     }
 
-    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`], or `None` if others may have to be
-    /// chosen.
+    /// Returns the cached bridges to the zone at index `at` of [`Zones::all`], or `None` if they are out of date.
     #[must_use]
     pub fn current_bridges(&self, at: usize) -> Option<&ArrayVec<u32, BRIDGES>> {
         let (version, bridges) = &self.known[at].bridges;
         (*version == self.version).then_some(bridges)
     }
 
-    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`]. `choose` is called if they may have
-    /// changed.
+    /// Returns the bridges to the zone at index `at` of [`Zones::all`]. Calls `choose` if the cache is out of date.
     pub fn bridges(&mut self, at: usize, choose: impl FnOnce(&Self) -> ArrayVec<u32, BRIDGES>) -> &[u32] {
         if self.known[at].bridges.0 != self.version {
             let chosen = choose(self);
@@ -417,8 +411,7 @@ impl Zones {
         &self.known[at].bridges.1
     }
 
-    /// Whether this node has chosen the member at a slot as a bridge, which forwards the node's data in the member's
-    /// zone.
+    /// Whether the member at a slot is one of this node's bridges.
     #[must_use]
     pub fn is_bridge(&self, slot: u32) -> bool {
         self.get(slot).is_some_and(|zone| zone.bridges.1.contains(&slot))

@@ -1,9 +1,8 @@
 //! Treats the members of a zone that cannot be reached as down, at this node only.
 //!
-//! Their entries in the member table do not change, so fingerprints and updates say nothing about this node's
-//! observation, and the members return without a refutation. But the program sees them as dead, their attributes do
-//! not count, and neither surveys nor fences count on them. After `down_after`, the entries become dead, and this node
-//! does not announce that either.
+//! Their table entries do not change, so fingerprints and updates do not spread this local observation, and the members
+//! return without a refutation. But views, reads, surveys and fences use [`Members::shown_state`], in which they are
+//! dead. After `down_after`, this node *gives them up*: it marks their entries dead, without announcing that either.
 
 use crate::context::{Context, Timer};
 use crate::events::Event;
@@ -12,9 +11,9 @@ use crate::members::table::MembershipChange;
 use crate::types::Span;
 use crate::wire::{Claim, State};
 
-/// If a zone was unreachable for too long, its members are given up in groups of this size.
+/// The maximum number of members of unreachable zones that are marked dead in one batch.
 const DEATHS_AT_ONCE: usize = 16;
-/// The time between two groups of members that are given up.
+/// The time between two such batches.
 const DEATHS_APART: Span = Span::millis(100);
 
 impl Members {
@@ -54,7 +53,7 @@ impl Members {
         MembershipChange::Up { slot, was_up: false }
     }
 
-    /// Gives up the next members of the zones that have been unreachable for `down_after`.
+    /// Marks the next batch of members dead whose zones have been unreachable for `down_after`.
     pub(crate) fn give_up_lost_zones(&mut self, cx: &mut Context) {
         let (now, down_after) = (cx.now(), Span::from(cx.params.zone_links.down_after()));
         if self.zones.unreachable_len() == 0 {
@@ -70,7 +69,7 @@ impl Members {
         cx.arm_earlier(Timer::Zones, now + DEATHS_APART);
     }
 
-    /// Applies the claim that a member is dead, and keeps it from being announced. It rests on the silence of a zone.
+    /// Marks a member dead without announcing it, because the only evidence is that its zone does not answer.
     pub(in crate::members) fn give_up(&mut self, cx: &mut Context, slot: u32, death: &Claim) {
         self.apply_member_state(cx, slot, death, cx.now());
         self.gossip.forget(slot);

@@ -32,8 +32,7 @@ pub struct ZoneView<'a> {
 }
 
 impl Members {
-    /// Returns the traffic with nodes that are in no zone, or are no members: the total less the traffic with all
-    /// zones.
+    /// Returns the traffic with non-members and members without a zone: the total minus the traffic of all zones.
     fn traffic_outside(&self, cx: &Context) -> ZoneTraffic {
         let (counters, zones) = (&cx.counters, self.zones.traffic());
         ZoneTraffic {

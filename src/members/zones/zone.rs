@@ -10,8 +10,8 @@ use crate::types::{Instant, Name, Span};
 /// never be declared dead, because this needs two accusers.
 pub(super) const LARGE_MIN: u32 = 3;
 
-/// The number of bridges in every other zone. Bridges are the members there to which a node sends its own rumors and
-/// writes.
+/// The number of [bridges](super::bridges) to each far zone. A third would only help if both copies are lost, and the
+/// next contact between the zones detects that.
 pub const BRIDGES: usize = 2;
 
 /// The datagrams and bytes that this node has exchanged with a zone.
@@ -66,7 +66,7 @@ pub struct Zone {
     pub(super) listed: u32,
     /// The time at which the last datagram from any member of the zone arrived.
     pub received_at: Instant,
-    /// The same, or the time at which the zone became far if that is later. Its silence is measured from this time.
+    /// The later of `received_at` and the time at which the zone became far. Silence is measured from this time.
     pub heard_at: Instant,
     /// The round-trip time to the members of the zone, if they are far.
     pub rtt: Rtt,
@@ -74,24 +74,22 @@ pub struct Zone {
     pub reach: Reach,
     /// The slot of the helper that has last reached a member of the zone for this node.
     pub helper: Option<u32>,
-    /// The time at which that helper reported it.
+    /// The time of the last ack through `helper`.
     pub heard_by_helper_at: Instant,
-    /// The time from which on a datagram from the zone may cause another ping, while the zone does not answer pings.
+    /// The earliest time at which a datagram from this zone, while it is unresponsive, may trigger another ping.
     pub sender_ping_from: Instant,
-    /// The slot of a member that has come up while the zone did not answer, and the time until which it may show that
-    /// the zone is back. Until then, no further member of the zone is marked as unreachable.
+    /// The slot of a member that came up while the zone was unresponsive, and the deadline for its ack. Until then, no
+    /// further member of the zone is marked as unreachable.
     pub newcomer: Option<(u32, Instant)>,
-    /// The time from which this node may ping the zone again at once if a ping gets no answer, although the link is slow.
+    /// On a slow link, the earliest time at which an unanswered ping may be retried without a pause.
     pub retry_from: Instant,
     /// The time at which this node contacts the zone next.
     pub contact_at: Instant,
-    /// The time until which this node's share of the link is used up by the datagrams that it has sent. It may lie in
-    /// the future, since a node may exceed its share for a short time.
+    /// The time until which the datagrams sent so far occupy this node's share of the link.
     pub(super) busy_until: Instant,
-    /// This node's bridges to the zone: the members there to which it sends its own rumors and writes. The number is
-    /// the value that `Zones::version` had when they were chosen.
+    /// The cached bridges to the zone, with the value of `Zones::version` at which they were chosen.
     pub(super) bridges: (u32, ArrayVec<u32, BRIDGES>),
-    /// Whether a bridge (a member that forwards this node's data in the zone) has not answered and must be replaced.
+    /// Whether a bridge has not answered and must be replaced.
     pub has_lost_bridge: bool,
 }
 
@@ -114,8 +112,8 @@ impl Zone {
         self.newcomer.filter(|(_, until)| now < *until)
     }
 
-    /// Whether enough members are up. An unreachable zone stays large while its members are removed, since otherwise
-    /// the last ones would be accused for the silence of their zone.
+    /// Whether at least [`LARGE_MIN`] members are up. An unreachable zone stays large while its members are marked
+    /// dead. Otherwise its last members would become near, and be accused.
     #[must_use]
     pub const fn is_large(&self) -> bool {
         self.up_count >= LARGE_MIN || self.reach.unreachable_since().is_some()
