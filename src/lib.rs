@@ -75,12 +75,13 @@
 //! - `sim`, `plan`: the simulator and the planner.
 //!
 //! # Where to start reading
-//! - [`wire`]: the layout of datagrams.
-//! - `members`, `rumors`, `state`, `averaging`, `fences`: the components of the protocol, with a folder for each mechanism.
-//! - `node`: connects the components. It takes an input and returns datagrams, events and a deadline.
+//! - `node`: connects the components. Begin with `node/receive` and `node/transmit`, the paths of a datagram.
+//! - `members`, `rumors`, `state`, `fences`, `averaging`: the components of the protocol, one folder each.
+//! - `context`: the time, timers, outbox and rate limits that the components share.
+//! - [`wire`], [`seal`]: the layout of datagrams, and their encryption.
 //! - [`net`]: sockets, threads and the event loop.
-//! - [`folder`]: the files in which a node survives a restart.
-//! - `plan`: predicts what a configuration costs and how fast it is.
+//! - `snapshot`, [`folder`]: the records and the files in which a node survives a restart.
+//! - `sim`, `plan`: the simulator, and predictions of speed and cost.
 //!
 //! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. `docs/wire.md` specifies the
 //! wire format, and `docs/protocol.md` the behavior, for authors of a peer in another language.

@@ -1,6 +1,4 @@
-//! Keeps the state of gossip averaging: the numbers that this node averages, its neighbours, and a flow for each number
-//! and neighbour. Neighbours give each other parts of their numbers until all nodes hold the mean. A flow is the total
-//! amount that this node has given to one neighbour so far.
+//! The state of gossip averaging: the averaged numbers, the neighbours, and a [`Flow`] for each number and neighbour.
 //!
 //! A node picks [`PICKS`] random members as neighbours, and accepts the members that pick it. So each node has about
 //! eight neighbours, however large the cluster is. Two nodes stay neighbours as long as one of them picks the other,
@@ -12,14 +10,13 @@ use crate::types::{BootId, Flow, FlowReport, Mass};
 /// The number of random members that a node picks as its neighbours. Chosen by simulation: with 3, averaging takes a
 /// quarter more rounds. With 6 it takes a tenth fewer, but a node that leaves or dies disturbs more neighbours.
 pub const PICKS: usize = 4;
-/// The maximum number of neighbours with which a node averages. It picks four of them, which leaves room for 12 nodes
-/// that pick it. On average, four nodes do so, and only one node in 3,700 is picked by more than 12.
+/// The maximum number of neighbours: [`PICKS`] that a node picks, and 12 that pick it. On average, four nodes pick it,
+/// and only one node in 3,700 is picked by more than 12.
 pub const LINKS: usize = 16;
-/// If no node has seemed to contribute to an averaged number for this many rounds, the number rests: this node no
-/// longer asks its neighbours about it.
+/// After this many rounds without a contributor, an average *rests*: this node only answers requests about it.
 const IDLE_ROUNDS: u32 = 64;
-/// An averaged number is forgotten after this many rounds without contributions. By then, no node asks its neighbours
-/// about it any more. If a node forgot it earlier, the nodes that still average it would get a wrong result.
+/// An average is forgotten after this many rounds without a contributor. By then, it [rests](IDLE_ROUNDS) at all nodes.
+/// If a node forgot it earlier, the nodes that still average it would get a wrong result.
 const RESTING_ROUNDS: u32 = 192;
 /// If this node estimates that fewer members than this contribute to an averaged number, it assumes that none does. The
 /// threshold is below 1, because the estimate is inexact until enough gossip rounds have passed.
@@ -44,7 +41,7 @@ struct Number {
 }
 
 impl Number {
-    /// Returns whether the number rests: this node no longer asks its neighbours about it (see [`IDLE_ROUNDS`]).
+    /// Whether the average has had no contributor for more than [`IDLE_ROUNDS`].
     const fn rests(&self) -> bool {
         self.own.is_none() && self.idle > IDLE_ROUNDS
     }
@@ -68,11 +65,9 @@ pub struct AveragingLink {
 /// Says how to apply a neighbour's report about an averaged number.
 #[derive(Clone, Copy, Debug)]
 pub struct Exchange {
-    /// Whether the report is a request. If so, this node makes the shares (the amounts that the two nodes hold now)
-    /// equal, and answers.
+    /// Whether the report is a request. If so, this node equalizes the two [shares](Averages::share), and answers.
     pub is_request: bool,
-    /// Whether the neighbour's version of the flow (the amount that one node has given to the other) counts if both
-    /// nodes have changed it at the same time.
+    /// Whether the neighbour's [`Flow`] wins if both nodes have changed it concurrently.
     pub neighbour_decides: bool,
 }
 
@@ -81,7 +76,7 @@ pub struct Exchange {
 pub struct Averages {
     numbers: Box<[Option<Number>]>,
     links: [Option<AveragingLink>; LINKS],
-    /// For each averaged number and each neighbour, the amount that this node has given to that neighbour.
+    /// The flow for each number and link, at the index `number * LINKS + link`.
     flows: Box<[Flow]>,
 }
 
@@ -102,8 +97,7 @@ impl Averages {
         numbers * (size_of::<Option<Number>>() + LINKS * size_of::<Flow>())
     }
 
-    /// Returns how many numbers this node averages. This includes resting numbers, to which no node contributes any
-    /// more.
+    /// Returns how many numbers this node averages, including those without contributors.
     #[must_use]
     pub fn len(&self) -> u32 {
         self.numbers.iter().flatten().count() as u32
@@ -115,8 +109,7 @@ impl Averages {
         self.numbers.iter().all(Option::is_none)
     }
 
-    /// Returns whether all numbers rest: no node contributes to them any more, so this node has nothing to ask its
-    /// neighbours.
+    /// Whether all averages have had no contributor for more than [`IDLE_ROUNDS`], so that no requests are needed.
     #[must_use]
     pub fn rests(&self) -> bool {
         self.numbers.iter().flatten().all(Number::rests)
@@ -153,8 +146,7 @@ impl Averages {
         all.filter(move |(_, number)| resting || !number.rests()).map(|(at, number)| (at, number.id))
     }
 
-    /// Returns this node's share of a number: its own contribution, less the amounts that it has given to its
-    /// neighbours.
+    /// Returns this node's *share* of an average: its own contribution minus its [`Flow`]s to all neighbours.
     #[must_use]
     pub fn share(&self, at: usize) -> Mass {
         let own = self.numbers[at].and_then(|number| number.own);
@@ -169,8 +161,8 @@ impl Averages {
         self.numbers[at].map_or(0, |number| number.rounds)
     }
 
-    /// Returns whether any of `members` members seems to contribute to an averaged number. `share` is this node's share
-    /// of the number, and its count approaches the fraction of the members that contribute.
+    /// Whether any member seems to contribute to an average. `share.count` approaches the fraction of the members that
+    /// contribute, and `members` is the size of the cluster.
     #[must_use]
     pub fn has_contributors(share: Mass, members: u32) -> bool {
         share.count * f64::from(members) >= CONTRIBUTORS_MIN
@@ -228,20 +220,20 @@ impl Averages {
         Some(at)
     }
 
-    /// Forgets a neighbour, and takes back everything that this node has given to it.
+    /// Removes a neighbour, and resets all flows to it to zero.
     pub fn drop_link(&mut self, at: usize) {
         self.links[at] = None;
         self.flows.iter_mut().skip(at).step_by(LINKS).for_each(|flow| *flow = Flow::default());
     }
 
-    /// Returns the amount of an averaged number that this node has given to a neighbour so far.
+    /// Returns the flow of an average to a neighbour.
     #[must_use]
     pub fn flow(&self, number: usize, link: usize) -> Flow {
         self.flows[number * LINKS + link]
     }
 
-    /// Applies a neighbour's report about an averaged number. If the report is a request, this node then gives the
-    /// neighbour a part of its share, or takes a part of the neighbour's, so that both shares are equal.
+    /// Applies a neighbour's report about an average. If it is a request, also adjusts the flow so that both
+    /// [shares](Self::share) become equal.
     pub fn apply_report(&mut self, number: usize, link: usize, report: &FlowReport, exchange: Exchange) {
         debug_assert!(self.numbers[number].is_some() && self.links[link].is_some());
         let at = number * LINKS + link;

@@ -1,21 +1,20 @@
 //! Averages numbers over all members by gossip, so that no node has to hold all of them.
 //!
-//! Each node has a share of the total. At first, this is the number that the node contributes. In each round, a node
-//! evens out its share with that of one neighbour, so all shares approach the average. The neighbours of a node are a
-//! few random members, which take turns. The neighbour computes how much one of the two nodes must give to the other.
-//! The answer contains the total amount that the neighbour has given to the node so far (the *flow*).
+//! The method is flow updating, see [`Flow`]. Each node has a *share*, which starts as its own contribution. In each
+//! round, it sends a request to one of a few random neighbours, round-robin. The neighbour adjusts their flow so that
+//! both shares become equal, and answers with the new flow. So all shares approach the average.
 //!
 //! If an answer is lost, only the neighbour has changed its share, and the total over all nodes is wrong until a later
 //! answer arrives. So before a node turns to the next neighbour, it repeats its request: twice in the same round, and
 //! again in the next two rounds. With only one request in a round, 30 % packet loss would double the number of rounds
 //! that are needed.
 //!
-//! All members take part once one of them contributes a number. Each of them informs random members of the number: at
-//! first in every round, later in one of 16 rounds. The requests to neighbours alone would not reach all members,
-//! because not every member is picked as a neighbour.
+//! All members take part once one of them contributes a number. Each of them announces the average to a random member:
+//! at first in every round, later in one of 16 rounds. The requests alone would not reach all members, because not
+//! every member is picked as a neighbour.
 //!
-//! When a neighbour is gone, a node takes back the total that it has given to this neighbour. The contribution of the
-//! neighbour then disappears from the result, and the computation need not begin again.
+//! When a neighbour is gone, a node resets the flow to it. This removes the neighbour's contribution from the result
+//! without restarting the computation.
 //!
 //! Members that contribute nothing count as zero. So a node gets the sum over all members when it multiplies the
 //! average by the number of members that are up. If a member has no room for another number, its contribution is
@@ -126,8 +125,7 @@ impl Averaging {
         let averages = &mut self.averages;
         let (was_off, known) = (averages.is_off(), averages.find(id_of(name)));
         let Some(at) = known.or_else(|| value.and_then(|_| averages.join(id_of(name)))) else {
-            // This node has no record for the number. To withdraw a contribution, nothing needs to be done. A new
-            // contribution is refused, because there is no room for another record.
+            // The average is unknown, and was not added: either this is a withdrawal, or the table is full.
             let max = cx.params.limits.averages;
             return if value.is_none() { Ok(()) } else { Err(Refusal::TooManyAverages { max }) };
         };
@@ -156,8 +154,7 @@ impl Averaging {
         let now = cx.now();
         match cx.phase() {
             Phase::Joined => {}
-            // This node is no member now, so it does not average. But it may join again, for example after it had to
-            // give up its name. So the timer stays armed.
+            // Keep the timer armed: this node may join again, for example after a lost name conflict.
             Phase::Idle | Phase::Joining | Phase::Leaving => return self.end_round(cx),
             Phase::Left => return,
         }
@@ -184,8 +181,7 @@ impl Averaging {
         self.announce_averages(cx, members);
     }
 
-    /// Informs a random member of the numbers that are averaged, so that it can take part. Does this in each of the
-    /// first rounds, then seldom.
+    /// Announces the averages to a random member, so that it takes part: in each of the first rounds, then rarely.
     fn announce_averages(&mut self, cx: &mut Context, members: &Members) {
         self.rounds_since_new = self.rounds_since_new.saturating_add(1);
         if self.rounds_since_new > ANNOUNCED_ROUNDS && cx.rng.below(THEN_ONE_ROUND_IN) > 0 {
@@ -197,7 +193,7 @@ impl Averaging {
         }
     }
 
-    /// Writes which numbers are averaged, with this node's share of each, for a member that may not take part yet.
+    /// Writes the announcement of the active averages, with this node's [share](Averages::share) of each.
     pub(crate) fn write_averages_notice(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         let averages = &self.averages;
         if averages.numbers(false).next().is_none() {
@@ -268,8 +264,8 @@ impl Averaging {
         self.pick(members, slot);
     }
 
-    /// Selects the neighbour with which this node averages in this round. This is the next one in turn. If the last one
-    /// has not answered, it is selected again, until it has got [`TRIES_IN_A_ROW`] requests.
+    /// Selects this round's neighbour, round-robin. Stays with a neighbour that has not answered, for up to
+    /// [`TRIES_IN_A_ROW`] requests.
     fn select_next_neighbour(&mut self, unanswered: bool) {
         let missed = self.averages.link(self.current_link).map(|link| link.missed);
         if unanswered && missed.is_some_and(|missed| missed % TRIES_IN_A_ROW != 0) {
@@ -311,8 +307,8 @@ impl Averaging {
         cx.arm(Timer::Averages, if next > now { next } else { now + interval });
     }
 
-    /// For each number that the members average, writes this node's share of the total, and the amount that this node
-    /// has given to the receiver so far. Writes nothing if the receiver is no neighbour any more.
+    /// Writes this node's [share](Averages::share) of each average, and its [`Flow`] to the receiver. Writes nothing if
+    /// the receiver is no longer a neighbour.
     pub(crate) fn write_averages(
         &mut self,
         cx: &mut Context,

@@ -1,5 +1,6 @@
 //! Containers of fixed capacity. They allocate their memory once and never grow. A push into a full container is
-//! refused.
+//! refused. For the same reason the crate uses `arrayvec`, not `smallvec`: a full `SmallVec` moves to the heap, while a
+//! full `ArrayVec` returns an error, so each bound is handled where it is reached.
 
 mod arena;
 mod budget;

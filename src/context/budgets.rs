@@ -12,7 +12,8 @@ use crate::config::Params;
 /// whatever the configuration says. A new member pings, writes keys and publishes rumors before all members know it.
 const STRANGERS_MIN: u32 = 100;
 
-/// The rate limits for all messages except the immediate ones, such as probes and their answers.
+/// The rate limits for all messages except the immediate ones, such as probes and their answers. They delay
+/// updates, rumors and state, but lose none: these wait for a later gossip round, or for anti-entropy.
 #[derive(Debug)]
 pub(crate) struct Budgets {
     /// The limit on datagrams that push membership updates and urgent changes of keys at once.

@@ -41,8 +41,8 @@ pub enum Event {
         /// The number of members that this node knows to be up, itself included.
         members: u32,
     },
-    /// This node cannot join now. It keeps trying, at the longest of its retry intervals. A node that was a member gets
-    /// this event too, if it has to give up its name or its slot in the member tables of the others.
+    /// This node cannot join now, and keeps retrying at its longest interval. A node that was a member also gets this
+    /// event when it loses a name conflict, or when the member tables of the others have no room for it.
     JoinRefused {
         /// The reason for the refusal.
         reason: JoinRefusal,
@@ -54,12 +54,11 @@ pub enum Event {
     Up(MemberRef),
     /// A member is suspected to have failed, because it has not answered a probe of this node or of another member.
     Suspected(MemberRef),
-    /// A member that was suspected or declared dead has refuted this with a higher incarnation. Or its zone was
-    /// unreachable and answers again, and then the incarnation may be the same.
+    /// A suspected or dead member has refuted this with a higher incarnation. Also reported, possibly with the same
+    /// incarnation, when the member's zone becomes reachable again.
     Refuted(MemberRef),
-    /// A member has been declared dead, by this node or by another member. Or its zone has become unreachable for this
-    /// node (see [`Node::is_unreachable`](crate::Node::is_unreachable)), and then the event is repeated if the member
-    /// is declared dead later.
+    /// A member has been declared dead, by this node or by another member. Also reported when the member's zone becomes
+    /// [unreachable](crate::Node::is_unreachable), and then again if the member is declared dead later.
     Failed(MemberRef),
     /// A member has left the cluster, or an operator has removed it.
     Left(MemberRef),
@@ -98,9 +97,9 @@ pub enum Event {
         /// The capacity's limit.
         max: u32,
     },
-    /// A new member, or a new origin of rumors, was refused because a capacity is exhausted. There is at most one such
-    /// event in a probe interval. Members and origins that are in the tables already are not affected, except for
-    /// members that have joined at the same moment (see [`Limits::members`](crate::Limits::members)).
+    /// A new member, or a new origin of rumors, was refused because a table is full. Reported at most once in a probe
+    /// interval. Existing entries stay, except for members that joined at the same moment (see
+    /// [`Limits::members`](crate::Limits::members)).
     TableFull {
         /// The id of the member or origin that was refused.
         refused: NodeId,
@@ -109,7 +108,7 @@ pub enum Event {
         /// The capacity's limit.
         max: u32,
     },
-    /// This node has left the cluster: enough peers have acknowledged its departure, or the time for that is over.
+    /// This node has left the cluster: enough peers have acknowledged its departure, or the wait has timed out.
     LeaveDone {
         /// The number of peers that have acknowledged the departure.
         told: u32,
@@ -136,13 +135,12 @@ pub enum Event {
     /// The key has several values until a member overwrites them. This event is emitted whether the key is watched or
     /// not.
     Conflict(StateRef),
-    /// The replicated state of this node and its peers still differs after several comparisons that repaired nothing.
-    /// The node keeps comparing, at growing intervals, and repeats this event after every fifth comparison.
+    /// The replicated state of this node and its peers still differs after several anti-entropy sessions that repaired
+    /// nothing. The node keeps comparing with backoff, and repeats this event after every fifth comparison.
     Diverged {
         /// The peer with which this node last compared its replicated state.
         peer: NodeId,
-        /// The member whose keys were last found to differ: this node and a peer held different entries of that member,
-        /// although both had received all of its writes up to the same version. `None` if no such member was found.
+        /// The last owner whose entries differed from a peer's copy at the same version. `None` if there was none.
         owner: Option<NodeId>,
         /// The number of successive comparisons after which a difference remained.
         comparisons: u32,
@@ -230,9 +228,9 @@ mod forms {
         len: u16,
     }
 
-    /// The result does not say where a node stores the rumor. So it does not equal the original, and
-    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it. [`Node::retained`](crate::Node::retained)
-    /// finds the rumor by its id.
+    /// The result lacks the rumor's index in the store. So it does not equal the original, and
+    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it. [`Node::retained`](crate::Node::retained) finds the
+    /// rumor by its id.
     impl<'de> Deserialize<'de> for RumorRef {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let Fields { id, topic, class, age, hops, len } = Fields::deserialize(deserializer)?;

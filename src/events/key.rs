@@ -1,10 +1,10 @@
-//! Stores a copy of a key that is still needed after its entry was removed.
+//! An owned copy of a key of the replicated state.
 
 use core::fmt;
 
 use crate::wire::KEY_MAX;
 
-/// A copy of a key, which stays valid when the entry is gone.
+/// An inline copy of a key of the replicated state. It stays valid after the entry is removed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Key {
     len: u8,

@@ -18,14 +18,14 @@ use crate::types::{BootId, Name, NodeId, Span};
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub enum Notice {
-    /// This node is still joining, and none of the addresses that it asks has answered.
+    /// This node is still joining, and none of its seeds has answered.
     NoSeedAnswers {
         /// The number of addresses that this node asks.
         asked: u32,
         /// The time for which this node has been joining.
         waited: Span,
     },
-    /// This node is still joining, and a node with another cluster label runs at one of the addresses that it asks.
+    /// This node is still joining, and one of its seeds has another cluster label.
     OtherCluster {
         /// The address of the node with the other label.
         at: SocketAddr,
@@ -76,8 +76,8 @@ pub enum Notice {
         /// The name of that member, if this node knows it.
         name: Option<Name>,
     },
-    /// A member has sent something that cannot be true, and this node has ignored it. The member's memory may be
-    /// defective, or somebody else may send in its name. Correct members do not forward such data.
+    /// A member has sent an impossible number, which this node has ignored. The member's memory may be defective, or
+    /// the datagram may be forged. Correct members do not forward such data.
     Implausible {
         /// The impossible number: `incarnation` if a member would have restarted more than a million times since it was
         /// last heard of, `rumor` if it would have published more than four billion rumors, or `version` if it would
@@ -90,7 +90,7 @@ pub enum Notice {
         /// The address from which the datagram came.
         at: SocketAddr,
     },
-    /// Datagrams of the configured length do not reach a member. This node sends it shorter ones.
+    /// The path MTU to a member is below the configured datagram length. This node sends it shorter datagrams.
     NarrowPath {
         /// The name of the member.
         name: Name,
@@ -100,13 +100,13 @@ pub enum Notice {
         arrives: u32,
         /// The `max_datagram` of this node.
         configured: u32,
-        /// The length in bytes of a datagram that this node would have to send to the member, but that is longer than
-        /// `arrives` and cannot be split. Its content does not reach the member. `None` if there was no such datagram.
+        /// The length in bytes of a message that exceeds `arrives` and cannot be split, so that it does not reach the
+        /// member. `None` if there was no such message.
         needed: Option<u32>,
     },
-    /// No member of another zone answers this node or the members that it has asked. The zone may have failed, or the
-    /// network to it. Until it answers again, its members are not up at this node: there is an
-    /// [`Event::Failed`](crate::Event::Failed) for each of them. No other member is told so.
+    /// No member of another zone answers direct or indirect probes. The zone or the network to it may have failed.
+    /// Until the zone answers again, this node shows its members as dead, with an
+    /// [`Event::Failed`](crate::Event::Failed) for each of them. This is not gossiped to other members.
     ZoneUnreachable {
         /// The name of the zone.
         zone: Name,
@@ -126,17 +126,17 @@ pub enum Notice {
         /// Whether the fence is valid now.
         valid: bool,
     },
-    /// A member that is dead or has left holds no fence any more, so that others can take over its work. This notice
-    /// follows each [`Event::Failed`](crate::Event::Failed) and [`Event::Left`](crate::Event::Left), but not before
-    /// this node has a valid fence itself. If the member comes back or is forgotten before this notice is due, the
-    /// notice is left out.
+    /// A member that is dead or has left holds no [fence](crate::Params::with_fence) any more, so others can take over
+    /// its work. This notice follows each [`Event::Failed`](crate::Event::Failed) and
+    /// [`Event::Left`](crate::Event::Left), once this node has a valid fence itself. It is omitted if the member comes
+    /// back or is forgotten first.
     ///
     /// Every fence that any process of this name has held until now has expired, on this and all other nodes. The
     /// member may come back later and get a new fence. It must not go on with its former work then, because another
     /// member may have taken it over.
     Released(MemberRef),
-    /// An event loop was to have a processor core of its own (`Loops::pinned`), and the system has refused that. The
-    /// loop runs on any core. Each event loop reports this once, when it begins to run.
+    /// The system has refused to pin an event loop to a core (`Loops::pinned`). The loop runs on any core. Each event
+    /// loop reports this once, when it starts.
     NotPinned {
         /// The number of the event loop among those of the node, counted from 0.
         event_loop: u32,
@@ -151,16 +151,16 @@ pub enum Notice {
         /// The id of the key.
         key: KeyId,
     },
-    /// This node has keys, and its boot id is not fit to be the nonce of their cipher. An attacker may be able to read
-    /// and forge datagrams. Create each node with [`BootId::random`], and replace the keys.
+    /// This node seals its datagrams, and its boot id is unsafe as a nonce. An attacker may be able to read and forge
+    /// datagrams. Create each node with [`BootId::random`], and replace the keys.
     UnsafeBootId {
         /// The boot id of this node.
         boot: BootId,
         /// Whether a member remembers an earlier node with this id. Otherwise the id is evidently not random.
         reused: bool,
     },
-    /// This node has become [ready](crate::Node::is_ready) although no member has confirmed that it holds all keys. They
-    /// may not fit, or the members that have them may have gone. The node goes on comparing its keys with those of others.
+    /// This node has become [ready](crate::Node::is_ready) without confirmation that it holds all replicated state. The
+    /// state may exceed its limits, or the members that held it may have gone. Anti-entropy continues.
     StateIncomplete {
         /// The time for which this node has waited.
         waited: Span,
@@ -175,7 +175,7 @@ pub enum Notice {
         /// Whether that member is in this node's zone. If so, the fault is probably at this node's host.
         same_zone: bool,
     },
-    /// A zone that answered only other members answers this node again.
+    /// A zone for which [`Notice::ZoneDetour`] was reported answers this node directly again.
     ZoneDirect {
         /// The name of the zone.
         zone: Name,
@@ -199,18 +199,18 @@ pub enum Notice {
         /// The name of the file in the folder.
         file: &'static str,
     },
-    /// A write to a shared key does not count, or an unset has not removed all that it should. The cluster has
-    /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member was
-    /// away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was restored,
-    /// or clusters that were founded apart have met. Check the value of the key: a node that has missed several folds
-    /// cannot tell which of its writes they contain, and reports all. This notice is not repeated.
+    /// A write to a shared key has no effect, or an unset has not removed all that it should, because the cluster has
+    /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member
+    /// was away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was
+    /// restored, or separately founded clusters have merged. Check the value of the key: a node that has missed several
+    /// folds cannot tell which of its writes they contain, and reports all. This notice is not repeated.
     WriteDropped {
         /// The key.
         key: Key,
         /// The member that has written, if it is known.
         writer: Option<NodeId>,
     },
-    /// So many writes were dropped at once that there was no room to name all in a [`Notice::WriteDropped`].
+    /// More writes were dropped at once than could be reported individually as [`Notice::WriteDropped`].
     MoreWritesDropped {
         /// The number of writes that were not named.
         count: u64,
@@ -229,7 +229,7 @@ impl Notice {
     /// The maximum number of unread notices in a node. When there are this many, a new notice is dropped.
     pub(crate) const QUEUED: usize = 16;
 
-    /// The number of unread notices up to which an event loop adds those about dropped writes.
+    /// An event loop queues a [`Notice::WriteDropped`] only while fewer than this many notices are unread.
     #[cfg(feature = "net")]
     pub(crate) const DROPPED_WRITES_QUEUED: usize = 32;
 

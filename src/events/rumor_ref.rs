@@ -12,10 +12,9 @@ pub struct RumorRef {
     pub topic: Topic,
     /// The priority of the rumor.
     pub class: Class,
-    /// The estimated time from the publication of the rumor to its delivery, or to the call of
-    /// [`Node::retained`](crate::Node::retained). It is the sum of the times that the rumor spent at each node on its
-    /// way, and of half the round trip for each hop. A hop counts as zero while its receiver does not know the round
-    /// trip.
+    /// The estimated time from the publication to the delivery, or to the call of
+    /// [`Node::retained`](crate::Node::retained). It is the time spent in each node on the path, plus half a round trip
+    /// for each hop. A hop counts as zero while its receiver has not measured the round-trip time.
     pub age: Span,
     /// The number of hops that the rumor took to this node: 1 if it came straight from its origin, 0 if this node is
     /// the origin. Numbers above 255 are given as 255.

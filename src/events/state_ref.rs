@@ -1,4 +1,4 @@
-//! Defines the description of a changed key.
+//! The description of a changed key.
 
 use super::key::Key;
 use crate::types::NodeId;
@@ -6,8 +6,8 @@ use crate::types::NodeId;
 /// A key whose value has changed. [`Node::state_at`](crate::Node::state_at) returns the value as long as it is the
 /// latest one.
 ///
-/// The feature `serde` leaves out where the node stores the value. So a deserialized copy does not equal the original,
-/// and `state_at` returns `None` for it. Read the value by its owner and key instead.
+/// The feature `serde` omits the value's slot in the store. So a deserialized copy does not equal the original, and
+/// `state_at` returns `None` for it. Read the value by its owner and key instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StateRef {

@@ -1,8 +1,8 @@
-//! Lets the voters agree on their next seats, and tells the other members.
+//! Reconfigures the set of voters: runs the agreement on the next [`Seating`].
 //!
 //! Each change is one instance of Paxos among the voters that have a seat. One voter leads a ballot: it collects the
-//! promises of a majority, proposes seats, and collects a majority that has accepted them. All steps are exchanges of
-//! the [`Seating`]. While the seats are right, nothing is sent.
+//! promises of a majority, proposes seats, and waits until a majority has accepted them. All steps are exchanges of the
+//! [`Seating`]. Nothing is sent while no change is needed.
 
 use super::Fences;
 use super::choice::{Fitness, choose};
@@ -15,50 +15,49 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::State;
 
-/// How many times a node that has joined asks a voter for the seats, unless it learns them earlier.
+/// How many times a new member requests the [`Seating`] from a voter, unless it learns valid seats earlier.
 const QUESTIONS_AT_START: u32 = 4;
-/// The probe intervals for which a voter leaves a change to the voter whose turn it is. Without fences, a ballot lasts
-/// as long.
+/// How long a voter waits for the preferred leader before it starts a ballot itself, in probe intervals. Without
+/// fences, this is also the timeout of a ballot.
 const PATIENCE_INTERVALS: u32 = 4;
-/// The time from one change of the seats until a member loses its seat for lack of the tag, in times of a vote or else
-/// in probe intervals. While voters disagree about the tag, releases fit between their changes.
+/// How long a member without the voters' tag keeps its seat after a change of the seats, in vote lifetimes (without
+/// fences, in probe intervals). This leaves time for releases even while the voters disagree about the tag.
 const CALM_TIMES: u32 = 3;
-/// The longest wait between two tries, in probe intervals.
+/// The maximum backoff between two retries, in probe intervals.
 const WAIT_INTERVALS_MAX: u32 = 32;
-/// The maximum number of voters that get the steps of a ballot. The rest learn the result when they ask.
+/// The maximum number of voters to which the leader sends the messages of a ballot. The rest learn the result later.
 const TOLD_MAX: usize = 2 * SEATS_MAX;
 
-/// A ballot that this node leads.
+/// A Paxos ballot that this node leads.
 #[derive(Debug)]
 struct Ballot {
     number: u64,
     /// The voters that have promised or, once there is a proposal of this ballot, have accepted it.
     agreed: Seats,
-    /// The end of the ballot. It comes before a voter that has forgotten its promise by a restart takes part again.
+    /// The timeout. It expires before a voter that has restarted, and so forgotten its promise, takes part again.
     until: Instant,
 }
 
-/// This node's part in the agreement on seats.
+/// This node's local state in the Paxos agreement on the next [`Seating`].
 #[derive(Debug, Default)]
 pub(super) struct Agreement {
     ballot: Option<Ballot>,
-    /// Since when the seats have not been those that this node would choose.
+    /// Since when this node has seen a need to change the seats.
     unsettled_since: Option<Instant>,
-    /// The time from which the seats of voters that have left are given up, if that is due. Until then they may only
-    /// be restarting.
+    /// When the seats of voters that have left may be removed, if there are any. Until then, these voters may restart.
     pub shrinks_at: Option<Instant>,
     /// The time from which members without the tag of the voters lose their seats.
     retires_from: Instant,
-    /// The time from which this node may begin another ballot, so that leaders that disagree send little.
+    /// The earliest start of this node's next ballot. This limits the traffic of duelling leaders.
     leads_from: Instant,
     questions_left: u32,
-    /// The time of the next try, and the wait that has led to it.
+    /// The time of the next retry. `wait` is the current backoff.
     pub retry_at: Option<Instant>,
     wait: Span,
 }
 
 impl Agreement {
-    /// Begins to ask for the seats, because this node has become a member.
+    /// Begins to request the [`Seating`], because this node has become a member.
     pub fn begin(&mut self, cx: &mut Context) {
         self.questions_left = QUESTIONS_AT_START;
         self.hurry(cx);
@@ -70,7 +69,7 @@ impl Agreement {
         self.hurry(cx);
     }
 
-    /// Has the seats looked at without delay, because something has changed.
+    /// Resets the backoff, and schedules [`Fences::tend_seats`] at once.
     pub fn hurry(&mut self, cx: &mut Context) {
         let now = cx.now();
         (self.retry_at, self.wait) = (Some(now), Span::ZERO);
@@ -79,8 +78,8 @@ impl Agreement {
 }
 
 impl Fences {
-    /// Leads a ballot if the seats should change and it is this node's turn. Otherwise asks a voter for the seats if
-    /// this node may lack the latest ones.
+    /// Starts a ballot if the seats should change and this node may lead. Otherwise requests the [`Seating`] from a
+    /// voter if the local copy may be stale.
     pub(super) fn tend_seats(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         self.agreement.retry_at = None;
@@ -100,7 +99,7 @@ impl Fences {
         let is_idle = self.agreement.ballot.is_none() && now >= self.agreement.leads_from;
         if is_idle && is_unsettled && self.may_lead(cx, members, may_step_in) {
             self.agreement.leads_from = now + cx.params.gossip_interval;
-            // The random half keeps the ballots of different processes apart.
+            // The random lower half makes ballot numbers unique among processes.
             let number = (self.seating.promised | u64::from(u32::MAX)).saturating_add(1) | u64::from(cx.rng.next_u32());
             let until = now + self.ttl.unwrap_or(patience);
             self.agreement.ballot = Some(Ballot { number, agreed: Seats::new(), until });
@@ -131,7 +130,8 @@ impl Fences {
         self.advance_ballot(cx, members);
     }
 
-    /// Merges the seating of another member, answers it, and counts it for the ballot that this node leads.
+    /// Merges another member's [`Seating`], answers if asked, and counts it as a promise or acceptance for this node's
+    /// ballot.
     pub(crate) fn on_seating(
         &mut self,
         cx: &mut Context,
@@ -163,10 +163,10 @@ impl Fences {
         }
     }
 
-    /// Whether other voters may rely on what this node's seating promises and accepts.
+    /// Whether a leader may count this node's [`Seating`] as a Paxos promise or acceptance.
     ///
-    /// An earlier process of this name may have promised more, so this one must have caught up. And votes for a release
-    /// must have expired before other seats can give the same member a fence.
+    /// Promises are not stored on disk, so a restarted process must first catch up with a majority. And this node's
+    /// votes for a release must have expired before new seats could give the released member a fence.
     pub(super) fn is_binding(&self, now: Instant) -> bool {
         let is_free = !self.seating.has_proposal() || !self.given_votes.is_bound_by_a_release(now);
         self.ttl.is_none() || self.is_informed && self.given_votes.may_vote(now) && is_free
@@ -174,7 +174,7 @@ impl Fences {
 
     /// Takes the next steps of this node's ballot, as far as a majority has agreed.
     fn advance_ballot(&mut self, cx: &mut Context, members: &Members) {
-        // A ballot has two steps. A single voter takes both at once.
+        // A ballot has two phases. A sole voter completes both at once.
         for _ in 0..2 {
             let (needed, is_binding) = (self.deciding_majority(), self.is_binding(cx.now()));
             let Some(ballot) = &mut self.agreement.ballot else { return };
@@ -208,7 +208,7 @@ impl Fences {
         self.agreement.ballot.take_if(|ballot| now >= ballot.until || ballot.number != self.seating.promised);
     }
 
-    /// Whether the member has a say in the next seats.
+    /// Whether the member is an acceptor in the Paxos instance for the next seats.
     fn is_decider(&self, members: &Members, slot: u32) -> bool {
         if self.seating.is_void {
             self.electorate.counts(members, &self.seating, slot)
@@ -221,8 +221,8 @@ impl Fences {
         majority_of(if self.seating.is_void { self.electorate.counted() } else { self.seating.seats.len() })
     }
 
-    /// Whether this node may lead a ballot. It is the turn of the voter with the lowest id among those that can. If all
-    /// led, voters that see the cluster differently would undo each other's changes.
+    /// Whether this node may lead a ballot. The eligible voter with the lowest id leads, unless `may_step_in` is set.
+    /// If all led, voters with different views of the cluster would undo each other's changes.
     fn may_lead(&self, cx: &Context, members: &Members, may_step_in: bool) -> bool {
         let is_able = self.ttl.is_none() || self.is_valid(cx) && self.given_votes.may_vote(cx.now());
         let comes_first = |slot: &u32| {
@@ -235,7 +235,8 @@ impl Fences {
             && (may_step_in || !self.electorate.up().iter().any(comes_first))
     }
 
-    /// Whether a change is worth a ballot out of turn. Ballots that only undo each other would delay releases for ever.
+    /// Whether a change justifies a ballot by another voter than the preferred leader. Each change delays releases, so
+    /// ballots that only undo each other would block them for ever.
     fn is_change_urgent(&self, cx: &Context, members: &Members, wanted: Option<&Seats>) -> bool {
         let is_lost = |id: &NodeId| {
             wanted.is_some_and(|wanted| !wanted.contains(id))
@@ -264,7 +265,8 @@ impl Fences {
         if self.electorate.counted() > SEATS_MAX {
             return None;
         }
-        // The first seats need all declared voters. Others that were never seen might have a majority elsewhere.
+        // The first seats need all declared voters: voters that this node has never seen might form a majority
+        // elsewhere.
         let voters = |have_left| {
             let all = self.electorate.voters(members);
             all.filter(move |slot| (members.table.get(*slot).state == State::Left) == have_left)
@@ -291,7 +293,7 @@ impl Fences {
         }
     }
 
-    /// Returns the slots of the other voters that are up and know seats.
+    /// Returns the slots of the other voters that are up and support the agreement on seats.
     fn peers<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = u32> + 'a {
         self.electorate.up().iter().copied().filter(|slot| *slot != LOCAL_SLOT && !is_older(members.table.get(*slot)))
     }

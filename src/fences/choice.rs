@@ -1,31 +1,30 @@
-//! Chooses the voters that should have a seat. The safety of fences does not depend on this choice.
+//! Chooses the voters for the next [`Seating`](super::Seating). The safety of fences does not depend on this choice.
 
 use super::seating::{SEATS_MAX, Seats, majority_of};
 use crate::types::NodeId;
 
-/// Seats of voters that have left are not given up below this number. Fewer seats tolerate no failure.
+/// Removing the seats of voters that have left never leaves fewer than this. Fewer seats tolerate no failure.
 const SEATS_KEPT: usize = 3;
 
-/// How well a member would fill a seat. The best comes first.
+/// How suitable a member is as a voter. The best comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fitness {
-    /// It is a voter, and gives votes.
+    /// The member has the voters' tag, and votes.
     Votes,
-    /// It gives votes, but does not have the tag of the voters any more.
+    /// The member votes, but no longer has the voters' tag.
     Retiring,
-    /// It is up, but has given no vote lately.
+    /// The member is up, but has not voted lately.
     Silent,
-    /// It is dead, forgotten, or in a zone that cannot be reached.
+    /// The member is dead, forgotten, or in an unreachable zone.
     Down,
-    /// It has left, or was removed.
+    /// The member has left, or was removed.
     Left,
 }
 
-/// Returns the seats that there should be. `holders` may keep or get a seat whatever their fitness. `others` get one
-/// only if they vote.
+/// Returns the desired list of voters. `holders` are candidates whatever their [`Fitness`], `others` only if they vote.
 ///
-/// Every voter that votes gets a seat. The rest keep theirs only to fill the `declared` number, so a voter that has
-/// gone loses its seat as soon as there is a successor. With `may_shrink`, there may be fewer seats than declared.
+/// Every voter that votes gets a seat. The other holders keep theirs only to fill the `declared` number, so a departed
+/// voter loses its seat as soon as there is a successor. With `may_shrink`, there may be fewer seats than declared.
 pub(super) fn choose(
     (declared, may_shrink): (usize, bool),
     holders: &[NodeId],
@@ -40,8 +39,7 @@ pub(super) fn choose(
     let spare = [Fitness::Retiring, Fitness::Silent, Fitness::Down].into_iter().flat_map(those);
     seats.extend(spare.take(vacant(&seats)));
 
-    // The seats of voters that have left are given up if that lowers the majority, and a majority of the declared
-    // voters remains.
+    // Drop the seats of voters that have left if that lowers the quorum, and a majority of `declared` remains.
     let left = those(Fitness::Left).count().min(vacant(&seats));
     let is_enough = may_shrink && seats.len() >= SEATS_KEPT.max(majority_of(declared));
     if !is_enough || majority_of(seats.len()) == majority_of(seats.len() + left) {
@@ -55,7 +53,8 @@ pub(super) fn choose(
 mod tests {
     use super::*;
 
-    /// Each letter is the fitness of one voter, and a dot follows those with a seat. Returns who gets a seat.
+    /// Each letter of `voters` is one voter's fitness. Those before the dot have a seat. Returns the new seats'
+    /// letters.
     fn chosen(declared: usize, voters: &str) -> String {
         let letters = voters.replace('.', "").into_bytes();
         let ids: Vec<NodeId> = (0..letters.len() as u64).map(NodeId::from_u64).collect();

@@ -23,14 +23,15 @@ impl Fences {
         phase == Phase::Idle || self.ttl.is_none() || !self.seating.is_void
     }
 
-    /// Returns the key of the voters' tag, if this node must not go from the tags `former` to `new` because of it.
+    /// Returns the key of the voters' tag if changing the tags from `former` to `new` would change whether this node is
+    /// a voter, and that is unsafe now.
     pub(crate) fn forbidding_tag(&self, phase: Phase, former: &[u8], new: &[u8]) -> Option<&str> {
         let declared = &self.electorate.declared;
         let (key, _) = declared.tag.as_ref()?;
         (declared.includes(former) != declared.includes(new) && !self.may_change_voters(phase)).then_some(key)
     }
 
-    /// Declares another number or tag of the voters.
+    /// Changes the declared number or tag of the voters.
     pub(crate) fn declare(&mut self, cx: &mut Context, voters: &Voters) -> Result<(), VotersError> {
         let (declared, max) = (Declared::from(voters), cx.params.limits.members);
         if voters.count() > max {
@@ -46,7 +47,7 @@ impl Fences {
         Ok(())
     }
 
-    /// Counts the voters at once.
+    /// Recounts the voters without the usual delay.
     pub(crate) fn recount(&mut self, cx: &mut Context, members: &Members) {
         self.is_outdated = true;
         self.refresh(cx, members);
@@ -57,7 +58,7 @@ impl Fences {
         self.former_count.map_or(self.electorate.seen(), |(seen, _)| seen)
     }
 
-    /// Removes a voter that only has its seat left. Returns whether there was one with this id.
+    /// Removes a voter that the member table has forgotten, but that still counts. Returns whether there was one.
     pub(crate) fn remove_voter(&mut self, id: NodeId) -> bool {
         self.electorate.remove(id)
     }

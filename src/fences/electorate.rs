@@ -1,5 +1,4 @@
-//! Finds the voters among the members, and decides which of them make a majority. The standing of a node, its fence and
-//! the release of others all follow from this.
+//! Finds the voters among the members, and decides which sets of them are a quorum for fences and releases.
 
 use arrayvec::ArrayString;
 
@@ -11,11 +10,10 @@ use crate::members::{Members, Tags};
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
 
-/// The protocol version from which on a member takes part in the agreement on seats, and has the wider margin for
-/// clocks.
+/// The first protocol version with the agreement on [`Seating`]s, and with the wide margin for clock drift.
 pub(super) const SEATS_VERSION: u8 = 4;
 
-/// Whether a member is of a build that knows no seats.
+/// Whether a member speaks a protocol version below [`SEATS_VERSION`].
 pub(super) const fn is_older(member: &Member) -> bool {
     member.protocol.1 < SEATS_VERSION
 }
@@ -32,7 +30,7 @@ pub(super) struct Declared {
 
 impl From<&Voters> for Declared {
     fn from(voters: &Voters) -> Self {
-        // No member has a tag that is too long, and none has one with a control character.
+        // A text that is too long matches no member. Replace it by a control character, which matches none either.
         let text = |text| TagText::from(text).or_else(|_| TagText::from("\0")).unwrap_or_default();
         Self { count: voters.count() as usize, tag: voters.tag().map(|(key, value)| (text(key), text(value))) }
     }
@@ -50,7 +48,7 @@ impl Declared {
 #[derive(Clone, Copy, Debug)]
 struct Remembered {
     id: NodeId,
-    /// Whether the last thing known about it is that it has left, or that it votes no more.
+    /// Whether the voter was last known to have left, been removed, or stopped being a voter.
     is_gone: bool,
 }
 
@@ -60,8 +58,8 @@ pub(super) struct Electorate {
     pub declared: Declared,
     /// The slots of the members that are up and whose votes count: the voters, and others that still have a seat.
     up: Vec<u32>,
-    /// The voters with a seat. Without seats, the most voters that were up at the same time. They keep the majority
-    /// from shrinking when dead voters are forgotten.
+    /// The voters with a seat or, without valid seats, the largest set of voters that were up together. This keeps the
+    /// quorum from shrinking when the member table forgets dead voters.
     remembered: Vec<Remembered>,
     /// The voters with a proposed seat that have left. The member table may have forgotten them.
     left_proposal: Seats,
@@ -108,10 +106,10 @@ impl Electorate {
         member.state != State::Left && (self.is_voter(members, slot) || self.counts_retiring && seating.has(member.id))
     }
 
-    /// Remembers the voters of new seats.
+    /// Updates `remembered` after the seats have changed from `former` to `seating`.
     pub fn note_seats(&mut self, members: &Members, former: &Seating, seating: &Seating) {
         if seating.is_void {
-            // Another member may know that voters are gone which this node has forgotten.
+            // The sender of the seating may know that voters have left which this node's table has forgotten.
             let is_given_up = |id| former.epoch == seating.epoch && !seating.seats.contains(&id);
             for voter in &mut self.remembered {
                 voter.is_gone |= is_given_up(voter.id) && members.table.find(voter.id).is_none();
@@ -137,7 +135,7 @@ impl Electorate {
         self.remembered.iter().any(|voter| voter.id == id && voter.is_gone)
     }
 
-    /// Whether the voters with these seats could agree on others, if all that are dead came back.
+    /// Whether a majority of `seats` could still take part in a ballot, assuming that all dead voters come back.
     pub fn can_agree(&self, members: &Members, seats: &Seats) -> bool {
         let takes_part = |id: &&NodeId| match members.table.find(**id).map(|slot| members.table.get(slot)) {
             Some(member) => member.state != State::Left && !is_older(member),
@@ -173,7 +171,7 @@ impl Electorate {
             up += usize::from(is_up(slot));
         }
 
-        // Seats outlast the tag only to bridge the time until other voters have them.
+        // A member without the tag counts only during a transition, in which enough tagged voters are up to take over.
         let (declared, seats) = (self.declared.count, seating.seats.len());
         self.counts_retiring = up >= majority_of(declared.min(seats));
         self.up.clear();
@@ -193,7 +191,7 @@ impl Electorate {
         (self.counted, self.reachable) = (known.max(declared), up);
 
         let holders = seating.seats.iter().filter_map(|id| table.find(*id)).map(|slot| table.get(slot));
-        // An older member ignores seats, so it may belong to any majority of the declared voters.
+        // A member below `SEATS_VERSION` ignores seats, so it may belong to any majority of the declared voters.
         let has_older_seat = holders.filter(|member| member.state != State::Left).any(is_older);
         let (declared, up, known) = if seating.is_void {
             (declared, up, known)
@@ -220,7 +218,7 @@ impl Electorate {
         self.counted > self.declared.count && self.reachable < majority_of(self.counted)
     }
 
-    /// Returns numbers of which one differs after each change that may call for other seats.
+    /// Returns a value that changes whenever the seats may have to change.
     pub fn summary(&self) -> impl Eq + use<> {
         (self.counted, self.reachable, self.up.len(), self.seen)
     }
@@ -230,7 +228,7 @@ impl Electorate {
         self.seen
     }
 
-    /// Returns the time until which the votes of a poll are a majority. Zero if they are none.
+    /// Returns the time until which a poll has unexpired votes of a quorum, or zero if it has no quorum.
     pub fn majority_until(&self, seating: &Seating, poll: &Poll) -> Instant {
         let by_number = poll.until(majority_of(self.counted));
         let by_seats = |only_informed: bool| {
@@ -238,7 +236,8 @@ impl Electorate {
             let until = |seats: &Seats| poll.until_among(seats, majority_of(seats.len()), only_informed);
             lists.into_iter().filter(|(applies, _)| *applies).map(|(_, seats)| until(seats)).min()
         };
-        // A voter that has just started may have forgotten a change of the seats. With its vote, seats are not enough.
+        // A restarted voter may have forgotten a change of the seats. A quorum that needs its vote must also be a
+        // majority by number.
         let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
         match by_seats(true) {
             Some(informed) if !seating.is_void => with_all.max(informed.min(poll.until(self.seen.majority() as usize))),

@@ -2,19 +2,19 @@
 
 use crate::types::{Instant, NodeId, Span};
 
-/// How much longer a vote binds its voter than it counts. The votes are safe as long as the voter's clock is not faster
-/// than the asker's by more than this.
+/// The allowance for clock drift: how much longer a voter honours a vote than the requester may use it. Votes are safe
+/// as long as the voter's clock is not faster than the requester's by more than this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Margin {
     /// A quarter. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be 22.4 % faster than
     /// another.
     Wide,
-    /// One part in 32, the margin of older members.
+    /// One part in 32, which members of protocol versions below 4 use.
     Narrow,
 }
 
 impl Margin {
-    /// Returns for how long a voter must not give the opposite vote, if its vote names the time `span`.
+    /// Returns how long a voter must not give the opposite vote, after a vote with the lifetime `span`.
     pub fn binding_time(self, span: Span) -> Span {
         match self {
             Self::Wide => span + span / 4,
@@ -22,7 +22,8 @@ impl Margin {
         }
     }
 
-    /// Returns for how long a vote that names the time `span` may count, so that the wide margin remains.
+    /// Returns how long a vote with the lifetime `span`, given with this margin, may be used so that the wide margin
+    /// holds.
     pub fn safe_time(self, span: Span) -> Span {
         self.binding_time(span).permille(800)
     }
@@ -31,7 +32,7 @@ impl Margin {
 /// The two votes that a voter can give about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Vote {
-    /// The member may hold a fence, the proof that it belongs to the majority.
+    /// The member may hold a [fence](super).
     Fence,
     /// The member holds no fence, so others may take over its work.
     Release,
@@ -54,10 +55,10 @@ pub(super) struct GivenVotes {
     /// Sorted by member.
     votes: Vec<GivenVote>,
     max: usize,
-    /// No vote is given before this time. An earlier instance of this node may have given votes that still count, and
-    /// this one does not know them.
+    /// No vote is given before this time. Votes are not stored on disk, so an earlier instance of this node may have
+    /// given votes that are still valid.
     votes_from: Instant,
-    /// Until this time, a vote for a release binds this node.
+    /// The time until which this node must honour its last vote for a release.
     releases_until: Instant,
     margin: Margin,
 }
@@ -75,7 +76,7 @@ impl GivenVotes {
         now >= self.votes_from
     }
 
-    /// Whether a vote of this node for a release may still count somewhere.
+    /// Whether a vote of this node for a release may still be valid at its receiver.
     pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
         now < self.releases_until
     }
@@ -84,8 +85,8 @@ impl GivenVotes {
         max * size_of::<GivenVote>()
     }
 
-    /// Gives a vote that counts for `span`. Returns `false`, and gives none, if that would contradict a vote that still
-    /// binds this node, or if there is no room to remember it.
+    /// Records a vote with the lifetime `span`. Returns `false` if the vote must not be given: the wait after the start
+    /// is not over, it contradicts an unexpired vote, or the table is full.
     pub fn give(&mut self, now: Instant, member: NodeId, vote: Vote, span: Span) -> bool {
         if !self.may_vote(now) {
             return false;

@@ -1,13 +1,13 @@
-//! A *fence* proves that a node belongs to the majority of the voters. The *release* of a dead member is the finding
-//! that it holds no fence any more.
+//! A *fence* is a lease granted by a majority of the *voters*. The *release* of a dead member is the majority's
+//! confirmation that this member holds no fence any more.
 //!
-//! Fences and releases follow from votes. A node asks the voters again and again whether it may hold a fence, and each
-//! of their votes counts for a fixed time. After a member has died or left, a node asks them whether that member holds
-//! none. A voter never gives two opposite votes that could count at the same time. So the member's fence and its
-//! release cannot both have a majority at any moment. `docs/protocol.md` specifies this, and has the whole argument.
+//! A node periodically asks the voters to vote for its fence. After a member has died or left, the node asks them to
+//! vote for that member's release. A vote *counts* (is valid) for a fixed time from the sending of the request, so
+//! safety does not depend on network delays or process pauses. A voter never gives two opposite votes that could count
+//! at the same time. So a member's fence and its release never both have a majority. `docs/protocol.md` has the proof.
 //!
-//! The voters agree on which of them have a *seat*, so that voters can come and go. A node that declares voters but has
-//! no fence takes part in that agreement too, and neither asks for votes nor gives any.
+//! The voters agree by Paxos on the list of those that have a *seat* ([`Seating`]), because a mere count cannot tell a
+//! replaced voter from one that is cut off. A node that declares voters but has no fence takes part only in that.
 //!
 //! - `electorate`: finds the voters among the members, and decides what a majority is.
 //! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
@@ -40,40 +40,40 @@ use messages::vote_request::RawVoteRequest;
 use poll::{Poll, ReceivedVote};
 use seating::{SEATS_MAX, Seating};
 
-/// The time between two requests to the same voter, in thousandths of the time for which a vote counts. If two requests
-/// in a row are lost, the third one still renews the vote before it expires.
+/// The time between two requests to the same voter, in thousandths of a vote's lifetime. If two requests in a row are
+/// lost, the third one still renews the vote before it expires.
 const REQUEST_INTERVAL_PERMILLE: u64 = 300;
-/// The number of this node's latest seatings that a vote may name. A change of the seats has three steps.
+/// The number of recent [`Seating`] hashes for which votes are accepted. One change of the seats takes three steps.
 const DIGESTS_KEPT: usize = 4;
-/// The probe intervals in which a node hears of the holders of new seats.
+/// The grace period in which a node learns of the voters in a new [`Seating`], in probe intervals.
 const NEWS_INTERVALS: u32 = 4;
-/// The time from a change of the members until the voters are counted, for each member. So counting takes a bounded
-/// share of the time while thousands of members join.
+/// The delay from a membership change to the recount of the voters, for each member in the table. So recounting takes a
+/// bounded share of the time while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
 
-/// The voters, this node's fence, and the fences that members may still hold although they are down.
+/// The state of the [fence protocol](self): the voters, this node's fence, and the members that await their release.
 #[derive(Debug)]
 pub(crate) struct Fences {
-    /// The time for which a vote counts. `None` if this node has no fence.
+    /// The lifetime of a vote. `None` if this node has no fence.
     ttl: Option<Span>,
-    /// Whether this node speaks a protocol version with seats.
+    /// Whether this node speaks at least [`SEATS_VERSION`].
     knows_seats: bool,
     seating: Seating,
-    /// The digests of the present seating and of those before it.
+    /// The hashes of the present [`Seating`] and of those before it, the newest first.
     digests: [u32; DIGESTS_KEPT],
     agreement: Agreement,
-    /// Whether this process has held a fence. It then knows all that a majority knew about the seats after its start.
+    /// Whether this process has held a fence. It has then merged the [`Seating`]s of a majority since its start.
     is_informed: bool,
     /// Whether members have changed since the voters were last counted.
     is_outdated: bool,
-    /// The time at which the next voters are asked for the fence of this node.
+    /// When the next voters are asked to renew this node's fence.
     poll_at: Instant,
-    /// Whether a vote did not count because it named an unknown seating.
+    /// Whether a vote was ignored because it had the hash of an unknown [`Seating`].
     has_missed_a_vote: bool,
-    /// The count under the former seats, and the time until which it is shown. The node may hear of new seats before it
-    /// hears of their holders.
+    /// The voter count from before the last change of the seats, and until when it is still reported. This avoids a
+    /// false minority while the node has not heard of the new voters yet.
     former_count: Option<(SeenVoters, Instant)>,
-    /// No member is released before this time, because it may hold a fence from a former majority.
+    /// No member is released before this time, because it may hold a fence from the majority of an earlier [`Seating`].
     releases_from: Instant,
     electorate: Electorate,
     given_votes: GivenVotes,
@@ -81,9 +81,9 @@ pub(crate) struct Fences {
     own_poll: Poll,
     /// The time until which the fence of this node is valid.
     pub valid_until: Instant,
-    /// Whether the last notice to the embedder said that the fence of this node is valid.
+    /// Whether the last [`Notice::Fence`] said that the fence is valid.
     was_valid: bool,
-    /// The votes that the member `release_subject` holds no fence.
+    /// The votes for the release of `release_subject`.
     release_poll: Poll,
     release_subject: Option<NodeId>,
     /// The slots of the members that are down and may still hold a fence, except for `release_subject`.
@@ -119,7 +119,7 @@ impl Fences {
         }))
     }
 
-    /// Returns the number of members for whose votes this node needs room.
+    /// Returns the capacity of the vote tables: the limit on members, or 0 without a fence.
     const fn members_with_votes(params: &Params) -> usize {
         if params.fence.is_some() { params.limits.members as usize } else { 0 }
     }
@@ -136,7 +136,7 @@ impl Fences {
             + SetQueue::memory_bytes(members)
     }
 
-    /// Begins to ask for the seats, and for votes at the time `at`, because this node has become a member.
+    /// Starts the protocol when this node becomes a member: asks for the [`Seating`] now, and for votes from `at` on.
     pub(crate) fn begin(&mut self, cx: &mut Context, at: Instant) {
         (self.poll_at, self.is_outdated) = (at, true);
         self.agreement.begin(cx);
@@ -145,7 +145,7 @@ impl Fences {
         }
     }
 
-    /// Handles a change of the membership. Begins to ask the voters about a member that has gone down.
+    /// Handles a membership change: schedules a recount of the voters, and the release of a member that has gone down.
     pub(crate) fn on_change(&mut self, cx: &mut Context, members: &Members, change: MembershipChange) {
         let now = cx.now();
         self.is_outdated = true;
@@ -208,7 +208,7 @@ impl Fences {
         }
     }
 
-    /// Replaces the seating by one that knows at least as much.
+    /// Installs a newer [`Seating`]. If its seats differ, recounts the voters and delays releases.
     fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
         if seating == self.seating {
             return;
@@ -231,13 +231,13 @@ impl Fences {
         }
     }
 
-    /// Releases no member until all votes have expired that were given before now.
+    /// Blocks releases until all votes given so far have expired.
     fn delay_releases(&mut self, cx: &Context) {
         self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
     }
 
-    /// Counts the voters, emits a notice if the fence of this node has become valid or invalid, asks the next voters for
-    /// their votes, and looks after the seats.
+    /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on
+    /// the [`Seating`].
     pub(crate) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
         let (now, me) = (cx.now(), cx.me.id);
         self.refresh(cx, members);
@@ -263,7 +263,8 @@ impl Fences {
         }
     }
 
-    /// Asks the voters again soon if votes did not count, because this node has now heard of their seating.
+    /// Requests votes again soon if some were ignored for an unknown [`Seating`], which this node may now have
+    /// received.
     fn repeat_missed_poll(&mut self, cx: &mut Context) {
         if core::mem::take(&mut self.has_missed_a_vote) {
             self.poll_at = self.poll_at.min(cx.now() + self.request_interval() / 8);
@@ -271,8 +272,8 @@ impl Fences {
         }
     }
 
-    /// Asks the voters whether a member that is down still holds a fence. All such members take turns, until the voters
-    /// agree that a member holds none, or it comes back or is forgotten.
+    /// Requests votes for the release of a member that is down. Such members are polled round-robin, each until it is
+    /// released, comes back or is forgotten.
     pub(crate) fn on_release_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         if !self.is_valid(cx) {
@@ -288,8 +289,7 @@ impl Fences {
             return;
         }
         if self.release_poll.begins_anew() {
-            // All voters were asked about `release_subject`, if there is one, and it was not released. Ask about the
-            // other members that are down before it gets another turn.
+            // A full poll has not released `release_subject`. Move it to the end of the queue.
             self.release_poll.clear();
             if let Some(unreleased) = self.release_subject.take() {
                 self.await_release(members, unreleased);
@@ -307,7 +307,7 @@ impl Fences {
         cx.arm_earlier(Timer::Release, now + wait);
     }
 
-    /// Adds a member that is down to those about which the voters are asked.
+    /// Queues a member that is down for its release.
     fn await_release(&mut self, members: &Members, id: NodeId) {
         if let Some(slot) = members.table.find(id) {
             self.unreleased.push(slot);
@@ -318,7 +318,7 @@ impl Fences {
         self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
     }
 
-    /// Asks the next few voters for a vote about a member. Returns how long to wait before asking the few after them.
+    /// Asks the next batch of voters for a vote about `subject`. Returns the wait before the following batch.
     fn request_votes(&mut self, cx: &mut Context, members: &Members, vote: Vote, subject: NodeId) -> Span {
         let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
         let may_vote = self.may_give(now, vote);
@@ -327,8 +327,7 @@ impl Fences {
             Vote::Fence => self.own_poll.next_voters(voters.len()),
             Vote::Release => self.release_poll.next_voters(voters.len()),
         };
-        // Shorten each wait by a random part, so that nodes that were started at the same time do not always ask at the
-        // same time.
+        // The wait gets jitter, so that nodes that started together do not stay in step.
         let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
         let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
         let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
@@ -339,7 +338,7 @@ impl Fences {
                 votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
                 continue;
             }
-            // A voter that has just started may reach nobody else who knows the seats.
+            // A voter that has just started may have no other source for the seats.
             let voter = members.table.get(*slot);
             let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
             if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
@@ -354,13 +353,14 @@ impl Fences {
         wait
     }
 
-    /// Whether this voter knows seats that its votes do not name, because its process has not held a fence yet.
+    /// Whether this voter sends its whole [`Seating`] with each vote. It does so while it knows valid seats, but may
+    /// not put their hash into votes yet (see `is_informed`).
     const fn sends_seating_with_votes(&self) -> bool {
         !self.is_informed && !self.seating.is_void
     }
 
-    /// Whether the seating permits this kind of vote. A proposal waits for the end of all votes for releases, so none
-    /// are given while there is one, or while one is about to come.
+    /// Whether the [`Seating`] permits this kind of vote. A proposal of new seats must wait until all votes for
+    /// releases have expired, so none are given while a proposal is pending or imminent.
     fn may_give(&self, now: Instant, vote: Vote) -> bool {
         let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
         vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
@@ -377,16 +377,15 @@ impl Fences {
     ) {
         let Some(ttl) = self.ttl else { return };
         let (now, subject) = (cx.now(), request.subject());
-        // If a request is about its sender, it asks for a vote that the sender may hold a fence. If it is about another
-        // member, it asks for a vote that this member holds none.
+        // A request about its own sender asks for a fence. A request about another member asks for its release.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
         let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
         let misleads = if self.seating.is_void {
-            // The asker may not know the voters on the other side, and count a majority of the declared number.
+            // The requester may not know the voters across a partition, and mistake its side for a majority.
             self.knows_seats && self.electorate.is_outnumbered()
         } else {
-            // An older member would count the vote of a voter that still waits for a seat.
+            // A member below `SEATS_VERSION` would count the vote of a voter that has no seat yet.
             asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
         };
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
@@ -405,8 +404,8 @@ impl Fences {
         }
     }
 
-    /// Counts a vote that a voter has sent. The time for which the vote counts began when this node sent the request.
-    /// `digest` is that of the voter's seating, if the vote names one.
+    /// Counts a received vote. Its lifetime began when this node sent the request. `digest` is the hash of the voter's
+    /// [`Seating`], if the vote has one.
     pub(crate) fn on_vote(
         &mut self,
         cx: &mut Context,
@@ -429,7 +428,7 @@ impl Fences {
         }
         let is_older = self.knows_seats && is_older(members.table.get(slot));
         let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
-        // An older voter never accepts a proposal, so it cannot have forgotten one.
+        // A voter below `SEATS_VERSION` never accepts a proposal, so it cannot have forgotten one.
         let is_informed = is_older || digest.is_some();
         let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
         self.count_vote(cx, members, vote.subject(), received);

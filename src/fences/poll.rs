@@ -11,16 +11,16 @@ const AT_ONCE: usize = 32;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReceivedVote {
     pub voter: NodeId,
-    /// The time until which the vote counts.
+    /// The expiry of the vote.
     pub until: Instant,
-    /// Whether the voter is known to have accepted no seats that this node does not know.
+    /// Whether the vote proves that the voter has accepted no [`Seating`](super::Seating) unknown to this node.
     pub is_informed: bool,
 }
 
 /// The votes about one member that this node has received.
 #[derive(Debug)]
 pub(super) struct Poll {
-    /// The votes that count longest come first.
+    /// Sorted by expiry, the latest first.
     votes: Vec<ReceivedVote>,
     max: usize,
     /// The index of the next voter to ask. It is 0 when all of them have been asked, or none yet.
@@ -56,8 +56,8 @@ impl Poll {
         from..to
     }
 
-    /// Counts a vote. If the voter has voted before, only the vote that counts longer is kept. If the list is full, the
-    /// new vote replaces the one that ends first.
+    /// Adds a vote. Of two votes of one voter, keeps the one that expires later. If the list is full, the new vote
+    /// replaces the one that expires first.
     pub fn count_vote(&mut self, vote: ReceivedVote) {
         match self.votes.iter().position(|other| other.voter == vote.voter) {
             Some(at) if self.votes[at].until >= vote.until => return,
@@ -74,17 +74,17 @@ impl Poll {
         self.votes.retain(|vote| counts(vote.voter));
     }
 
-    /// Whether a vote of this voter counts at the time `now`.
+    /// Whether this voter has an unexpired vote.
     pub fn has_vote(&self, voter: NodeId, now: Instant) -> bool {
         self.votes.iter().any(|vote| vote.voter == voter && now < vote.until)
     }
 
-    /// Whether an informed vote of this voter counts at the time `now`.
+    /// Whether this voter has an unexpired vote with [`ReceivedVote::is_informed`].
     pub fn has_informed_vote(&self, voter: NodeId, now: Instant) -> bool {
         self.votes.iter().any(|vote| vote.voter == voter && now < vote.until && vote.is_informed)
     }
 
-    /// Returns the time until which the votes of at least `count` voters count. Zero if fewer have voted.
+    /// Returns the time until which at least `count` votes are unexpired, or zero if fewer voters have voted.
     pub fn until(&self, count: usize) -> Instant {
         count.checked_sub(1).and_then(|last| self.votes.get(last)).map_or(Instant::ZERO, |vote| vote.until)
     }

@@ -1,7 +1,7 @@
-//! The voters that have agreed to vote together, and how far they have come in agreeing on their successors.
+//! The agreed list of voters, and the Paxos state for the next list.
 //!
-//! Two copies merge field by field, whatever their order. So one message serves for all steps of the agreement, and any
-//! member may pass it on.
+//! Merging two copies is commutative and idempotent. So one message serves for all phases of Paxos, and any member may
+//! forward it.
 
 use core::cmp::Ordering;
 
@@ -13,7 +13,7 @@ use crate::types::NodeId;
 /// The maximum number of seats. Two lists of this length fit into a datagram.
 pub const SEATS_MAX: usize = 32;
 
-/// The ids of the voters that have a seat, in ascending order.
+/// The ids of the voters that have a *seat*, which means that they count towards the quorum. In ascending order.
 pub type Seats = ArrayVec<NodeId, SEATS_MAX>;
 
 /// Returns how many of `count` are more than half.
@@ -21,13 +21,15 @@ pub(super) const fn majority_of(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// The seats as one member knows them, with the state of the agreement on the next ones (single-decree Paxos).
+/// One member's copy of the agreed list of voters (the *seats*), with the state of the single-decree Paxos instance
+/// that decides the next list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seating {
     /// The number of agreements that have led to these seats.
     pub epoch: u64,
-    /// Whether the seats decide nothing, so that voters are only counted. That is so before the first agreement, and
-    /// after too many voters with a seat have gone. `seats` then has the remaining ones.
+    /// Whether the seats are invalid, so that a majority is computed from the number of voters instead. This holds
+    /// before the first agreement, and after too many voters with a seat have gone. `seats` then has the remaining
+    /// ones.
     pub is_void: bool,
     /// The voters with a seat.
     pub seats: Seats,
@@ -45,12 +47,12 @@ impl Seating {
         Self::new(0, true, Seats::new())
     }
 
-    /// Returns a seating for whose successor no ballot has begun.
+    /// Returns a seating without any ballot for the next epoch.
     pub(super) fn new(epoch: u64, is_void: bool, seats: Seats) -> Self {
         Self { epoch, is_void, seats, promised: 0, proposed: 0, proposal: Seats::new() }
     }
 
-    /// Whether the member has a seat that is in force.
+    /// Whether the member has a seat, and the seats are not void.
     pub(super) fn has(&self, id: NodeId) -> bool {
         !self.is_void && self.seats.binary_search(&id).is_ok()
     }
@@ -59,14 +61,15 @@ impl Seating {
         self.proposed > 0
     }
 
-    /// Returns the key by which later seats replace earlier ones. Void seats get fewer as voters go. Seats that are in
-    /// force differ within an epoch only if they were founded apart, and then the larger cluster wins.
+    /// Returns the sort key by which one seating supersedes another. Within an epoch, void seats win, and the shorter
+    /// void list is the newer one. Valid seats of one epoch differ only between separately founded clusters: the larger
+    /// wins.
     pub(super) fn rank(&self) -> impl Ord + use<'_> {
         let len = self.seats.len();
         (self.epoch, self.is_void, if self.is_void { SEATS_MAX - len } else { len }, &self.seats)
     }
 
-    /// Returns the seating that has everything that this one and `other` know.
+    /// Merges two copies. The higher rank wins. With equal ranks, keeps the highest promise and the latest proposal.
     pub(super) fn merged(&self, other: &Self) -> Self {
         let newer = |seating: &Self| (seating.proposed, seating.proposal.clone());
         match self.rank().cmp(&other.rank()) {
@@ -79,7 +82,7 @@ impl Seating {
         }
     }
 
-    /// Returns the hash by which a vote names this seating.
+    /// Returns a hash of this seating, by which a vote refers to it.
     #[must_use]
     pub fn digest(&self) -> u32 {
         let head = [self.epoch, self.promised, self.proposed, self.seats.len() as u64, u64::from(self.is_void)];

@@ -1,5 +1,4 @@
-//! Reports the changes that `Members` has noted to rumors, replicated state, averaging and fences. The node does so as
-//! soon as a call into `Members` returns.
+//! Passes membership changes from `Members` to the other components, as soon as a call into `Members` returns.
 
 use super::Node;
 use crate::members::LOCAL_SLOT;
@@ -62,7 +61,7 @@ impl Node {
         self.members.changes.clear();
     }
 
-    /// Reports a membership change on a rumor loop, where the other components have no work.
+    /// Reports a membership change in an event loop that handles only rumors.
     fn report_to_rumors(&mut self, change: MembershipChange) {
         let id = match change {
             MembershipChange::Up { slot, .. } => self.members.table.at(slot).map(|member| member.id),

@@ -1,10 +1,10 @@
-//! Messages that can be added without harm to earlier builds. Each of them is a section of a kind above 30, and a build
-//! that does not know this kind skips the section.
+//! Extension messages: sections of kinds above 30. A member skips the kinds that it does not know, so they can be added
+//! without breaking members of lower protocol versions.
 //!
 //! Each message has a file in the folder `messages` of its component, with its code, its layout and its check. To add a
-//! message, write its file, and add an entry to the table in this file. `src/fences/messages/vote_request.rs` is a short
-//! example for records of fixed length, `src/state/messages/state_piece.rs` for content of any length. Later versions may
-//! add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
+//! message, write its file, and add an entry to the table in this file. `src/fences/messages/vote_request.rs` is a
+//! short example for records of fixed length, `src/state/messages/state_piece.rs` for content of any length. Later
+//! versions may add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
 
 pub use crate::fences::messages::{seating, seating_vote, vote, vote_request};
 pub use crate::members::messages::{keys_kept, padding};
@@ -18,9 +18,9 @@ use crate::context::{Extension, QueuedExtension, Sender};
 use crate::types::DropReason;
 use crate::wire::{Body, Kind, RawExtension, Sections, Writer};
 
-/// Defines the kinds of sections from a table. An entry has the name of a kind, the type that reads its body, its code and
-/// its printed name, and the call that processes the `body`. If a section is the main content of a message, the entry
-/// also has the type that waits in the outbox, and the call that writes this `content`.
+/// Generates [`ExtensionKind`] and its dispatch from a table. Each entry has the variant, the type that parses the
+/// section, its wire code and printed name, and the handler for `body`. A section that is sent as a message of its own
+/// also has the type of its outbox entry, and the call that writes this `content`.
 macro_rules! extensions {
     (
         |$node:ident, $sender:ident, $body:ident, $code:ident, $content:ident, $writer:ident|
@@ -74,7 +74,7 @@ macro_rules! extensions {
 extensions! {
     |node, sender, body, code, content, writer|
 
-    /// A part of a page of the replicated state that is too long for one datagram.
+    /// A fragment of a page of the replicated state that is too long for one datagram.
     StatePiece(state_piece::StatePiece<'a>) = (state_piece::CODE, "state_piece")
         => node.on_state_piece(sender, &body);
     /// Requests entries of the replicated state: for each listed owner, those in a range of versions. The request also
@@ -82,12 +82,10 @@ extensions! {
     StateFetch(state_fetch::StateFetch<'a>) = (state_fetch::CODE, "state_fetch")
         => node.states.on_state_fetch(&mut node.cx, &node.members, sender, &body),
         state_fetch::MissingState => node.states.write_state_fetch(&mut node.cx, &node.members, writer);
-    /// Bytes without content. They make a ping as long as later datagrams will be, to find out whether datagrams of
-    /// this length arrive.
+    /// Padding that makes a ping longer, for path MTU discovery.
     Padding(padding::Padding) = (padding::CODE, "padding")
         => ();
-    /// Asks a voter whether a member may hold a fence (the proof that it belongs to the majority), or for a
-    /// confirmation that it holds none.
+    /// Asks a voter to vote that a member may hold a [fence](crate::Params::with_fence), or that it holds none.
     VoteRequest(&'a vote_request::RawVoteRequest) = (vote_request::CODE, "vote_request")
         => node.with_fences(|fences, cx, members| fences.on_vote_request(cx, members, sender, body)),
         vote_request::RawVoteRequest => write_record(writer, code, content);
@@ -99,11 +97,11 @@ extensions! {
     Loops(&'a loops::RawLoops) = (loops::CODE, "loops")
         => node.rumors.on_loops(sender, *body),
         loops::RawLoops => write_record(writer, code, content);
-    /// The voters that have a seat, and the state of their agreement on the next seats.
+    /// The agreed list of voters, and the state of the Paxos instance that decides the next list.
     Seating(seating::SeatingSection<'a>) = (seating::CODE, "seating")
         => node.with_fences(|fences, cx, members| fences.on_seating(cx, members, sender, &body)),
         seating::OwnSeating => node.with_fences(|fences, cx, _| fences.write_seating(cx.now(), content.asks, writer));
-    /// A vote that names the seating of the voter.
+    /// A vote with a hash of the voter's [`seating::Seating`].
     SeatingVote(&'a seating_vote::RawSeatingVote) = (seating_vote::CODE, "seating_vote")
         => node.with_fences(|fences, cx, members| {
             fences.on_vote(cx, members, sender, (&body.vote(), Some(body.digest())));
@@ -113,7 +111,7 @@ extensions! {
     RumorStartRequest(&'a rumor_start::RawRumorStartRequest) = (rumor_start::REQUEST_CODE, "rumor_start_request")
         => node.rumors.on_start_request(&mut node.cx, sender, body),
         rumor_start::StartRequest => node.rumors.write_start_request(&mut node.cx, &node.members, &content, writer);
-    /// The sequence number up to which the rumors of an origin are older than the membership of the receiver.
+    /// The sequence number up to which an origin's rumors were published before the receiver joined.
     RumorStart(&'a rumor_start::RawRumorStart) = (rumor_start::ANSWER_CODE, "rumor_start")
         => node.rumors.on_start_answer(&mut node.cx, &node.members, sender, body),
         rumor_start::RawRumorStart => write_record(writer, code, content);
@@ -138,11 +136,11 @@ extensions! {
         fold_request::Asking => if let Some(request) = node.states.fold_request() {
             write_record(writer, code, request);
         };
-    /// Says that the sender has pledged a proposed checkpoint, and whether it confirms it.
+    /// Answers a fold request: the sender has promised to accept the proposed checkpoint, and may also confirm it.
     FoldVote(&'a fold_vote::RawFoldVote) = (fold_vote::CODE, "fold_vote")
         => node.states.on_fold_vote(&mut node.cx, sender, body),
         fold_vote::RawFoldVote => write_record(writer, code, content);
-    /// The pledges of a seed and the members that it misses, for a node that joins.
+    /// Tells a joining node which checkpoints its seed has promised to accept, and which members are absent.
     FoldNotes(fold_notes::FoldNotes<'a>) = (fold_notes::CODE, "fold_notes")
         => node.on_fold_notes(sender, &body);
     /// Says that the sender leaves with shared keys on its disk that no member has confirmed.
@@ -171,7 +169,7 @@ impl ExtensionKind {
         }
     }
 
-    /// Whether rumor loops process sections of this kind.
+    /// Whether event loops that handle only rumors process sections of this kind.
     const fn is_about_rumors(self) -> bool {
         matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds)
     }
@@ -203,15 +201,14 @@ pub fn check(sections: Sections<'_>) -> Result<(), DropReason> {
     sections.extensions().try_for_each(check_one)
 }
 
-/// Checks one section of these kinds. Sections that this build does not know are not checked.
+/// Checks one section of a kind above 30. Unknown kinds pass.
 pub(super) fn check_one(section: RawExtension<'_>) -> Result<(), DropReason> {
     let kind = ExtensionKind::from_code(section.code);
     kind.map_or(Ok(()), |kind| kind.check(section.count, section.body))
 }
 
 impl Node {
-    /// Whether this node sends and processes sections of a kind. It does unless the simulator lets it play a member of
-    /// an older protocol version.
+    /// Whether this node sends and processes sections of a kind. False only if the simulator emulates an older version.
     pub(super) fn knows(&self, kind: ExtensionKind) -> bool {
         kind.oldest_protocol() <= self.cx.params.newest_protocol
     }

@@ -1,10 +1,10 @@
 //! The protocol node: takes one input, and returns datagrams to send, events and a deadline.
 //!
-//! The node only connects its components: members, rumors, state, averaging and fences. Each of them has a folder of its
-//! own and owns its data. They never call each other, except that all can read the members.
+//! The node only connects its components: members, rumors, state, averaging and fences. Each of them has a folder of
+//! its own and owns its data. They never call each other, except that all can read the members.
 //!
-//! This file defines [`Node`], its inputs and the calls that drive it. `receive` is the way of a datagram in, and
-//! `transmit` its way out. `api` has the other public methods.
+//! This file defines [`Node`], its inputs and the calls that drive it. `receive` handles incoming datagrams, `transmit`
+//! outgoing ones, and `api` has the other public methods.
 
 mod api;
 mod changes;
@@ -85,7 +85,8 @@ pub enum Input<'a> {
     Write(Write<'a>),
     /// Write a shared key. Every member can write it.
     WriteShared(SharedWrite<'a>),
-    /// Ask all members how many writes of one owner they hold. Replaces the previous survey.
+    /// Start a *survey*: ask all members up to which version they hold one owner's writes. Replaces the previous
+    /// survey.
     ///
     /// [`Node::coverage`] returns how many members hold all writes up to a version. [`Node::surveyed`] returns the
     /// answer of each member.
@@ -97,8 +98,8 @@ pub enum Input<'a> {
         /// The version up to which the members should hold all writes.
         version: u64,
     },
-    /// End the survey. Without this input, the node repeats the question for up to 600 gossip intervals. It only asks
-    /// the members that have not answered, or do not hold the version yet.
+    /// End the survey. Otherwise the node keeps asking the members that have not confirmed the version, for up to 600
+    /// gossip intervals.
     EndSurvey,
     /// Rebuild the replicated state of the whole cluster. Every member forgets the keys of the others, and every owner
     /// sends its own again.
@@ -134,8 +135,7 @@ pub struct Transmit {
 // The alignment is part of the public interface.
 #[repr(C, align(64))]
 pub struct Node {
-    /// The members to which this node has recently sent datagrams. When the kernel reports an unreachable port, it
-    /// gives only the address. This list shows which member has the address.
+    /// Maps the address in an ICMP error back to a member.
     recent_receivers: RecentReceivers,
     /// Whether the last datagram written must be sent without IP fragmentation.
     stays_whole: bool,
@@ -146,7 +146,7 @@ pub struct Node {
     rumors: Rumors,
     states: States,
     averaging: Averaging,
-    /// Finds out whether this node belongs to the majority of the voters. `None` if no voters are declared.
+    /// `None` if no voters are declared.
     fences: Option<Box<Fences>>,
     readiness: Readiness,
     /// The last handover, if there was one.
@@ -211,11 +211,11 @@ impl Node {
         Ok(node)
     }
 
-    /// Gives this node 128 random bits that nobody else can know. Call this once, before the node handles any input.
+    /// Gives this node 128 secret random bits. Call this once, before the node handles any input.
     ///
-    /// From these bits, the node computes the cookies by which nodes that are not members prove their addresses. Without
-    /// the call, it takes them from its random number generator. Somebody who sees the datagrams of the node can then predict
-    /// the cookies, and make the node send answers to a forged address.
+    /// The secret keys the cookies that validate the addresses of non-members. Without this call, it comes from the
+    /// seeded random number generator. An eavesdropper could then predict cookies, and direct answers to a forged
+    /// address.
     pub fn set_secret(&mut self, secret: u128) {
         let secret = ((secret >> 64) as u64, secret as u64);
         self.members.join.cookies = CookieIssuer::new(secret);
@@ -300,8 +300,8 @@ impl Node {
         self.cx.notices.pop().or_else(|| self.states.poll_dropped_write())
     }
 
-    /// Does the same as [`Node::poll_notice`], but leaves the notices about dropped writes in the node. These may be
-    /// many, and are not repeated.
+    /// Like [`Node::poll_notice`], but leaves the notices about dropped writes queued. They may be many, and are not
+    /// repeated, so they must not be lost in a full queue.
     #[cfg(feature = "net")]
     pub(crate) fn poll_other_notice(&mut self) -> Option<Notice> {
         self.cx.notices.pop()
@@ -313,7 +313,7 @@ impl Node {
         self.cx.next_due()
     }
 
-    /// Begins a call at the time `now`.
+    /// Sets the current time. Every public call that takes `now` does this first.
     const fn set_now(&mut self, now: Instant) {
         self.cx.set_now(&self.access, now);
     }

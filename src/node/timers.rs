@@ -18,8 +18,7 @@ impl Node {
             self.report_changes();
             self.members.probe_after_pause(&mut self.cx, lag);
         }
-        // The bound makes sure that the loop ends. Nearly all timers that fire are due again only later, or never. A
-        // few may be due again at once, such as `Forget` if more members have to be removed.
+        // The bound guarantees termination. Few timers are due again at once, such as `Forget` with more work to do.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             self.on_timer(due, timer);
@@ -58,8 +57,7 @@ impl Node {
             Timer::Admission => self.on_admission_timer(),
             Timer::Fence => self.with_fences(Fences::on_fence_timer),
             Timer::Release => self.with_fences(Fences::on_release_timer),
-            // A rate limit permits more messages again. Nothing has to be done here, because the driver calls
-            // `poll_transmit` after every input, which sends them.
+            // These timers only wake the driver when a rate limit has refilled. Its next `poll_transmit` does the work.
             Timer::RumorPush | Timer::StatePush => {}
             Timer::ProbeInFlight(index) => {
                 self.members.on_flight_timer(&mut self.cx, index);
@@ -100,7 +98,7 @@ impl Node {
         self.members.try_other_key(&mut self.cx);
     }
 
-    /// Greets the next remembered members.
+    /// Sends hellos to the next of the members that were restored from a snapshot.
     fn on_recall_timer(&mut self) {
         let had_met_all = self.members.has_met_all_recalled();
         self.members.greet_recalled(&mut self.cx);
@@ -109,7 +107,7 @@ impl Node {
         }
     }
 
-    /// Contacts the other zones, and reports the members of those that have been lost or have come back.
+    /// Contacts the other zones, and reports the members of zones that have become unreachable or reachable.
     fn on_zones_timer(&mut self) {
         if !self.cx.is_member() {
             return;
@@ -146,8 +144,8 @@ impl Node {
     }
 }
 
-/// The events about the members of a zone fill at most the queue's length divided by this number at once.
+/// A change of a zone's reachability fills at most the event queue's capacity divided by this number at once.
 const EVENTS_PART: u32 = 4;
 
-/// The time for which the program can read events, before the next members of a zone are reported.
+/// The delay between two batches of events about a zone's members, so that the program can drain the queue.
 const EVENTS_APART: Span = Span::millis(10);

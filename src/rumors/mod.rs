@@ -1,11 +1,17 @@
-//! Rumors: the messages that programs publish through their nodes. Each member receives each rumor once, or reports it as
-//! lost.
+//! Rumors: the messages that programs broadcast. Each member delivers each rumor once, or reports it as lost.
 //!
 //! A rumor comes from `publish` or `receive`, is retained in `store`, reaches the program through `delivery`, and other
 //! members through `spread`. `repair` fetches missing ones.
 //!
-//! An *origin* is a node that publishes rumors. It is *settled* once no new rumor of it has arrived for as long as an
-//! update needs to reach all members. Only settled origins count in the fingerprint of the rumors (the *root*).
+//! # Terms
+//! - An *origin* is one instance of a node that publishes rumors. It numbers them from 1.
+//! - A rumor is *retained* while it is in the store, and *held* while its delivery waits for an earlier rumor.
+//! - A missing rumor is *given up* when the node stops requesting it. It is then never delivered.
+//! - The *watermark* of an origin is the sequence number up to which all rumors have arrived or were given up.
+//! - A *digest* shows which rumors of one origin a node has received, and which of them it can still supply.
+//! - A *stream* is an origin that publishes steadily. Its rumors travel along a tree.
+//! - An origin is *settled* once no new rumor of it has arrived for one spreading time (`Members::settle_time`).
+//! - The *fingerprint* (`root`) is the sum of the hashes of all settled origins. Each header carries a part of it.
 //!
 //! # Papers
 //! - Epidemic algorithms (Demers et al., PODC 1987): gossip rounds, and when to stop sending a rumor.
@@ -41,53 +47,52 @@ use spread::peer_loops::PeerLoops;
 use spread::push_queue::PushQueue;
 use store::RumorStore;
 
-/// The maximum number of rumors that wait for an eager push. The budget for rumors permits about as many short rumors
-/// in a few gossip intervals. Further urgent rumors are sent in gossip rounds instead.
+/// The capacity of the queue for eager push. The rate limit permits about as many short rumors in a few gossip
+/// intervals. Further urgent rumors are sent in gossip rounds instead.
 const PUSH_QUEUE_MAX: usize = 4_096;
 /// The maximum number of entries in `Rumors::settling`. Further checks are scheduled in `Rumors::next_checks`.
 const SETTLING_MAX: usize = 256;
-/// The maximum number of rumors in the shortest burst, which is a single datagram.
+/// The maximum number of rumors in one datagram. `gossip_queue` tracks this many for each
+/// [burst](Rumors::begin_rumor_burst).
 const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawRumor>();
-/// The maximum number of digests in the shortest burst, which is a single datagram.
+/// The maximum number of digests in one datagram.
 const DIGESTS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawDigest>();
 
 /// The rumors that a node holds, and the state of their dissemination.
 #[derive(Debug)]
 pub(crate) struct Rumors {
-    /// The rumors that are sent in gossip rounds, by class. Each is given by its index in `store`.
+    /// The store indexes of the rumors that wait for gossip rounds, by class.
     gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
-    /// The fingerprint of the rumors: a sum over the settled origins (see the module comment).
+    /// This event loop's part of the fingerprint: the sum of [`origins::settled_sum`] over its settled origins.
     root: u64,
-    /// The sum over the settled origins whose rumors other event loops of this node handle.
+    /// The part of the fingerprint that the other event loops of this node contribute.
     root_of_others: u64,
     root_changed_at: Instant,
     walk_pace: WalkPace,
     /// Whether this node still has to learn how many rumors each origin had published before this node joined.
     pub starting: bool,
-    /// Whether a datagram has shown, while this node was starting, that another member had received rumors. If so, not
-    /// all members have just joined.
+    /// Whether a peer's header has shown a non-zero fingerprint while `starting` was set.
     others_have_rumors: bool,
-    /// The rumors that are forwarded to certain peers. Urgent ones and those of others leave at once.
+    /// The rumors that wait for eager push.
     push_queue: PushQueue,
     /// Whether a rumor in `push_queue` must not wait for the next gossip round.
     push_now: bool,
-    /// The peers to whose event loops rumors are sent directly.
+    /// The number of event loops of each peer that has several.
     pub peer_loops: PeerLoops,
-    /// The walk in progress, in which this node requests the digests of all origins from a peer, page by page.
+    /// The anti-entropy session in progress, if any.
     walk: Option<RumorWalk>,
     pub subscriptions: Subscriptions,
     pub origins: Origins,
     forgotten: ForgottenOrigins,
     end_rounds: EndRounds,
-    /// The last time at which the watermark of any origin passed a rumor that was not retained. Such a rumor was published
-    /// by then, but may be later than the `last_published` of its origin.
+    /// The last time at which any origin's watermark advanced past a rumor that was not stored. That rumor was
+    /// published before this time, but possibly after the `last_published` of its origin.
     skipped_at: Instant,
     deferred: DeferredLosses,
-    /// The time at which the origins of the deferred losses are asked again. `None` if there are none.
+    /// When the origins in `deferred` are next queried. `None` if `deferred` is empty.
     next_inquiries: Option<Instant>,
     pub store: RumorStore,
-    /// For each origin, the time of the next check whether rumors of it are missing. The keys are the slots of the
-    /// origins.
+    /// The time of each origin's next check for missing rumors, by origin slot.
     next_checks: Deadlines,
     /// The last rumor that this node has published.
     pub published: Option<RumorId>,
@@ -96,12 +101,12 @@ pub(crate) struct Rumors {
     /// The time at which this node first became a member. By default, it does not deliver rumors that were published
     /// earlier.
     joined_at: Option<Instant>,
-    /// The origins whose digests are sent in gossip rounds. Each is given by its slot in `origins`.
+    /// The slots of the origins whose digests are sent in gossip rounds.
     digest_queue: TransmitQueue<1>,
     /// The origins with new rumors whose digests are not queued yet.
     fresh_origins: FreshOrigins,
-    /// The slots of the origins that wait to settle, with the time at which each was queued. All wait equally long, so a
-    /// queue is enough. It is cheaper than the heap `next_checks`.
+    /// The slots of the origins that wait to [settle](crate::rumors#terms), each with the time at which it was queued.
+    /// All wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, u32)>,
     pub budgets: RumorBudgets,
     walk_lottery: RepairLottery,
@@ -115,7 +120,7 @@ pub(crate) struct Rumors {
 /// rumors are published.
 #[derive(Debug)]
 pub(crate) struct RumorBudgets {
-    /// The limit on datagrams that push rumors at once, and on additional gossip rounds for rumors.
+    /// The limit on datagrams of eager push and of additional gossip rounds.
     pub datagrams: TokenBucket,
     /// The limit on the bytes of rumors.
     pub bytes: TokenBucket,
@@ -184,12 +189,12 @@ impl Rumors {
         self.root.wrapping_add(self.root_of_others)
     }
 
-    /// Returns the part of the fingerprint that this event loop adds, if several work for this node.
+    /// Returns this event loop's part of the fingerprint.
     pub(crate) const fn root_of_part(&self) -> u64 {
         self.root
     }
 
-    /// Sets the part of the fingerprint that the other event loops of this node add.
+    /// Sets the part of the fingerprint that the other event loops of this node contribute.
     pub(crate) fn set_root_of_others(&mut self, now: Instant, root: u64) {
         if self.root_of_others != root {
             (self.root_of_others, self.root_changed_at) = (root, now);

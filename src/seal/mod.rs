@@ -28,11 +28,12 @@
 //! A member that misses a change of keys [adopts](crate::Node::adopted_key) the key of the others if it has that key.
 //! If it does not, [`Node::missing_key`](crate::Node::missing_key) says so.
 //!
-//! Each key is made for one [`Cipher`]. A cluster changes its cipher as it replaces a key.
+//! Each key is made for one [`Cipher`], and datagrams name only the key. So all nodes agree on the cipher, and a
+//! cluster changes it as it replaces a key. A node that does not know the cipher reports the key as missing.
 //!
-//! The types exist in every build, but a key can only be made with the feature `seal`, and one for AES-256-GCM only with
-//! the feature `aes`. `SECURITY.md` says what sealing
-//! protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
+//! The types exist in every build, but a key can only be made with the feature `seal`, and one for AES-256-GCM only
+//! with the feature `aes`. So only the ciphers depend on the features, not the code that uses them. `SECURITY.md` says
+//! what sealing protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
 
 mod cipher;
 mod evicted;

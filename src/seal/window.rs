@@ -1,7 +1,7 @@
 //! Recognizes datagrams that have arrived before, by the packet counters of their senders (as RFC 6479).
 //!
 //! Memory is bounded, so windows are evicted. A sender whose window may have been evicted is not believed until it has
-//! answered a challenge, which shows the counter that it has reached.
+//! answered a challenge, which shows the counter that it has reached. A member keeps its window when its slot changes.
 
 use super::evicted::Evicted;
 use crate::bounded::boxed_slice;

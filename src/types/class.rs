@@ -5,11 +5,11 @@ use super::closed_enum::closed_enum;
 closed_enum! {
     /// The priority of a rumor or a write. It decides whether the content is pushed at once or sent in gossip rounds.
     Class {
-        /// Each member forwards the content as soon as it arrives, as far as its budgets permit. So it spreads at the
+        /// Each member forwards the content on first receipt (eager push), within its rate limits. So it spreads at the
         /// latency of the network.
         Urgent = "urgent",
-        /// The content is sent in gossip rounds. The rumors of a steady publisher are collected for a round instead,
-        /// and then forwarded like urgent ones.
+        /// The content is sent in gossip rounds. If a node publishes rumors steadily, it batches them for one gossip
+        /// interval instead, and they are then forwarded like urgent ones.
         Normal = "normal",
         /// The content is sent in gossip rounds, in the room that the other classes leave in a datagram. When the store
         /// of rumors is full, rumors of this class are refused first.
@@ -18,7 +18,7 @@ closed_enum! {
 }
 
 impl Class {
-    /// Returns the class with this code, as datagrams contain it.
+    /// Returns the class with this wire code.
     pub(crate) fn from_code(code: u8) -> Option<Self> {
         Self::ALL.get(usize::from(code)).copied()
     }

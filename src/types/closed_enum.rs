@@ -1,5 +1,4 @@
-//! A macro for enums whose variants have names, and serve as indexes of arrays. The drop reasons of datagrams are an
-//! example.
+//! A macro for fieldless enums with a list of all variants and a printed name for each, such as `DropReason`.
 
 macro_rules! closed_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal,)* }) => {

@@ -24,7 +24,7 @@ closed_enum! {
         NotBruit = "not_bruit",
         /// The datagram has a protocol version that this build does not support.
         UnknownVersion = "unknown_version",
-        /// The datagram is protected in a way (its suite) that this node does not support.
+        /// The header names a protection suite (checksum or encryption) that this node does not support.
         UnknownSuite = "unknown_suite",
         /// Flags or reserved bytes that must be zero are not zero.
         ReservedBits = "reserved_bits",
@@ -46,26 +46,24 @@ closed_enum! {
         /// The checksum is wrong: the datagram was damaged, or it was made for another cluster label or for another
         /// instance of the sender or receiver.
         Corrupt = "corrupt",
-        /// A section (a part of the datagram) is truncated, or its length does not match its kind and its number of
-        /// records.
+        /// A [section](crate::wire) is truncated, or its length does not match its kind and its number of records.
         BadSection = "bad_section",
-        /// A record (an entry of a section) holds an invalid value, such as an unknown state, or a name whose hash is
-        /// not the id.
+        /// A record in a section holds an invalid value, such as an unknown state, or a name that does not hash to its
+        /// id.
         BadRecord = "bad_record",
-        /// The datagram does not name its receiver, although it holds more than an introduction. Only introductions may
-        /// leave the receiver out.
+        /// The header lacks the receiver's boot id, although the datagram holds more than an introduction of its
+        /// sender.
         Unbound = "unbound",
         /// This node has not begun to join yet, or has left the cluster. For a section: this node is not a member and
         /// cannot do what the section asks for.
         NotRunning = "not_running",
-        /// The queue of messages to send (the outbox) had no room for the answer, or this node already relays as many
-        /// pings as it may.
+        /// The outbox had no room for the answer, or the table of indirect probes for other members is full.
         NoRoom = "no_room",
         /// The budget for answers to nodes that are not members is spent, see
         /// [`Config::strangers_per_second`](crate::Config::strangers_per_second).
         OverBudget = "over_budget",
-        /// The request contains a cookie (a number by which a stranger proves its address) that this node has not
-        /// recently issued to that address.
+        /// The request has a cookie (an address validation token) that this node has not recently issued to that
+        /// address.
         BadCookie = "bad_cookie",
     }
 }
@@ -86,8 +84,8 @@ pub enum Refusal {
         /// The limit: [`Limits::seeds`](crate::Limits::seeds).
         max: u32,
     },
-    /// Only a member can do this, and the node has not joined yet. For the unset of a counter, a set, a maximum or a
-    /// minimum, the join may last until the node [is ready](crate::Node::is_ready).
+    /// The node has not joined yet. Unsetting a counter, a set, a maximum or a minimum may be refused for this reason
+    /// until the node [is ready](crate::Node::is_ready).
     NotJoined,
     /// The payload is longer than a rumor may be.
     PayloadTooLong {
@@ -101,16 +99,16 @@ pub enum Refusal {
     /// sent it to too few members. That rumor may be from another node. The limits on datagrams and bytes determine how
     /// fast the node sends.
     ///
-    /// A bulk rumor is refused in more cases: as long as this node has not finished sending the oldest rumor. A node
-    /// for which no other member is up refuses no rumor for this reason.
+    /// A bulk rumor is also refused while the oldest rumor is still queued for any transmission. A node never refuses a
+    /// rumor for this reason while no other member is up.
     RumorsWait {
         /// The class of the refused rumor.
         class: Class,
         /// The number of rumors in the store.
         retained: u32,
     },
-    /// The table of rumor origins (nodes that publish rumors) is full. This node needs an entry in it to publish its
-    /// first rumor, and another one to publish again after it has given up its name.
+    /// The table of rumor origins is full. A node needs an entry there for its first rumor, and may need one again
+    /// after it has lost a name conflict.
     TooManyOrigins {
         /// The limit: [`Limits::origins`](crate::Limits::origins).
         max: u32,
@@ -120,8 +118,7 @@ pub enum Refusal {
         /// The limit: [`Limits::topics`](crate::Limits::topics).
         max: u32,
     },
-    /// The key is empty or too long, or a key prefix is longer than a key may be. The name under which a number is
-    /// averaged must have a valid length too.
+    /// The key or the name of an average is empty or too long, or a key prefix is longer than a key may be.
     KeyLength {
         /// The length of the key or prefix in bytes.
         got: usize,
@@ -152,8 +149,8 @@ pub enum Refusal {
         /// The merge rule of the shared key. It decides how concurrent writes are combined.
         rule: MergeRule,
     },
-    /// This node's clock is too far behind the clock of the last writer of the shared key. Only earlier builds refuse a
-    /// write for this reason.
+    /// This node's clock is too far behind that of the last writer of the shared key. This version of the library never
+    /// returns this variant, and keeps it for compatibility.
     ClockBehind {
         /// How far this node's clock is behind that of the last writer, in milliseconds.
         behind_ms: u64,

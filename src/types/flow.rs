@@ -1,28 +1,23 @@
-//! Keeps the flow between two nodes that average their numbers by gossip: the amount that each has given to the other,
-//! and a version that shows which node has the newer flow.
+//! Flow updating (Jesus, Baquero, Almeida 2009): the arithmetic of gossip averaging between two neighbours.
 //!
-//! When two nodes exchange messages, the one with the higher number gives a part of it to the other, so that both hold
-//! the same. After many such exchanges with different neighbours, all nodes hold the mean.
+//! A [`Flow`] is the total amount that one node has transferred to the other. A node's *share* is its own value minus
+//! all its flows. In each exchange, two neighbours adjust their flow so that their shares become equal. After many
+//! exchanges with different neighbours, all shares approach the mean.
 //!
-//! Both nodes keep the same flow with opposite signs. So whatever they exchange, the sum over all nodes stays the same.
-//! The share of a node is its own number less everything that it has given away, and is computed anew each time. A
-//! message contains the whole flow, not a change of it. So a message that is lost, duplicated or late does no harm,
-//! since the next one repeats it. When a neighbour is gone, a node forgets the flow to it. The number of that neighbour
-//! then has no more effect on this node.
+//! Both ends store the same flow with opposite signs, so the sum over all nodes is conserved. Messages carry the whole
+//! flow, not a delta, so loss, duplication and reordering do no harm. When a neighbour is gone, a node resets the flow
+//! to zero, which removes that neighbour's effect.
 //!
-//! This is flow updating (Jesus, Baquero, Almeida 2009), with two differences. Two nodes average their shares when they
-//! exchange messages, as in push-pull averaging (Jelasity, Montresor, Babaoglu, TOCS 2005), instead of averaging over
-//! the last messages of all neighbours. And each flow has a version. If the version shows that the neighbour has missed
-//! the last answer, this node corrects the share that the neighbour reports before it averages the two shares.
+//! This differs from the paper in two ways. Shares are averaged pairwise, as in push-pull averaging (Jelasity,
+//! Montresor, Babaoglu, TOCS 2005), not over the last messages of all neighbours. And each flow has a version: if the
+//! neighbour has missed the last answer, this node corrects the reported share before it averages.
 
-/// An amount that nodes pass on to each other so that all of them end up with the mean of their numbers. Both the sum
-/// and the count of the numbers are averaged in this way.
+/// The mass of gossip averaging: a sum and a weight, as in push-sum. At every node, `sum / count` approaches the mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Mass {
-    /// The part of the sum of all nodes' numbers that belongs to this amount.
+    /// A part of the sum of all contributed values.
     pub sum: f64,
-    /// The part of the count of all nodes' numbers that belongs to this amount. A node that contributes a number begins
-    /// with a count of 1, any other node with 0.
+    /// The weight. It starts at 1 at a node that contributes a value, and at 0 at other nodes.
     pub count: f64,
 }
 
@@ -56,13 +51,12 @@ impl Mass {
     }
 }
 
-/// The total amount that a node has given to a neighbour.
+/// The total [`Mass`] that a node has transferred to one neighbour.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Flow {
     /// The amount given to the neighbour so far. It is negative if the node has received more than it has given.
     pub given: Mass,
-    /// The number of times that either of the two nodes has changed the amount given. The higher version is the newer
-    /// one.
+    /// Incremented whenever either node changes `given`. The higher version wins.
     pub version: u64,
 }
 
@@ -71,15 +65,13 @@ pub struct Flow {
 pub struct FlowReport {
     /// The total amount that the neighbour has given to this node, according to the neighbour.
     pub flow: Flow,
-    /// The number that the neighbour holds now: the one that it contributes, less everything that it has given to other
-    /// nodes.
+    /// The neighbour's current share: its own value minus all its flows.
     pub share: Mass,
 }
 
 impl Flow {
-    /// Compares this flow with that in the neighbour's report, and keeps the newer version. If both nodes have changed
-    /// the flow at the same time, the version of the node with the lower id counts. `neighbour_decides` says whether
-    /// the neighbour has the lower id. Returns the share that the neighbour holds once it has the newer version too.
+    /// Keeps the newer of this flow and the reported one. On equal versions, the node with the lower id wins:
+    /// `neighbour_decides` is set if that is the neighbour. Returns the neighbour's share under the newer flow.
     pub fn reconcile(&mut self, report: &FlowReport, neighbour_decides: bool) -> Mass {
         let later = report.flow.version > self.version || report.flow.version == self.version && neighbour_decides;
         if later {
@@ -90,9 +82,8 @@ impl Flow {
         }
     }
 
-    /// Gives the neighbour a part of this node's share, or takes a part of the neighbour's, so that both shares are
-    /// equal. `ours` and `theirs` are the shares of this node and the neighbour before the call, and `their_version` is
-    /// the version in the neighbour's report.
+    /// Adjusts the flow so that both shares become equal. `ours` and `theirs` are the shares before the call, and
+    /// `their_version` is the version in the neighbour's report.
     pub fn even_out(&mut self, ours: Mass, theirs: Mass, their_version: u64) {
         self.given = self.given.plus(ours.minus(ours.mean(theirs)));
         self.version = self.version.max(their_version).saturating_add(1);
@@ -150,8 +141,7 @@ mod tests {
     }
 
     quickcheck! {
-        /// Messages may be lost, duplicated, late or crossed. As soon as one request and its answer arrive, the numbers
-        /// of the two nodes have the same sum as at the beginning.
+        /// After any loss, duplication or reordering, one complete exchange restores the initial sum of both shares.
         fn one_complete_exchange_restores_the_sum(a: i16, b: i16, course: Vec<u8>) -> bool {
             let mut two = Two { own: [f64::from(a), f64::from(b)], flow: [Flow::default(); 2] };
             let mut wire: Vec<(usize, bool, FlowReport)> = Vec::new();

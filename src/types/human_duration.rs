@@ -1,5 +1,5 @@
-//! The form of durations in settings, for `#[serde(with)]`. Formats for people have a text such as `500ms` or `10min`.
-//! Other formats have serde's own form of a [`Duration`].
+//! Serializes durations in settings, for `#[serde(with)]`. Human-readable formats get a text such as `500ms` or
+//! `10min`. Other formats get serde's own form of a [`Duration`].
 
 use core::time::Duration;
 
@@ -53,7 +53,7 @@ impl Visitor<'_> for Text {
     }
 }
 
-/// The same form for a duration that may be unset.
+/// Serializes an `Option<Duration>` in the same way.
 pub(crate) mod optional {
     use super::{Deserialize, Deserializer, Duration, Serialize, Serializer};
 

@@ -81,7 +81,7 @@ impl NodeId {
         self.0
     }
 
-    /// Returns the upper half of the id. A suspicion contains only this half of its accuser's id.
+    /// Returns the upper half of the id, by which a suspicion identifies its accuser on the wire.
     #[must_use]
     pub const fn tag(self) -> u32 {
         (self.0 >> 32) as u32
@@ -110,8 +110,8 @@ impl BootId {
         Self(core::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), std::process::id()))
     }
 
-    /// Returns `false` for a small number, such as a counter, a process id or a time in seconds, and for a pattern of
-    /// few different digits. That happens to one of ten million random ids.
+    /// Returns `false` for a small number, such as a counter, a process id or a time in seconds, and for an id with at
+    /// most three distinct hex digits. One random id in ten million fails this test.
     pub(crate) fn looks_random(self) -> bool {
         let digits = (0..16).fold(0_u16, |seen, nth| seen | 1 << (self.0 >> (4 * nth) & 15));
         self.0.leading_zeros() < 24 && digits.count_ones() > 3
@@ -136,16 +136,14 @@ impl BootId {
         self.0 as u32
     }
 
-    /// Returns the upper half of the boot id. Only introductions contain it, which are datagrams that make their sender
-    /// known to the receiver.
+    /// Returns the upper half of the boot id. A header has it only if the receiver may not know the sender yet.
     #[must_use]
     pub const fn high(self) -> u32 {
         (self.0 >> 32) as u32
     }
 
-    /// Returns the lowest 16 bits. A datagram contains these bits of its receiver's boot id, and a claim (a statement
-    /// about the state of a member) contains those of this member. They distinguish the current instance of a node from
-    /// earlier ones.
+    /// Returns the lowest 16 bits. Headers use them for the receiver, and membership updates for their subject, to tell
+    /// the current instance of a node from earlier ones.
     #[must_use]
     pub const fn short(self) -> u16 {
         self.0 as u16
@@ -168,12 +166,12 @@ macro_rules! hex_display {
 }
 hex_display!(NodeId, BootId, ClusterKey);
 
-/// A claim about a node is refused as corrupt if it says that the node has begun more than this number of generations
-/// since the last known one. Each restart begins a generation. A node that restarts once a second would need twelve
-/// days for so many. Without this limit, a single corrupt number could block a name for ever.
+/// The largest plausible jump of a node's [generation](Incarnation). A membership update with a larger jump is refused
+/// as corrupt, so that one bad number cannot block a name for ever. A node that restarts once a second would need
+/// twelve days for such a jump.
 pub const PLAUSIBLE_LIVES: u32 = 1 << 20;
 
-/// The generations that no node takes, because they mark the logs of shared keys.
+/// The generations that nodes skip. In the replicated state, these numbers identify the logs of shared keys.
 pub(crate) const RESERVED_LIVES: core::ops::Range<u32> = PLAUSIBLE_LIVES - (1 << 15)..PLAUSIBLE_LIVES;
 
 /// The incarnation of a node, by which claims about the node are ordered: first by generation, which is higher for each
@@ -256,8 +254,7 @@ impl fmt::Debug for Incarnation {
     }
 }
 
-/// The id of a cluster: the XXH3-64 hash of its label. Every datagram contains half of it, and all of it is part of
-/// every checksum.
+/// The id of a cluster: the XXH3-64 hash of its label. Headers carry the lower half, and checksums cover all of it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ClusterKey(u64);
 

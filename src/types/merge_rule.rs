@@ -7,8 +7,7 @@ closed_enum! {
     MergeRule {
         /// All values remain, and the conflict is reported until a member overwrites them.
         Conflict = "conflict",
-        /// The last write wins. The wall clocks of the writers decide between concurrent writes (a hybrid logical
-        /// clock), and the others of these are lost.
+        /// The last write wins. A hybrid logical clock orders concurrent writes, and only the latest of them is kept.
         Latest = "latest",
         /// The highest value wins.
         Max = "max",
@@ -16,8 +15,7 @@ closed_enum! {
         Min = "min",
         /// The value is the sum of everything that members have added, less everything that they have subtracted.
         Counter = "counter",
-        /// The value is a set. It holds each element that a member has added, unless a member that had seen this
-        /// addition has removed the element.
+        /// The value is an observed-remove set: a removal cancels only the additions that the remover has seen.
         Set = "set",
     }
 }
@@ -28,8 +26,7 @@ impl MergeRule {
         Self::ALL.get(usize::from(code)).copied()
     }
 
-    /// Returns whether, under this rule, a write of a shared key replaces all values that its writer has seen. Under
-    /// the other rules, the write is combined with these values.
+    /// Whether a write overwrites all values that its writer has seen. If not, the write is combined with them.
     #[must_use]
     pub const fn replaces(self) -> bool {
         match self {

@@ -1,12 +1,11 @@
-//! Divides the origins among the event loops of a node, if the node has several. An origin is a node that publishes
-//! rumors.
+//! Shards the origins of rumors across the event loops of a node.
 
 use super::ids::NodeId;
 
 /// The maximum number of event loops of one node.
 pub const LOOPS_MAX: u8 = 32;
 
-/// The origins whose rumors one event loop of a node handles.
+/// One event loop's shard of the rumor origins (the nodes that publish rumors).
 ///
 /// The ids of all nodes form a ring, which is divided into equal parts, one for each event loop. The first part begins
 /// with the id of the node itself. So the first event loop handles the node's own rumors, and every other node can
@@ -64,7 +63,8 @@ impl Part {
         self.is_whole() || self.index_of(origin) == self.index
     }
 
-    /// Returns the highest id up to which all ids from `from` on are in the same part.
+    /// Returns the last id of the part that contains `from`, or the highest id if that part wraps around before it
+    /// ends.
     #[must_use]
     pub const fn end_of_range(self, from: NodeId) -> NodeId {
         if self.is_whole() {

@@ -1,6 +1,6 @@
 //! The phases of a node.
 
-/// The phase of a node between its creation and its end.
+/// The stage of a node's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     /// The node was created, and has received no [`Input::Join`](crate::Input::Join) yet.

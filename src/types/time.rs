@@ -1,8 +1,8 @@
 //! Points in time and durations, as the program that drives a node passes them in.
 //!
 //! A node never reads a clock. The program that drives a [`Node`](crate::Node) chooses an origin, such as its own start
-//! or the start of a simulation, and passes the nanoseconds since then. The time must never go back. Wall time is used
-//! in one place only: to order the writes of a shared key under [`MergeRule::Latest`](crate::MergeRule::Latest).
+//! or the start of a simulation, and passes the nanoseconds since then. The time must never go back. Wall time is a
+//! separate argument, for example of writes under [`MergeRule::Latest`](crate::MergeRule::Latest).
 
 use core::ops::{Add, AddAssign, Div, Mul, Sub};
 use core::time::Duration;
@@ -45,7 +45,8 @@ impl Instant {
     /// A time before all others.
     pub(crate) const EARLIEST: Self = Self(i64::MIN);
 
-    /// Packs `(self, second)` into one integer that sorts like the tuple. Two such numbers are compared without a branch.
+    /// Packs `(self, second)` into one integer that sorts like the tuple. Two such numbers are compared without a
+    /// branch.
     pub(crate) const fn rank_with(self, second: u32) -> i128 {
         (self.0 as i128) << 64 | second as i128
     }

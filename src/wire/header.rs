@@ -33,7 +33,8 @@ use crate::types::{BootId, ClusterKey, DropReason, NodeId};
 pub const MAGIC: u8 = 0xb7;
 /// The version of the protocol that this build speaks.
 pub const VERSION: u8 = 1;
-/// Protection suite 0: datagrams are not encrypted, and a checksum (XXH3-64) shows damage.
+/// Protection suite 0: datagrams are not encrypted, and a checksum (XXH3-64) shows damage. It detects accidents, not
+/// attacks: anybody who can send into the network can forge these datagrams.
 pub const SUITE_PLAIN: u8 = 0;
 /// Protection suite 1: datagrams are sealed. The key says with which cipher.
 pub const SUITE_SEALED: u8 = 1;

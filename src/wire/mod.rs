@@ -81,7 +81,7 @@ pub(crate) use versions::{
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this
 /// length fits every IPv6 path (1,280 bytes less the IP and UDP headers). It also has room for a [`RawSums`] or
-/// [`RawStateSums`] section, which cannot be split.
+/// [`RawStateSums`] section, which cannot be split. Probes never exceed it, so no verdict depends on the path MTU.
 pub const MIN_MAX_DATAGRAM: usize = 1_200;
 /// The number of bytes that an unsealed datagram with a single rumor has at most in addition to the payload.
 pub(crate) const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawRumor>();

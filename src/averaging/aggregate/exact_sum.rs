@@ -5,16 +5,14 @@
 //! in the last digits, and an operator would take that for a disagreement. Here only the final result is rounded
 //! (Kulisch's long accumulator).
 
-/// The sum is stored in limbs of 64 bits. This many bits of a limb hold digits of the sum. The other bits collect
-/// carries, until the carries are added to the next limb.
+/// The number of bits of the sum in each 64-bit limb. The upper bits accumulate carries until they are propagated.
 const LIMB_BITS: u32 = 32;
 /// The exponent of the lowest bit of the sum, which is the exponent of the smallest positive double.
 const LOWEST: i32 = -1_074;
-/// The number of limbs, which are 64-bit integers with 32 bits of the sum each. Doubles need 1,024 + 1,074 bits, and 64
-/// more bits hold the carries, however many numbers are added.
+/// The number of limbs. Doubles span 1,024 + 1,074 bits, and 64 more bits keep any number of additions from
+/// overflowing.
 const LIMBS: usize = (1_024 + 1_074 + 64) / LIMB_BITS as usize + 1;
-/// The upper half of each limb collects carries. After this many additions, they are added to the next limb, before any
-/// limb can overflow.
+/// The carries are propagated after this many additions, before any limb can overflow.
 const ADDITIONS_MAX: u32 = 1 << 30;
 
 const _: () = {
@@ -27,7 +25,7 @@ const _: () = {
 #[derive(Clone, Debug)]
 pub struct ExactSum {
     limbs: [i64; LIMBS],
-    /// The number of additions since the carries were last added to the next limbs.
+    /// The number of additions since the carries were last propagated.
     additions: u32,
 }
 
@@ -63,7 +61,7 @@ impl ExactSum {
         self.count_addition();
     }
 
-    /// Counts an addition. After [`ADDITIONS_MAX`] of them, adds the carries to the next limbs.
+    /// Counts an addition, and propagates the carries after [`ADDITIONS_MAX`] of them.
     fn count_addition(&mut self) {
         self.additions += 1;
         if self.additions >= ADDITIONS_MAX {
@@ -71,8 +69,7 @@ impl ExactSum {
         }
     }
 
-    /// Adds the carries of each limb to the next one, so that each limb has 32 bits again. The highest limb keeps the
-    /// sign.
+    /// Propagates the carries, so that each limb has 32 bits again. The highest limb keeps the sign.
     fn carry(&mut self) {
         let mut carry = 0;
         let (top, below) = self.limbs.split_last_mut().expect("there are limbs");
@@ -84,8 +81,7 @@ impl ExactSum {
         self.additions = 0;
     }
 
-    /// Returns the double that is nearest to the sum. Of two that are equally near, returns the one whose last bit is
-    /// 0. Returns infinity beyond the largest double.
+    /// Returns the sum, rounded to the nearest double (ties to even). Returns infinity on overflow.
     #[must_use]
     pub fn value(&self) -> f64 {
         let mut whole = self.clone();

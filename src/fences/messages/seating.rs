@@ -1,4 +1,4 @@
-//! Section kind 58, seating: the voters that have a seat, and the state of their agreement on the next seats.
+//! Section kind 58, seating: the agreed list of voters, and the Paxos state for the next list. See [`Seating`].
 //!
 //! ```text
 //!  0  epoch u64
@@ -23,7 +23,7 @@ use crate::wire::{Body, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 58;
 
-/// The seats decide nothing.
+/// Flag for [`Seating::is_void`].
 const VOID: u8 = 1;
 /// The sender wants the receiver's seating in answer.
 const ASKS: u8 = 2;
@@ -119,7 +119,7 @@ impl<'a> Body<'a> for SeatingSection<'a> {
     }
 }
 
-/// Stands in the outbox for this node's seating, which is read when the datagram is written.
+/// The outbox entry for this node's [`Seating`], which is read when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct OwnSeating {

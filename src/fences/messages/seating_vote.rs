@@ -6,7 +6,8 @@
 //! 16  milliseconds u32
 //! 20  digest of the seating u32
 //! ```
-//! The vote counts only for a member that holds this seating, or has held it.
+//! The vote counts only for a member that holds this seating, or has recently held it. The digest uses the spare bytes
+//! of a plain vote, so a quiet cluster sends nothing extra for the seats.
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
@@ -19,7 +20,7 @@ use crate::wire::{Record, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 59;
 
-/// The vote of a voter that is sure which voters have a seat.
+/// A vote with a hash of the voter's [`Seating`](super::seating::Seating). Sent by voters that know the current seats.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawSeatingVote {

@@ -19,8 +19,7 @@ use crate::wire::{Record, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 48;
 
-/// The vote of a voter on the fence of the member `subject`. A fence is the proof that a member belongs to the
-/// majority.
+/// A vote for the [fence](crate::Params::with_fence) of the member `subject`, or for its release.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawVote {
@@ -80,7 +79,7 @@ impl QueuedExtension for RawVote {
 impl Fences {
     /// Writes a vote of this node.
     pub(crate) fn write_vote(&self, now: Instant, vote: RawVote, writer: &mut Writer<'_>) {
-        // The receiver must not count the vote by number while this voter knows seats. A datagram of its own could be lost.
+        // Without the seats, the receiver would compute the majority by number. A separate datagram could be lost.
         if self.sends_seating_with_votes() {
             self.write_seating(now, false, writer);
         }

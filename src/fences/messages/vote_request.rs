@@ -1,12 +1,11 @@
-//! Section kind 47, vote request: asks a voter for a vote about a member. The votes decide whether a member may hold a
-//! fence, the proof that it belongs to the majority.
+//! Section kind 47, vote request: asks a voter for a vote on a member's [fence](crate::Params::with_fence).
 //!
 //! ```text
 //!  0  subject's node id u64
 //!  8  time of sending u64
 //! ```
-//! A member that asks about itself wants to hold a fence. A member that asks about another one wants to know that this
-//! other member holds none. The time of sending is by the asker's own clock, and has a meaning only for the asker.
+//! If the subject is the sender, it asks for a fence. Otherwise it asks for the subject's release: the confirmation
+//! that the subject holds no fence. The time is by the sender's own clock, and the voter only echoes it.
 
 use zerocopy::little_endian::U64;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
@@ -19,8 +18,7 @@ use crate::wire::{Record, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 47;
 
-/// Asks a voter for a vote on the fence of the member `subject`. A fence is the proof that a member belongs to the
-/// majority.
+/// Asks a voter for a vote on the [fence](crate::Params::with_fence) of the member `subject`.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawVoteRequest {

@@ -74,6 +74,7 @@ pub struct Table {
     text_capacity: usize,
     /// [`Limits::profile_bytes`]: the maximum number of bytes for the texts of this node itself.
     own_text_max: usize,
+    /// Names, zones and tags share one arena, since most are far shorter than their limit.
     texts: Arena<TEXT_PACE>,
 }
 

@@ -1,6 +1,4 @@
-//! Has one method for each input of a node. Each method returns the result of its input: [`Node::publish`] returns the
-//! id of the rumor, and [`Node::tick`], which cannot fail, returns nothing. [`Node::handle_input`] takes the same
-//! inputs as values.
+//! One method for each [`Input`], with its specific result. [`Node::handle_input`] takes the same inputs as values.
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -14,8 +12,7 @@ use crate::wire::KEY_MAX;
 /// Each method processes its input before it returns. Afterwards, drain the datagrams and events that the input has
 /// caused, as after [`Node::handle_input`].
 impl Node {
-    /// Takes a datagram that has arrived: its sender, and its payload exactly as received. An invalid datagram is
-    /// dropped and counted.
+    /// Processes a received datagram: its source address and its UDP payload. An invalid one is dropped and counted.
     pub fn receive(&mut self, now: Instant, from: SocketAddr, bytes: &[u8]) {
         self.accept(now, Input::Datagram { from, bytes });
     }
@@ -180,7 +177,7 @@ impl Node {
         self.accept(now, Input::Unwatch(prefix));
     }
 
-    /// Takes an input that is never refused.
+    /// Handles an input that cannot fail.
     fn accept(&mut self, now: Instant, input: Input<'_>) {
         let taken = self.handle_input(now, input);
         debug_assert!(taken.is_ok(), "this input is never refused: {taken:?}");

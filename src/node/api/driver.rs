@@ -6,12 +6,11 @@ use crate::node::Node;
 use crate::types::{Instant, Span};
 
 impl Node {
-    /// Sets whether datagrams pile up at the driver (the program that runs this node), because its socket or the
-    /// network has no room for more.
+    /// Signals backpressure from the driver (the program that runs this node): its socket or the network has no room
+    /// for more datagrams.
     ///
-    /// While datagrams pile up, the node writes only those that cannot wait: probes, answers to probes, votes for
-    /// fences, and announcements that it leaves the cluster. Once the driver has reported that there is room again and
-    /// calls [`Node::poll_transmit`], the node continues where it stopped.
+    /// While congested, the node writes only probes, their answers, votes for fences, and its announcement that it
+    /// leaves. After the flag is cleared, [`Node::poll_transmit`] continues with the other messages.
     pub const fn set_congested(&mut self, congested: bool) {
         self.cx.set_congested(&self.access, congested);
     }
@@ -46,8 +45,8 @@ impl Node {
         self.members.on_port_closed(&mut self.cx, slot);
     }
 
-    /// Tells the node what the kernel knows about the path to an address: datagrams with a payload of more than `bytes`
-    /// bytes do not pass in one piece. The kernel learns this from ICMP messages or from the host's own interface.
+    /// Passes on the kernel's path MTU for an address: UDP payloads of more than `bytes` bytes would be fragmented. The
+    /// kernel learns this from ICMP messages or from the host's own interface.
     ///
     /// The node finds this out by itself, but sooner with this call. Anybody on the path can forge an ICMP message. So
     /// the node checks the value, and never makes datagrams shorter than 1,200 bytes because of it.
@@ -60,8 +59,8 @@ impl Node {
         self.members.send_padded_ping(&mut self.cx, slot, ping);
     }
 
-    /// Whether the datagram that [`Node::poll_transmit`] has just written must not be fragmented, because it tests
-    /// which length arrives in one piece.
+    /// Whether the datagram that [`Node::poll_transmit`] has just written is a path MTU probe, which must not be
+    /// fragmented.
     ///
     /// A driver that cannot forbid fragmentation may ignore this. Longer datagrams are then fragmented, which works on
     /// all paths where fragments arrive.

@@ -9,25 +9,25 @@ impl Node {
     /// Returns how many voters there are, and how many of them this node sees. `None` if its parameters declare
     /// [no voters](crate::Params::with_voters).
     ///
-    /// Once the voters have agreed on their seats, only those with a seat are counted. While there are fewer seats than
-    /// declared voters, [`SeenVoters::declared`] is the number of seats.
+    /// Once the voters have agreed on their [seats](Node::seated_voters), only those with a seat are counted. While
+    /// there are fewer seats than declared voters, [`SeenVoters::declared`] is the number of seats.
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
         self.fences.as_ref().map(|fences| fences.seen_voters())
     }
 
-    /// Returns the voters that have a seat, as far as this node knows. A fence needs the votes of more than half of
-    /// them. The list is empty while the voters have not agreed on seats.
+    /// Returns the voters that have a *seat*: those in the list on which the voters have agreed, as far as this node
+    /// knows. A fence needs the votes of more than half of them. The list is empty while there is no agreement.
     #[must_use]
     pub fn seated_voters(&self) -> &[NodeId] {
         let seating = self.fences.as_deref().map(Fences::seating);
         seating.filter(|seating| !seating.is_void).map_or(&[], |seating| &seating.seats)
     }
 
-    /// Declares another number or tag of the voters, without a restart. Do so at every node, in any order.
+    /// Changes the declared number or tag of the voters, without a restart. Call this at every node, in any order.
     ///
-    /// The call changes no majority by itself. The voters agree on their seats: a new voter gets one as soon as it
-    /// votes, and one that is gone loses its seat when the declared number is reached without it.
+    /// The call changes no majority by itself: the voters first agree on new [seats](Node::seated_voters). A new voter
+    /// gets a seat as soon as it votes. A departed voter loses its seat once the declared number is reached without it.
     ///
     /// # Errors
     /// If the node was started without voters, if it has no room for that many members, or if the tag would change
@@ -40,7 +40,7 @@ impl Node {
         Ok(())
     }
 
-    /// Counts the voters at once.
+    /// Recounts the voters without the usual delay.
     pub(in crate::node) fn count_voters(&mut self) {
         self.with_fences(Fences::recount);
     }

@@ -1,7 +1,8 @@
 //! Changes the label of a running cluster.
 //!
-//! A node sends with one label, and can accept a second one. So all nodes first accept the new label, then send with it,
-//! and at last stop accepting the old one. Checksums and seals cover the label that the header of their datagram names.
+//! A node sends with one label, and can accept a second one. So all nodes first accept the new label, then send with
+//! it, and at last stop accepting the old one. Checksums and seals cover the label that the header of their datagram
+//! names.
 
 use crate::node::Node;
 use crate::types::{ClusterKey, Instant, Phase};

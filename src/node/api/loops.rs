@@ -1,8 +1,7 @@
 //! Lets several event loops work for one node.
 //!
-//! Such a node has one [`Node`] for each event loop. The first does everything that the only one of other nodes does,
-//! except that it handles the rumors of a part of the origins only. Each of the others handles another part, and
-//! nothing else. It is called a rumor loop here.
+//! Such a node has one [`Node`] for each event loop, and each handles the rumors of one [`Part`] of the origins. The
+//! first loop also runs the rest of the protocol. The others do nothing else, and are called *rumor loops*.
 //!
 //! Other nodes see one node with one address, one boot id and one packet counter. Each event loop has a socket at that
 //! address. A datagram that names no event loop arrives at the first one. If it has rumors for others, the driver
@@ -39,13 +38,13 @@ impl Node {
         };
     }
 
-    /// Returns which other event loops need the datagram that was handled last, with one bit for each.
+    /// Returns and clears the bitmask of the other event loops to which the last datagram must be passed.
     #[doc(hidden)]
     pub const fn take_needed_by(&mut self) -> u32 {
         self.cx.take_needed_by()
     }
 
-    /// Handles a datagram that another event loop has received, because this one needs it.
+    /// Handles a datagram that another event loop of this node has received and passed on.
     #[doc(hidden)]
     pub fn on_passed_datagram(&mut self, now: Instant, from: SocketAddr, bytes: &[u8]) {
         self.set_now(now);
@@ -54,8 +53,7 @@ impl Node {
         self.cx.take_needed_by();
     }
 
-    /// Tells a rumor loop what the first event loop knows about the whole node: its phase, and the fingerprints of its
-    /// members and its replicated state.
+    /// Copies the node's phase, and the fingerprints of members and state, from the first event loop to a rumor loop.
     #[doc(hidden)]
     pub fn follow(&mut self, now: Instant, phase: Phase, fingerprints: (u64, u64)) {
         debug_assert!(self.cx.division.only_rumors);
@@ -76,8 +74,8 @@ impl Node {
         }
     }
 
-    /// Copies a member from the first event loop to a rumor loop. `member` is the content of a slot there, and `before`
-    /// is the member that the slot held at the last call. The number is the high half of the member's packet counter.
+    /// Copies a slot of the member table from the first event loop to a rumor loop. `before` is the slot's previous
+    /// occupant. `member` is the present one, with the high half of its packet counter.
     #[doc(hidden)]
     pub fn copy_member(&mut self, now: Instant, before: Option<NodeId>, member: Option<(&MemberView<'_>, u32)>) {
         debug_assert!(self.cx.division.only_rumors);
@@ -86,14 +84,14 @@ impl Node {
         self.report_changes();
     }
 
-    /// Returns what the rumors that this event loop handles add to the fingerprint of all rumors.
+    /// Returns this event loop's part of the fingerprint of the rumors.
     #[doc(hidden)]
     #[must_use]
     pub const fn rumor_root_of_part(&self) -> u64 {
         self.rumors.root_of_part()
     }
 
-    /// Sets what the rumors that the other event loops handle add to the fingerprint.
+    /// Sets the other event loops' part of the fingerprint of the rumors.
     #[doc(hidden)]
     pub fn set_rumor_root_of_others(&mut self, now: Instant, root: u64) {
         self.rumors.set_root_of_others(now, root);
@@ -113,16 +111,15 @@ impl Node {
         self.rumors.unmeasured = self.members.table.find(member).or(self.rumors.unmeasured);
     }
 
-    /// Tells a member how many event loops this node has, now and then. Called after a datagram of this member has
-    /// arrived at the first event loop.
+    /// Occasionally tells a member how many event loops this node has, if its datagram had to be passed to another
+    /// loop.
     pub(in crate::node) fn tell_loops(&mut self, sender: &Sender) {
         if self.cx.is_needed_elsewhere() && sender.slot.is_some() && self.cx.rng.below(TELL_ONE_IN) == 0 {
-            // Without an answer, the sender goes on as before.
+            // If the answer is dropped, the first event loop just keeps passing datagrams on.
             let _queued = self.cx.answer(*sender, RawLoops::new(self.cx.division.part.count()).into());
         }
     }
 }
 
-/// When a datagram has arrived at the first event loop although others need it too, its sender is told the number of
-/// event loops with this probability: one in so many times.
+/// One in this many datagrams that must be passed to another event loop is answered with a [`RawLoops`].
 const TELL_ONE_IN: u32 = 16;

@@ -9,12 +9,12 @@ use crate::types::{Instant, NodeId, Refusal};
 use crate::wire::State;
 
 impl Node {
-    /// Removes all members of a zone that is lost for good, as [`Node::remove`] removes one. Returns their number,
-    /// without those that have left already.
+    /// Removes all members of a permanently lost zone, as [`Node::remove`] removes one. Returns their number, not
+    /// counting those that have left already.
     ///
     /// # Errors
-    /// [`Refusal::StillAlive`] if a member of the zone is up, and then none is removed. [`Refusal::UnknownMember`] if no
-    /// member is in this zone, or the name is empty. Also if this node is no member.
+    /// [`Refusal::StillAlive`] if a member of the zone is up, and then none is removed. [`Refusal::UnknownMember`] if
+    /// no member is in this zone, or the name is empty. Also if this node is no member.
     pub fn remove_zone(&mut self, now: Instant, zone: &str) -> Result<u32, Refusal> {
         self.set_now(now);
         may_remove(self.cx.phase())?;
@@ -39,7 +39,7 @@ impl Node {
         Ok(removed)
     }
 
-    /// Returns this node in the form in which other members are shown. Its incarnation is 0 until it has joined.
+    /// Returns this node's own entry in the member table. Its incarnation is 0 until it has joined.
     #[must_use]
     pub fn me(&self) -> MemberView<'_> {
         self.members.view(LOCAL_SLOT)
@@ -56,9 +56,8 @@ impl Node {
         self.members.table.find(id).map(|slot| self.members.view(slot))
     }
 
-    /// Returns the time of the last proof that a member is alive: an authentic datagram of its present instance, or the
-    /// report of a helper that the member has acked a ping. Returns `None` if there was none yet, for this node itself,
-    /// and if the table does not hold the member.
+    /// Returns the time of the last proof that a member is alive: an authentic datagram of its present instance, or an
+    /// ack to an indirect probe. Returns `None` if there was none yet, for this node itself, and for unknown members.
     #[must_use]
     pub fn last_heard(&self, id: NodeId) -> Option<Instant> {
         let slot = self.members.table.find(id).filter(|slot| *slot != LOCAL_SLOT)?;
@@ -82,7 +81,7 @@ impl Node {
         self.poll_changed_record().map(|(slot, record)| (slot, record.map(|(member, _)| member)))
     }
 
-    /// Does the same as [`Node::poll_changed`], and also returns the highest packet counter of the member.
+    /// Like [`Node::poll_changed`], but also returns the highest packet counter of the member.
     #[doc(hidden)]
     pub fn poll_changed_record(&mut self) -> Option<(u32, Option<(MemberView<'_>, u64)>)> {
         let slot = self.members.changed.pop()?;
@@ -90,7 +89,7 @@ impl Node {
         Some((slot, member.map(|member| (self.members.view(slot), member.counter))))
     }
 
-    /// Does the same as [`Node::poll_changed`], and returns the whole entry.
+    /// Like [`Node::poll_changed`], but returns the whole entry.
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)> {
         let slot = self.members.changed.pop()?;
@@ -130,21 +129,22 @@ impl Node {
         self.members.zone_views(&self.cx)
     }
 
-    /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be alive.
+    /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be
+    /// alive.
     #[must_use]
     pub fn is_unreachable(&self, id: NodeId) -> bool {
         let slot = self.members.table.find(id);
         slot.is_some_and(|slot| self.members.is_unreachable(slot))
     }
 
-    /// Removes a dead member on the operator's command. It may also be a voter that only has its seat left, or a member
-    /// that is known only as one for which a fold waits.
+    /// Removes a dead member on the operator's command. The member table may have forgotten it already, if it still has
+    /// a voter's [seat](Node::seated_voters) or blocks a [fold](Node::folding).
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
         let is_awaited =
             self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
         let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
-        // If the name is up, a fold may wait for another process of it.
+        // A member that is up may have another instance with the same name, which blocks the fold.
         let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
         if is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);

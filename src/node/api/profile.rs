@@ -21,10 +21,11 @@ impl Node {
         self.members.forget_silent_seeds(&mut self.cx);
     }
 
-    /// Stops treating these addresses as seeds, for example because the name of a seed does not resolve to them any more.
-    /// A seed leads into whichever cluster with this label answers there, so a stale one can merge two clusters.
+    /// Stops treating these addresses as seeds, for example because a host name no longer resolves to them. A node
+    /// merges with any cluster of its label that answers at a seed, so a stale seed can merge two clusters.
     ///
-    /// A joining node keeps its seeds, because it would found a cluster without any. Returns whether they are forgotten.
+    /// Returns `false` and changes nothing unless this node is a member: a joining node without seeds would found a
+    /// cluster.
     pub fn forget_seeds(&mut self, seeds: &[SocketAddr]) -> bool {
         let is_member = self.cx.is_member();
         if is_member {
@@ -80,7 +81,7 @@ impl Node {
         Ok(())
     }
 
-    /// Refuses new tags that would make this node a voter for fences, or stop being one, while that is not safe.
+    /// Refuses new tags that change whether this node is a voter, while that would make fences unsafe.
     fn check_voter(&self, former: &[u8], new: &[u8]) -> Result<(), TagsError> {
         match self.fences.as_ref().and_then(|fences| fences.forbidding_tag(self.cx.phase(), former, new)) {
             Some(key) => Err(TagsError::Voter { tag: TagKey::new(key) }),

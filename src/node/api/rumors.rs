@@ -18,8 +18,8 @@ impl Node {
         self.rumors.subscriptions.order(topic)
     }
 
-    /// Whether each rumor that is published from now on reaches this node or is reported as lost. This is so once the
-    /// node has joined, and has learned which rumors the other members had published before.
+    /// Whether every rumor published from now on will reach this node or be reported as lost. This holds once the node
+    /// has joined, and has learned which rumors were published before.
     #[must_use]
     pub fn hears_rumors(&self) -> bool {
         self.cx.phase() == Phase::Joined && !self.rumors.starting

@@ -1,4 +1,4 @@
-//! Reads and changes the keys with which a node seals.
+//! Reads and changes a node's encryption keys.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use crate::seal::{KeyId, SealDrops, Sealing};
 use crate::types::Instant;
 
 impl Node {
-    /// Replaces the keys of this node. `sealing` also says whether this node seals its datagrams, and whether it
-    /// demands seals from others. A node that could not join, because it did not have the key of its cluster, tries
-    /// again soon. The node keeps no copy of the keys that `sealing` lacks, not even in [`Node::params`].
+    /// Replaces the encryption keys of this node. `sealing` also says whether it seals its datagrams, and whether it
+    /// refuses unsealed ones. A node that could not join for lack of the cluster's key retries soon. The node keeps no
+    /// copy of removed keys, not even in [`Node::params`].
     ///
     /// Returns `false`, and changes nothing, if the node was created without keys, because it has no memory for sealing
     /// then. See [`Params::with_sealing`](crate::Params::with_sealing).
@@ -19,31 +19,30 @@ impl Node {
         if self.members.sealer.is_none() {
             return false;
         }
-        // A node with keys shares its parameters with no other, so this allocates nothing.
+        // `Node::new` has made this `Arc` unique, so `make_mut` does not allocate.
         Arc::make_mut(self.cx.params.get_mut(&self.access)).sealing = Some(sealing.clone());
         self.members.set_sealing(&mut self.cx, sealing);
         true
     }
 
-    /// Returns how this node seals, or `None` if it was created without keys.
+    /// Returns the keys and the settings for encryption, or `None` if this node was created without keys.
     #[must_use]
     pub fn sealing(&self) -> Option<&Sealing> {
         self.members.sealer.as_ref().map(|sealer| &sealer.settings)
     }
 
-    /// Returns how many datagrams were dropped because of their seals.
-    /// [`Counters::dropped`](crate::Counters::dropped) has all others.
+    /// Returns how many datagrams were dropped by the checks of [sealing](crate::seal).
+    /// [`Counters::dropped`](crate::Counters::dropped) has all other drops.
     #[must_use]
     pub const fn seal_drops(&self) -> SealDrops {
         self.seal_drops
     }
 
-    /// Returns the key with which this node seals although its [`Sealing`] names another one, or none.
+    /// Returns the key that this node has switched to by itself, in place of the one in its [`Sealing`], if any.
     ///
-    /// A member that has missed a change of keys finds that the others refuse its datagrams. If it has the key with
-    /// which they seal, it adopts that key, and reports [`Notice::KeyAdopted`](crate::Notice::KeyAdopted). The next
-    /// [`Node::set_sealing`] ends this.
-    /// A joining node does so only if the others remember a member with its name.
+    /// A member that has missed a key rotation finds that the others refuse its datagrams. If its keyring has their
+    /// key, it adopts that key until the next [`Node::set_sealing`], and reports
+    /// [`Notice::KeyAdopted`](crate::Notice::KeyAdopted). A joining node does so only if the others remember its name.
     #[must_use]
     pub fn adopted_key(&self) -> Option<KeyId> {
         self.members.adopted_key()

@@ -7,9 +7,9 @@ use crate::types::{Instant, MergeRule, NodeId, Refusal, Span};
 use crate::wire::Progress;
 
 impl Node {
-    /// Returns the fingerprint of the state. It covers all entries that are old enough for every member to have them.
-    /// Entries that are valid only while their owner is up are left out while the owner is down. Two nodes have the
-    /// same fingerprint if they hold the same entries that are old enough, and agree on which members are up.
+    /// Returns the fingerprint of the replicated state. It covers the entries that are old enough to have reached every
+    /// member, except for ephemeral entries of owners that are down. It is equal at two nodes that hold the same such
+    /// entries, and agree on which members are up.
     #[must_use]
     pub const fn state_root(&self) -> u64 {
         self.states.root()
@@ -57,17 +57,17 @@ impl Node {
         }
     }
 
-    /// Returns the last write of this node: the owner and the generation of its log, and its version. With these three, a
-    /// survey or [`Node::watermark`] finds out which members hold the write.
+    /// Returns the identity of this node's last write: owner, generation and version. With these, [`Node::survey`] or
+    /// [`Node::watermark`] finds out which members hold the write.
     ///
-    /// A process writes shared keys to logs of its own, whose owner id and generation are not those of the node.
+    /// For a shared key, owner and generation identify a separate log of this process, and differ from the node's own.
     #[must_use]
     pub fn last_write(&self) -> (NodeId, u32, u64) {
         self.states.last_write(&self.cx, &self.members)
     }
 
-    /// Returns the version up to which no write of one generation of an owner is missing here: this node holds each of
-    /// these writes, or knows that it was replaced or removed, or has expired.
+    /// Returns the version up to which this node misses no write of an owner's generation. Writes that were
+    /// overwritten, removed or have expired do not count as missing.
     #[must_use]
     pub fn watermark(&self, owner: NodeId, life: u32) -> u64 {
         self.states.watermark(owner, life)
@@ -88,7 +88,8 @@ impl Node {
     ///
     /// # Errors
     /// Returns a [`Refusal`] if the write cannot be carried out now. It is [`Refusal::OtherRule`] unless the operation
-    /// is [`SharedOp::Set`](crate::SharedOp::Set) and the merge rule is [`MergeRule::Conflict`] or [`MergeRule::Latest`].
+    /// is [`SharedOp::Set`](crate::SharedOp::Set) and the merge rule is [`MergeRule::Conflict`] or
+    /// [`MergeRule::Latest`].
     pub fn write_shared_with_ttl(&mut self, now: Instant, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
         self.set_now(now);
         let done = self.states.on_write_shared(&mut self.cx, &self.members, write, Some(ttl));
@@ -96,8 +97,8 @@ impl Node {
         done
     }
 
-    /// Adds a value to a key with the rule [`MergeRule::Conflict`], as a concurrent writer would: the values that the key
-    /// has stay beside it. This restores a conflict from a backup. Other operations are carried out as usual.
+    /// Adds a value to a key with the rule [`MergeRule::Conflict`] without replacing its present values, as a
+    /// concurrent writer would. This restores a conflict from a backup. Other operations are carried out as usual.
     ///
     /// # Errors
     /// Returns a [`Refusal`] if the write cannot be carried out now.
@@ -113,7 +114,7 @@ impl Node {
         done
     }
 
-    /// Sets the wall clock for the logs of this process, in case a program passes none with its writes.
+    /// Sets the fallback wall time for writes of shared keys that come without one.
     #[cfg(feature = "net")]
     pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
         self.states.set_wall_clock(wall_ms);
@@ -137,18 +138,18 @@ impl Node {
         self.states.elements(key).map(|found| found.element)
     }
 
-    /// Returns the state of the folding.
+    /// Returns the status of *folding*, the compaction of shared keys.
     ///
-    /// Each process that writes shared keys leaves entries in the store. When the store needs their room, all members
-    /// agree to fold them into one entry for each key. They wait for members that have been absent for less than
+    /// Each process that writes shared keys leaves entries in the store. When the store runs short of room, all members
+    /// agree to merge them into one entry for each key. They wait for members that have been absent for less than
     /// [`down_retention`](crate::Config::down_retention), and writes are refused if the store fills up meanwhile.
     #[must_use]
     pub const fn folding(&self) -> Folding {
         self.states.folds.status
     }
 
-    /// Returns the members that cannot confirm the last survey, if it asked for [their disks](Node::survey_stored). This
-    /// node may be one of them.
+    /// Returns the members that cannot write the data of the last [`Node::survey_stored`] to disk. This node may be one
+    /// of them.
     pub fn unable_to_store(&self) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
         self.states.unable_to_store(&self.cx, &self.members)
     }
@@ -163,9 +164,9 @@ impl Node {
     /// comes first. The watermark in an answer reaches the version of the survey only if the member has confirmed all
     /// that the survey asks for.
     ///
-    /// The node stores 64 different answers, and one more for each 16 members. If there are more, the other members
-    /// that hold the writes have fingerprints of 0 here, and the rest counts as not having answered. This only happens
-    /// in a large cluster whose data changes while the members answer.
+    /// The node stores 64 distinct answers, plus one for each 16 members. Beyond that, members that hold the writes are
+    /// shown with fingerprints of 0, and the rest as not having answered. This happens only in a large cluster whose
+    /// data changes during the survey.
     pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
         let others = self.states.survey_answers(&self.members);
         core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))

@@ -43,7 +43,7 @@ impl Node {
         &self.cx.counters
     }
 
-    /// Returns what this node has refused because senders asked for too much.
+    /// Returns the counters of input that this node has refused as excessive or implausible.
     #[must_use]
     pub const fn refused(&self) -> Refused {
         self.cx.refused
@@ -58,9 +58,8 @@ impl Node {
 
     /// Returns how old changes of keys were when they arrived.
     ///
-    /// An age is the sum of the times for which each node on the way has held the change, and of half a round trip for
-    /// each hop. A change that arrives only when nodes compare their state can be older than that. Changes from before
-    /// this node joined are left out.
+    /// An age is the time spent in each node on the path, plus half a round trip for each hop. A change that arrives by
+    /// anti-entropy can be older than that. Changes from before this node joined are left out.
     #[must_use]
     pub const fn change_age(&self) -> &Histogram {
         &self.states.change_age

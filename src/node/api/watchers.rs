@@ -8,7 +8,7 @@ impl Node {
         self.members.watched(&self.cx)
     }
 
-    /// Whether a member is in the ring whose members watch this node.
+    /// Whether a member is in the same failure detection ring as this node.
     pub(crate) fn shares_ring_with(&self, id: crate::types::NodeId) -> bool {
         let members = &self.members;
         let has_far = members.roster.near().len() < members.roster.up().len();

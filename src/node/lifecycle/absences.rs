@@ -1,4 +1,5 @@
-//! Tells joining and remaining members about the absent processes for which a fold must wait.
+//! Tells other members about *absent* processes: those that are not up, but may still run and hold writes of shared
+//! keys. A [fold](Node::folding) must wait for them.
 
 use crate::context::{Outgoing, Sender};
 use crate::members::messages::keys_kept;
@@ -9,11 +10,12 @@ use crate::types::{DropReason, Phase};
 use crate::wire::{RawPageRequest, Writer};
 
 impl Node {
-    /// Handles a request for pages of the member list. A node that begins to join is absent until it is a member: it may
-    /// be cut off before any member hears of it, and then write.
+    /// Handles a request for pages of the member list. Records a joiner as absent, so that a [fold](Node::folding)
+    /// waits for it: it may be cut off before any member hears of it, and then write.
     pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
         self.members.on_page_request(&mut self.cx, sender, raw)?;
-        // A node whose name is taken may ask for ever. If it gets the name, the former holder is waited for.
+        // A node whose name is taken may retry for ever, so skip it. If it gets the name, folds wait for the former
+        // holder.
         let is_taken =
             self.members.table.find(sender.id).is_some_and(|slot| self.members.table.get(slot).state.is_up());
         if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
@@ -22,7 +24,8 @@ impl Node {
         Ok(())
     }
 
-    /// Writes a page of the member list. The first one has the notes in place of members, if there are any.
+    /// Writes a page of the member list. If there are [`FoldNotes`] to send, the first page has them instead of
+    /// members.
     pub(in crate::node) fn write_page_with_notes(
         &mut self,
         outgoing: &Outgoing,
@@ -39,7 +42,7 @@ impl Node {
         }
     }
 
-    /// Adds the section to this node's farewell, if it applies.
+    /// Adds a keys-kept section to the leave message, if this node has shared keys on disk that it has not handed over.
     pub(in crate::node) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
         let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
         if has_kept_keys && !self.has_handed_over() && self.knows(ExtensionKind::KeysKept) {
@@ -48,7 +51,7 @@ impl Node {
         }
     }
 
-    /// Takes over the pledges and the absences of the member whose list this node fetches.
+    /// Copies the promised checkpoints and the absent members from the member whose list this node is fetching.
     pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &FoldNotes<'_>) {
         if self.cx.phase() != Phase::Joining && self.members.join.walk().is_none_or(|walk| walk.peer.1 != sender.boot) {
             self.cx.counters.late_answers += 1;

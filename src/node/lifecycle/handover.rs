@@ -1,7 +1,7 @@
-//! Hands the replicated state over before this node stops, so that no key ends with it.
+//! Makes sure that another member holds the replicated state before this node stops, so that no key is lost.
 //!
-//! The node greets its seeds and the members that have just gone. One of them may have restarted, and founded an empty
-//! cluster. The node then checks with those that answer, or else with any member, that they hold what it holds.
+//! The node sends hellos to its seeds and to recently departed members, which may have restarted and founded an empty
+//! cluster. It then compares its state with those that answer, or else with any member.
 
 use arrayvec::ArrayVec;
 
@@ -23,7 +23,7 @@ pub enum Handover {
     Running,
     /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
     Done,
-    /// No other member has confirmed in time that it holds the keys. They may end with this node.
+    /// No other member has confirmed in time that it holds the keys. They may be lost when this node stops.
     Failed,
 }
 
@@ -33,7 +33,8 @@ pub(crate) struct Handing {
     status: Handover,
     began_at: Instant,
     until: Instant,
-    /// The last time at which a member that is checked, or that joins this node's cluster, was known to answer.
+    /// The last sign of progress: an answer of the member being checked, or of a node that is merging with this
+    /// cluster.
     heard_at: Instant,
     /// The instances that have confirmed that they hold the state.
     holders: ArrayVec<BootId, HOLDERS_MAX>,
@@ -41,10 +42,10 @@ pub(crate) struct Handing {
     written: u64,
 }
 
-/// The answers of the addresses that were greeted.
+/// A summary of the answers to the hellos of a [handover](Node::hand_over).
 #[derive(Default)]
 struct Answers {
-    /// The slot of a member that has answered, and has not confirmed yet.
+    /// The slot of a member that has answered, but has not confirmed yet that it holds the state.
     unchecked: Option<u32>,
     /// Whether a node has answered as a member, although it is not up in this node's table yet.
     is_merging: bool,

@@ -1,4 +1,4 @@
-//! Takes a node from its first hello to its membership.
+//! The steps of joining, from the first hello until the node is a member.
 
 use core::net::SocketAddr;
 
@@ -68,7 +68,7 @@ impl Node {
         self.members.send_hello_round(&mut self.cx);
     }
 
-    /// Answers a hello with a cookie, which says whether the sender can join through this node.
+    /// Answers a hello (the first message of a join) with a cookie, whose status says whether the sender can join here.
     pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
         self.note_greeting(sender, &hello);
         let missing = self.members.missing_capacity_for(sender);
@@ -147,12 +147,11 @@ impl Node {
         self.cx.emit(Event::Joined { members: self.members.up_count() });
     }
 
-    /// Begins to fetch the member list from a member: to join the cluster, or to find the other half of a partitioned
-    /// one.
+    /// Begins to fetch the member list from a member: to join the cluster, or to merge after a partition.
     fn begin_walk(&mut self, sender: Sender, cookie: &Cookie) {
-        // A node that is a member already needs the list only from the other half of a partitioned cluster. A sender
-        // that is up in this node's table is in the same half. If the sender is down there, but only few others are, it
-        // has come back alone, and announces its return itself.
+        // A member needs the list only from the other side of a partition. A sender that is up in this node's table is
+        // on this side. If the sender is down there and few others are, it has returned alone, and announces that
+        // itself.
         let is_known = sender
             .slot
             .is_some_and(|slot| self.members.table.get(slot).state.is_up() || !self.members.may_be_half_of_a_cluster());
@@ -178,16 +177,14 @@ impl Node {
         self.members.request_pages(&mut self.cx, walk);
     }
 
-    /// Takes the last step of joining, after this node has copied the member list and the replicated state of the
-    /// others. This node becomes a member at once, unless another instance with its name is up according to other
-    /// members. Then this node first sends a hello to that instance.
+    /// Takes the last step of joining, after the member list and the replicated state are copied. If the list shows
+    /// another instance with this node's name as up, first sends it a hello. Otherwise becomes a member at once.
     pub(in crate::node) fn finish_joining(&mut self) {
         debug_assert_eq!(self.cx.phase(), Phase::Joining);
         let now = self.cx.now();
         if self.members.roster.up_len() == 0 {
-            // The table had no room for any member, so this node could not announce itself to any. The usual reason is
-            // that its own limits are too low. Wait for long before the next attempt, because the member list may be
-            // long.
+            // No member fitted into the table, usually because this node's limits are too low. Back off for long,
+            // because fetching the member list again is expensive.
             self.members.send_hellos_rarely(&mut self.cx);
             self.cx.arm(Timer::Join, now + self.cx.params.hello_interval * NO_ROOM_WAIT);
             return;
@@ -201,9 +198,8 @@ impl Node {
         }
     }
 
-    /// Ends the walk if the last page of the member list was applied. A joining node then copies the replicated state
-    /// of the others, or becomes a member. A node that was a member already has merged the other half of the cluster by
-    /// then.
+    /// Ends the transfer of the member list if its last page was applied. A joining node then copies the replicated
+    /// state, or becomes a member. For a member, this completes the merge after a partition.
     pub(in crate::node) fn finish_walk(&mut self) {
         if let Some(walk) = self.members.join.walk().filter(|walk| walk.is_done()) {
             self.end_walk(*walk);
@@ -235,7 +231,7 @@ impl Node {
                 if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
                     self.members.want_again(walk.peer.2);
                 }
-                // After this interval, the other wanted seeds get their next hellos.
+                // Seeds at which no member is known yet get their next hellos then.
                 self.cx.arm(Timer::Join, now + self.cx.params.hello_interval);
             }
             Phase::Idle | Phase::Leaving | Phase::Left => {}

@@ -1,9 +1,10 @@
-//! Decides when a new member is *ready*: it holds the replicated state of its cluster, so another member may be stopped.
+//! Decides when a new member is *ready*: it holds the replicated state of its cluster, so another member may be
+//! stopped.
 //!
-//! A joiner that has copied all state is ready at once. If its copy may be incomplete, it is ready when a member has the
-//! same fingerprint. A founder cannot know whether its cluster exists already, so it first waits until its former
-//! members would have greeted it (`members/repair/reconnect.rs`). A joiner that finds no state at a seed that has only just
-//! started waits too, since that seed may be such a founder. Every wait has a limit.
+//! A joiner that has copied all state is ready at once. If its copy may be incomplete, it is ready when a member has
+//! the same fingerprint. A *founder*, which has started a cluster of its own, cannot know whether its cluster exists
+//! already. So it first waits until former members would have contacted it (`members/repair/reconnect.rs`). A joiner
+//! whose seed is new and has no state waits too, since that seed may be such a founder. Every wait is bounded.
 
 use crate::context::{Sender, Timer};
 use crate::events::Notice;
@@ -12,13 +13,14 @@ use crate::state::join::peer_check::Scope;
 use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::{Hello, State};
 
-/// A founder waits for this share of `revive_interval`, in permille. Members greet a missing seed in each interval.
+/// How long a node that has founded a cluster waits to be found by an existing one, in permille of `revive_interval`.
+/// Members send a hello to a missing seed in each such interval.
 const FOUNDER_WAIT_PERMILLE: u64 = 1_500;
-/// A founder that hears from strangers waits longer, but at most this many times as long. The strangers may belong to
-/// another cluster, whose member had this address.
+/// Datagrams from unknown nodes extend [`FOUNDER_WAIT_PERMILLE`], at most by this factor. They may come from another
+/// cluster, whose member had this address.
 const FOUNDER_WAITS_MAX: u32 = 3;
-/// A node stops waiting for the state if no new entry has arrived for this many times `revive_interval`. One interval is
-/// enough if it has had no room for an entry.
+/// A node stops waiting for the state if no new entry has arrived for this many `revive_interval`s, or for one interval
+/// if its store has refused an entry.
 const STALLED_AFTER: u32 = 5;
 /// A node stops waiting for the state after this many times `revive_interval`, even if entries still arrive.
 const CATCH_UP_MAX: u32 = 60;
@@ -27,10 +29,11 @@ const CATCH_UP_MAX: u32 = 60;
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     stage: Stage,
-    /// A member that should hold the state: the one from which this node has copied it, or one that has run for longer
-    /// than this founder. Any other member may have joined through this node, and lack the same entries.
+    /// A member that should hold the whole state: the source of this node's copy or, if this node has founded a
+    /// cluster, a member that has run for longer. Other members may have joined through this node, and lack the same
+    /// entries.
     pub witness: Option<NodeId>,
-    /// The time until which the seed of this node would wait, if it were a founder.
+    /// The end of the seed's own wait, assuming that the seed has founded a new cluster at its start.
     seed_waits_until: Option<Instant>,
 }
 
@@ -39,19 +42,19 @@ enum Stage {
     /// The node has never been a member.
     #[default]
     Outside,
-    /// The node has founded a cluster, or joined a new one, at the time `at`. It waits for former members up to the time
-    /// `until`. `is_sought` is set if a stranger has been looking for a node at its address.
+    /// The node founded a cluster, or joined a new one, at `at`. It waits for former members until `until`. `is_sought`
+    /// is set if an unknown node has tried to reach a member at this address.
     Founded { at: Instant, until: Instant, is_sought: bool },
-    /// The node has compared its state with that of members from the time `since` on. `entries` is the number of entries
-    /// that it has received, and `progress_at` the time at which that number last grew.
+    /// The node has compared its state with that of members from the time `since` on. `entries` is the number of
+    /// entries that it has received, and `progress_at` the time at which that number last grew.
     CatchingUp { since: Instant, entries: u64, progress_at: Instant },
     /// The node is ready.
     Ready,
 }
 
 impl Node {
-    /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the next
-    /// member only then.
+    /// Whether this node is a member that holds the replicated state of its cluster. In a rolling restart, stop the
+    /// next member only then.
     ///
     /// A node that has joined through a seed is usually ready as soon as it is a member and its seed is ready. A node
     /// that has founded a cluster is ready after one and a half [`revive_interval`](crate::Config::revive_interval)s,
@@ -63,7 +66,7 @@ impl Node {
         self.cx.phase() == Phase::Joined && self.readiness.stage == Stage::Ready && self.missing_key().is_none()
     }
 
-    /// Begins the wait of a node that has just become a member. It has founded its cluster if there is no witness.
+    /// Chooses the first [`Stage`] of a new member. If `witness` is `None`, the node has founded its cluster.
     pub(super) fn begin_getting_ready(&mut self) {
         let now = self.cx.now();
         self.states.end_peer_check();
@@ -80,13 +83,13 @@ impl Node {
         } else if self.states.is_copy_complete {
             self.become_ready();
         } else {
-            // Equal fingerprints prove nothing before they include everything that was written until now.
+            // The fingerprint omits recent writes, so comparing it proves nothing until they have settled.
             self.catch_up_from(now + self.members.settle_time());
         }
     }
 
-    /// Whether this node holds an entry from before the start of a seed that waits `until` a time. Later entries do not
-    /// show that the seed has found its cluster.
+    /// Whether this node holds an entry that predates the start of its seed, whose own wait ends at `until`. Only such
+    /// an entry proves that the seed has found an existing cluster.
     fn has_older_state(&self, until: Instant) -> bool {
         let (store, now) = (&self.states.store, self.cx.now());
         let uptime = self.founder_wait().saturating_sub(until.since(now));
@@ -94,14 +97,14 @@ impl Node {
         slots.any(|slot| store.get(slot).born.age(now) > uptime + self.cx.params.gossip_interval)
     }
 
-    /// Notes for how long the seed has been running through which this node joins. A seed that is still joining counts as
-    /// just started, since it may found a cluster next.
+    /// Notes the uptime of the seed through which this node joins. A seed that is still joining counts as just started,
+    /// since it may found a cluster next.
     pub(super) fn note_uptime_of_seed(&mut self, uptime_ms: u64) {
         let left = self.founder_wait().as_millis().saturating_sub(uptime_ms);
         self.readiness.seed_waits_until = self.readiness.seed_waits_until.max(Some(self.cx.now() + Span::millis(left)));
     }
 
-    /// Ends the wait of a restored founder, because all its former members have joined it.
+    /// Ends [`Stage::Founded`] early, because all members in this node's restored snapshot have joined it.
     pub(in crate::node) fn end_founder_wait(&mut self) {
         if matches!(self.readiness.stage, Stage::Founded { .. }) {
             self.catch_up_from(self.cx.now() + self.members.settle_time());
@@ -121,7 +124,7 @@ impl Node {
         self.cx.arm_earlier(Timer::StateCheck, since);
     }
 
-    /// Makes a founder wait longer, because a member of some cluster is looking for a node at this address.
+    /// Extends [`Stage::Founded`], because a member of some cluster has tried to reach a node at this address.
     pub(in crate::node) fn note_being_sought(&mut self) {
         let (now, wait) = (self.cx.now(), self.founder_wait());
         if let Stage::Founded { at, until, is_sought } = &mut self.readiness.stage {
@@ -129,14 +132,15 @@ impl Node {
         }
     }
 
-    /// Notes a hello. If it comes from a member of a cluster that is older than this founder, that may be its own.
+    /// Notes a hello. An unknown member that has run for longer than this node may belong to this node's former
+    /// cluster.
     pub(super) fn note_greeting(&mut self, sender: Sender, hello: &Hello) {
         if hello.joined && sender.slot.is_none() && hello.uptime_ms > self.cx.uptime().as_millis() {
             self.note_witness(sender.id);
         }
     }
 
-    /// Notes a member of another part of the cluster, unless this founder has a witness that is a member already.
+    /// In [`Stage::Founded`], makes `id` the [`Readiness::witness`], unless the present witness is a live member.
     pub(super) fn note_witness(&mut self, id: NodeId) {
         self.note_being_sought();
         if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
@@ -150,7 +154,7 @@ impl Node {
         (table.get(slot).state == State::Alive).then_some(slot)
     }
 
-    /// Takes the next step of a handover, or else towards being ready. Both check the state with one member at a time.
+    /// Takes the next step of a handover, or else towards readiness. Both compare the state with one member at a time.
     pub(in crate::node) fn on_state_check_timer(&mut self) {
         let now = self.cx.now();
         if self.continue_handover() || self.cx.phase() != Phase::Joined {
@@ -176,12 +180,12 @@ impl Node {
         }
     }
 
-    /// Asks a member for its fingerprint, unless one has had the same or the wait is over. The node has waited for the
-    /// time `waited`, and no entry has arrived for the time `stalled`.
+    /// Becomes ready if a member has had the same fingerprint, or on timeout. Otherwise asks a member for its
+    /// fingerprint. `waited` is the total wait so far, and `stalled` the time since the last new entry.
     fn catch_up(&mut self, waited: Span, stalled: Span) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
         let patience = if self.cx.counters.state_refused > 0 { interval } else { interval * STALLED_AFTER };
-        // A founder whose only company were visitors has nobody to ask, and lacks nothing.
+        // If this node has founded the cluster and all joiners have gone again, no state can be missing.
         let is_left_alone = self.readiness.witness.is_none() && self.members.up_count() == 1;
         let is_complete = self.states.take_agreed_peer().is_some() || is_left_alone;
         if is_complete || stalled >= patience || waited >= interval * CATCH_UP_MAX {

@@ -1,4 +1,4 @@
-//! Gives up the membership and joins again, because another node keeps the name or the members have no slot.
+//! Leaves and joins again, after a lost name conflict or because the member tables of the others are full.
 
 use core::net::SocketAddr;
 
@@ -33,9 +33,8 @@ impl Node {
 
     /// Handles the answer to a hello, if it comes from another node with this node's name.
     ///
-    /// The uptime in a hello is that at the time of sending. So if two nodes were started at nearly the same time, each
-    /// may find that it has run for longer, and answer that it keeps the name. In this case, the node with the smaller
-    /// boot id keeps the name.
+    /// A hello carries the uptime at the time of sending. So two nodes that started almost together may each claim to
+    /// be older, and keep the name. The smaller boot id then wins.
     pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, status: SeedStatus) {
         let both_keep_name = self.members.join.reported_conflict == Some((sender.boot, true));
         let keeps_name = match status {
@@ -50,8 +49,8 @@ impl Node {
 
     /// Gives up this node's name, because the other node takes precedence and keeps it.
     ///
-    /// This node leaves the cluster without a farewell, because a farewell would report the name as left, and the name
-    /// belongs to the other node now. Then it tries to join again, at long intervals.
+    /// This node sends no leave message, which would mark the winner's name as left. It then retries joining at long
+    /// intervals.
     fn give_up_name(&mut self, by: SocketAddr, is_first: bool) {
         let now = self.cx.now();
         let was_member = self.cx.phase() == Phase::Joined;
@@ -94,7 +93,7 @@ impl Node {
     pub(in crate::node) fn on_admission_timer(&mut self) {
         match self.cx.phase() {
             Phase::Joined => {}
-            // The farewell is over, and this node has left because there was no slot for it.
+            // This node has finished leaving, which it began because the others had no slot for it.
             Phase::Leaving => {
                 self.rejoin_after_refusal();
                 return;

@@ -10,7 +10,8 @@ use crate::wire::{Datagram, Listing, RawClaim, Section, Sections};
 impl Node {
     /// Passes the sections of a datagram to the components, and reports if the state had no room for their content.
     pub(super) fn dispatch(&mut self, datagram: &Datagram<'_>, sender: &mut Sender, sections: Sections<'_>) {
-        // Each event loop counts the sections that are addressed to it. The first one also counts those that it passes on.
+        // Each event loop counts the sections that are addressed to it. The first one also counts those that it passes
+        // on.
         let counts = !self.cx.division.only_rumors || datagram.event_loop() == self.cx.division.part.index();
         let refused_before = self.cx.counters.state_refused;
         self.on_sections(*sender, sections, counts);
@@ -128,8 +129,8 @@ impl Node {
         Ok(())
     }
 
-    /// Returns an error if data of users must not be processed, because too much of it comes from strangers. A few rumors
-    /// of a new member may arrive before the update that it has joined. A node that joins itself knows nobody yet.
+    /// Rate-limits rumors and state from non-members. Some are accepted, because rumors of a new member may overtake
+    /// the update about its join. A joining node knows no members yet, and accepts all.
     fn admit_data(&mut self, sender: &Sender) -> Result<(), DropReason> {
         let is_admitted = self.cx.phase() != Phase::Joined
             || self.members.is_member(sender)
@@ -139,9 +140,8 @@ impl Node {
 
     /// Applies the claims in one section of a datagram.
     ///
-    /// Most claims equal the table's entries. They are skipped in a separate loop, which is so short that the processor
-    /// looks up several members at once. With 10,000 members, most of the time is spent waiting for their entries to
-    /// arrive from memory.
+    /// Most claims equal the table's entries. A separate tight loop filters them out, so that the cache misses of the
+    /// lookups overlap. With 10,000 members, these misses take most of the time.
     ///
     /// Skipping these claims before the others are applied is safe. An entry is only ever replaced by a claim that
     /// supersedes it, so an outdated claim stays outdated.
@@ -165,8 +165,8 @@ impl Node {
         }
     }
 
-    /// Applies a peer's listing, which contains a claim about each member in a range of ids. Requests the profiles that
-    /// this node lacks, and sends those that the peer lacks.
+    /// Applies a peer's anti-entropy listing: one claim for each member in a range of ids. Requests the full records
+    /// (profiles) that this node lacks, and sends those that the peer lacks.
     fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
         let Some(slot) = sender.slot.filter(|_| self.cx.phase() == Phase::Joined) else { return };
         self.members.begin_listing(&mut self.cx);
@@ -178,7 +178,7 @@ impl Node {
         self.members.answer_listing(&mut self.cx, slot, listing);
     }
 
-    /// Passes a piece of a long page to the replicated state.
+    /// Passes a fragment of a long page to the replicated state.
     pub(in crate::node) fn on_state_piece(&mut self, sender: Sender, piece: &StatePiece<'_>) {
         if let Err(reason) = self.admit_data(&sender) {
             return self.cx.counters.count_drop(reason);

@@ -1,4 +1,4 @@
-//! The way of a datagram into a node, sealed or not. [`Node::take_steps`] has the steps in their order:
+//! The receive path of all datagrams, sealed or not. [`Node::take_steps`] has the steps in their order:
 //!
 //! 1. parse the header;
 //! 2. accept it, if the datagram is for this node;
@@ -39,7 +39,7 @@ impl Node {
         self.members.return_plaintext_buffer(room);
     }
 
-    /// Takes a datagram through all steps. If it is sealed, its sections are decrypted into `room`.
+    /// Runs the receive path for one datagram. If it is sealed, its sections are decrypted into `room`.
     fn take_steps(&mut self, from: SocketAddr, bytes: &[u8], was_passed: bool, room: &mut [u8]) -> Result<(), Dropped> {
         let datagram = self.parse(bytes)?;
         if !was_passed && self.cx.is_for_another_loop(&datagram) {
@@ -67,8 +67,8 @@ impl Node {
         }
     }
 
-    /// Checks that a datagram comes from another node of this cluster, that this node can open it, and that it is not for
-    /// another instance. Returns its cluster, and this node's boot id if the datagram is bound to it.
+    /// Checks the header: the cluster, the sender, the key id and the receiver's boot id. Returns the cluster, and this
+    /// node's boot id if the header names a receiver.
     fn accept_header(
         &mut self,
         from: SocketAddr,
@@ -81,7 +81,7 @@ impl Node {
             return Err(DropReason::WrongCluster.into());
         };
         if header.sender == self.cx.me.id && header.boot_tag == boot.tag() {
-            // Anybody can send a datagram back, without the key. So it does not prove that a seed leads to this node.
+            // An attacker can reflect a sealed datagram without the key, so it does not prove that a seed is this node.
             if !self.members.demands_seals() {
                 self.members.on_own_datagram(&mut self.cx, from, datagram, room);
             }
@@ -112,8 +112,7 @@ impl Node {
             return;
         }
         if member.boot != sender.boot {
-            // Answer only if the datagram is addressed to this node's boot id. A stranger does not know this id, so it
-            // cannot get an answer that is larger than its request.
+            // Prevent amplification: answer only if the sender knows this node's boot id, which a stranger does not.
             if header.receiver.is_some() {
                 self.members.send_held_profile(&mut self.cx, *sender, slot);
             }

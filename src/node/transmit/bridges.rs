@@ -1,8 +1,8 @@
 //! Sends this node's own writes to the other zones. (`rumors/spread/eager_push.rs` does the same for its rumors.)
 //!
-//! In every other zone, two members get these writes: this node's bridges. The bridges spread them in their own zone.
-//! If a bridge does not answer, this node selects another one, and sends it a digest of its own rumors. It also sends
-//! the latest writes, if its share of the link permits that.
+//! A *bridge* is a member of another zone that spreads this node's writes there. A node has two in each other zone. It
+//! replaces a bridge that does not answer, and sends the new one a digest of its own rumors. It also resends its latest
+//! writes, if its share of the link permits that.
 
 use arrayvec::ArrayVec;
 
@@ -11,18 +11,15 @@ use crate::node::Node;
 use crate::state::Stamp;
 use crate::wire::StateWant;
 
-/// Writes are sent to the bridges (the members that forward them in other zones) at most this many times in a gossip
-/// interval. Writes that are made in between wait, and are sent together.
+/// Writes are sent to other zones at most this many times in a gossip interval. Writes in between are batched.
 const SENDS_IN_INTERVAL: u32 = 16;
-/// A bridge is a member that forwards this node's writes in another zone. If one has not answered, this node sends at
-/// least this many of its last writes to its present bridges to that zone.
+/// After a [bridge](self) has failed, this node resends at least this many of its last writes to that zone.
 const LAST_WRITES: u64 = 8;
-/// It does so for this many of its logs: that of its name, and the latest two with shared keys.
+/// The number of logs for which [`LAST_WRITES`] are resent: this node's own, and its latest two with shared keys.
 const LAST_LOGS: usize = 3;
 
 impl Node {
-    /// Sends this node's new writes to its bridges, the members that forward them in other zones. If writes were sent a
-    /// moment ago, a timer sends the new ones later.
+    /// Sends this node's new writes to its [bridges](self). If the last batch was too recent, arms a timer instead.
     pub(super) fn send_writes_to_bridges(&mut self) {
         let now = self.cx.now();
         if !self.members.zones.uses_bridges() || !self.cx.is_member() {
@@ -48,9 +45,8 @@ impl Node {
         }
     }
 
-    /// If a bridge (a member that forwards this node's writes in another zone) did not answer, selects the bridges to
-    /// that zone again. Sends them a digest of this node's own rumors. Sends them this node's last writes too, unless
-    /// this node exceeds its share of the link.
+    /// Reselects the [bridges](self) to a zone after one did not answer. Sends them a digest of this node's own rumors,
+    /// and its last writes unless this node has used up its share of the link.
     pub(in crate::node) fn replace_lost_bridges(&mut self) {
         let mut bridges = self.members.bridges_after_a_loss(&self.cx);
         if bridges.is_empty() || !self.cx.is_member() {
@@ -60,7 +56,7 @@ impl Node {
             self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
         }
         // A bridge behind a slow link is often silent because the link is full, and more copies would add to the load.
-        // If the bridge has died, the other bridge or a comparison delivers the writes.
+        // If the bridge has died, the other bridge or anti-entropy delivers the writes.
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now(), *slot));
         let logs: ArrayVec<Stamp, LAST_LOGS> =
             self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();

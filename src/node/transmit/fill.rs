@@ -1,4 +1,4 @@
-//! Fills datagrams between members with updates, rumors and state.
+//! Piggybacks membership updates, rumors and state on datagrams to members.
 //!
 //! Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
 //! one of them does not need is available to the others.
@@ -17,22 +17,19 @@ struct Content {
     state: bool,
 }
 
-/// Each datagram has a part that is reserved for rumors and their digests, and a part of the same size for replicated
-/// state. The size of each part is the length of the datagram divided by this number.
+/// Rumors and replicated state are each guaranteed the free room of a datagram divided by this number.
 const RESERVED_PART: usize = 4;
 
 const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
 
 impl Node {
-    /// Adds updates, rumors and state for the receiver to a datagram. Updates that are only piggybacked are added to
-    /// messages that are sent immediately, such as probes, since these leave anyway.
+    /// Piggybacks updates, rumors and state on a datagram. Updates of [`Form::Piggyback`] are added only to immediate
+    /// messages, such as probes.
     pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message) {
-        // Two kinds of messages get only updates. New rumors are pushed in many datagrams at once, and everything else
-        // can wait for a gossip round. Feedback about known rumors goes to the member that has just sent them, and that
-        // member has most of the rumors and state that this node could add.
+        // Pushed rumors get only updates: they take many datagrams, and other content can wait for a gossip round. So
+        // does feedback, whose receiver has just sent rumors, and has most of what this node could add.
         let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
-        // Members of other zones get rumors and state only through bridges, the members that exchange data between
-        // zones.
+        // Rumors and state cross zones only through the bridges (see `bridges.rs`).
         let is_near = !self.members.is_far(receiver);
         let content = Content {
             rumors: !only_updates && is_near && self.rumors.has_rumors_to_send(),

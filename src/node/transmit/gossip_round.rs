@@ -52,9 +52,8 @@ impl Node {
         }
     }
 
-    /// Schedules the gossip round after the present one. In one round, each selected peer gets one burst of datagrams.
-    /// If the waiting rumors fill several bursts, the usual wait is divided by the number of bursts. So the rate of
-    /// rumors is limited by the budgets, not by the size of a round.
+    /// Schedules the next gossip round. If the queued rumors would fill n rounds, the interval is divided by n. So the
+    /// rate limits bound the throughput of rumors, and the size of a round does not.
     ///
     /// Each round stays small, since a large burst would overflow the receivers' buffers. An additional round is paid
     /// from the budget for rumors, so that it takes nothing from the budgets for membership updates.
@@ -75,9 +74,8 @@ impl Node {
         self.cx.arm(Timer::Gossip, next);
     }
 
-    /// Estimates the number of datagrams that are needed for everything that waits to be sent to a peer, at most
-    /// [`DATAGRAMS_IN_A_BURST`]. These datagrams are sent one after the other (a burst), so that many updates spread as
-    /// fast as few. No update, rumor or key is in a burst twice.
+    /// Estimates how many datagrams a peer needs for all queued gossip, at most [`DATAGRAMS_IN_A_BURST`]. They are sent
+    /// back to back, without repeating content, so that many updates spread as fast as few.
     fn datagrams_needed(&self, receiver: u32) -> usize {
         let mean_texts = self.members.table.text_bytes().0.div_ceil(self.members.table.len()) as usize;
         let profile = size_of::<RawProfile>() + mean_texts;

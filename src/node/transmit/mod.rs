@@ -1,4 +1,4 @@
-//! Writes a message as a datagram: the header, the message, further content that fits, and the checksum.
+//! The transmit path: writes the header, the message, piggybacked content, and the checksum or authentication tag.
 
 mod bridges;
 mod fill;
@@ -25,9 +25,8 @@ impl Node {
             return None;
         }
         if message != (Message::Gossip { continues: true }) {
-            // A burst is one datagram, or several in succession to the same peer that do not repeat each other's
-            // content. This datagram begins a burst, so forget the content of the last one. Do this even if a budget
-            // does not permit the datagram: the next one may continue the burst.
+            // This datagram begins a burst: successive datagrams to one peer that do not repeat each other's content.
+            // Reset the burst even if a rate limit then blocks this datagram, because the next one may continue it.
             self.members.gossip.begin_burst();
             self.rumors.begin_rumor_burst();
             self.states.begin_state_burst();
@@ -72,8 +71,8 @@ impl Node {
         Some(Transmit { to: outgoing.to, len })
     }
 
-    /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their answers
-    /// are always permitted.
+    /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their
+    /// answers are always permitted.
     fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
         if message.is_immediate() {
             return true;
@@ -101,8 +100,8 @@ impl Node {
         }
     }
 
-    /// Whether the header must not have 0 as its state, which tells a joining node that there is nothing to copy. The
-    /// fingerprint alone may be 0 although there are entries, since it does not include young ones.
+    /// Whether the header's state fingerprint must be non-zero, because 0 tells a joining node that there is no state
+    /// to copy. The real fingerprint omits recent entries, so it can be 0 although entries exist.
     fn shows_state(&self, message: Message) -> bool {
         matches!(message, Message::Pages { .. })
             && self.states.store.len() > 0
@@ -131,8 +130,8 @@ impl Node {
         }
     }
 
-    /// Whether a message has become useless while it waited. A ping is useless when its probe is over. A datagram that
-    /// continues a burst is useless when the datagrams before it contained everything.
+    /// Whether a queued message is obsolete: a ping whose probe is over, or a further gossip datagram to a peer that
+    /// has already got everything.
     fn is_useless(&self, message: Message) -> bool {
         if let Message::Gossip { continues } = message {
             let has_more =

@@ -2,8 +2,8 @@
 
 use crate::bounded::NONE;
 
-/// The number of recent datagrams whose receivers are remembered. A few are enough, because the report of an
-/// unreachable port arrives within one round trip, and the round trip is short within a site.
+/// The number of recent datagrams whose receivers are remembered. A few are enough, because an ICMP port unreachable
+/// arrives within one round trip, which is short within a site.
 const RECENT: usize = 64;
 
 /// The slots of the members to which this node has recently sent datagrams. Their addresses are looked up only when an

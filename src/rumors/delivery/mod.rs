@@ -1,4 +1,4 @@
-//! Delivers rumors to the embedder.
+//! Delivers rumors to the program.
 
 pub(crate) mod subscriptions;
 
@@ -18,9 +18,9 @@ pub(super) fn emit_rumor(cx: &mut Context, rumor: RumorRef) {
 }
 
 impl Rumors {
-    /// Delivers a new rumor to the embedder, if it has subscribed to the topic. With [`Order::Origin`], the rumor is
-    /// held as long as an earlier one is missing. A rumor from before this node joined is not delivered, unless
-    /// [`RumorStart::Retained`] is set.
+    /// Delivers a new rumor if the program has subscribed to its topic. With [`Order::Origin`], the rumor is held back
+    /// while an earlier one is missing. A rumor from before this node joined is delivered only with
+    /// [`RumorStart::Retained`].
     pub(super) fn deliver_rumor(
         &mut self,
         cx: &mut Context,
@@ -55,19 +55,17 @@ impl Rumors {
         debug_assert!(record.held == 0 || record.window.has_gap(), "a held rumor waits for a missing one");
     }
 
-    /// Returns a reference to a rumor that has just been stored at `index`. Builds it from `rumor`, because reading the
-    /// new entry back would wait for memory.
+    /// Returns the [`RumorRef`] for a rumor that has just been stored at `index`.
     fn new_rumor_ref(&self, index: u32, rumor: &NewRumor<'_>, age: Span) -> RumorRef {
         let (&NewRumor { sequence, topic, class, hops, .. }, origin) = (rumor, self.origins.get(rumor.origin));
         let id = RumorId { origin: origin.id, boot: origin.boot, sequence };
         RumorRef { id, topic, class, age, hops, len: rumor.payload.len() as u16, index }
     }
 
-    /// Delivers the rumors of an origin that had to wait for an earlier one: those after the sequence number `after`
-    /// and up to `to`.
+    /// Delivers the rumors of an origin in `after + 1..=to` that were held back for in-order delivery.
     pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: u32, after: u64, to: u64) {
         let now = cx.now();
-        // No rumor is held beyond the window of sequence numbers that this node tracks, so the loop ends there.
+        // Held rumors all lie within the receive window.
         let last = to.min(after + u64::from(cx.params.limits.rumor_window));
         for sequence in after + 1..=last {
             if self.origins.get(origin).held == 0 {
@@ -79,7 +77,7 @@ impl Rumors {
                 entry.held = false;
                 let topic = entry.topic;
                 self.origins.get_mut(origin).held -= 1;
-                // The embedder may have unsubscribed meanwhile.
+                // The program may have unsubscribed meanwhile.
                 if self.subscriptions.order(topic).is_some() {
                     emit_rumor(cx, self.rumor_ref(now, index));
                 }

@@ -30,7 +30,7 @@ pub struct Subscriptions {
     /// The subscriptions to named topics: the first `len` entries, sorted by topic.
     list: Box<[(Topic, Order)]>,
     len: usize,
-    /// The order of delivery for all other topics, if the program has subscribed to all topics.
+    /// The wildcard subscription, if any. It applies to all topics that are not in `list`.
     all: Option<Order>,
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //!  0  number of event loops u8
 //! ```
-//! The receiver can then send rumors straight to the event loop that handles them, which it names in the header.
+//! The receiver can then address each rumor directly to the event loop that handles its origin.
 
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 

@@ -33,7 +33,7 @@ impl RawRumorEnd {
     /// Returns the record for the last rumor of an origin, which was published `age` ago.
     #[must_use]
     pub fn new(last: RumorId, age: Span) -> Self {
-        // Rounded up, so that the rumor never seems younger than a member that joined after it.
+        // Round up, so that a member that joined after the publication never takes the rumor for a later one.
         let age_ms = u32::try_from(age.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
         let (origin, boot) = (last.origin.as_u64().into(), last.boot.into());
         Self { origin, boot, age_ms: age_ms.into(), sequence: last.sequence.into() }
@@ -64,7 +64,7 @@ impl Record for RawRumorEnd {
     }
 }
 
-/// A message that waits to be sent. Its records are chosen when it is written.
+/// The outbox entry for a rumor-ends section. The records are chosen when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct NextEnds;

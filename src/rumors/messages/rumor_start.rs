@@ -1,5 +1,5 @@
-//! Section kinds 66 and 67, rumor-start-request and rumor-start: which rumors of an origin are older than the
-//! membership of the node that asks.
+//! Section kinds 66 and 67, rumor-start-request and rumor-start: which rumors of an origin were published before the
+//! requester joined.
 //!
 //! ```text
 //!  0  origin's node id u64
@@ -7,7 +7,7 @@
 //! 12  microseconds since the asker joined u64
 //! 20  sequence u64, only in the answer
 //! ```
-//! The answer repeats the request. All rumors up to its sequence were published before that time.
+//! The answer echoes the request. All rumors up to its sequence number were published before the join.
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
@@ -21,7 +21,7 @@ pub(crate) const REQUEST_CODE: u8 = 66;
 /// The code of the answer on the wire.
 pub(crate) const ANSWER_CODE: u8 = 67;
 
-/// The longest time that a request may name, in microseconds: 71 years.
+/// The maximum of `ago_us`: 71 years.
 const AGO_MAX_US: u64 = (1 << 51) - 1;
 
 /// Asks how many rumors an origin had published a certain time ago.
@@ -107,7 +107,7 @@ impl Record for RawRumorStart {
     }
 }
 
-/// A request that waits to be sent. Its time is read when it is written.
+/// The outbox entry for a [`RawRumorStartRequest`]. The time since the join is computed when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct StartRequest {
@@ -115,7 +115,7 @@ pub(crate) struct StartRequest {
     pub origin: u32,
     /// The slot of the receiver.
     pub receiver: u32,
-    /// The sequence number after which the receiver can supply rumors, if it can supply any.
+    /// If set, the receiver retains the rumors after this sequence number, and the first of them is requested too.
     pub supplied_after: Option<core::num::NonZeroU64>,
 }
 

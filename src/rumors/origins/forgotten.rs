@@ -1,8 +1,5 @@
-//! Remembers which rumors have arrived from origins (nodes that publish rumors) that this node has removed from its
-//! table of origins.
-//!
-//! This node keeps one number for each forgotten instance of an origin, the watermark: all rumors up to it have arrived
-//! or were given up. If a member sends them again later, they are neither delivered again nor reported as lost.
+//! Remembers the [watermark](super::SequenceWindow) of each origin that was removed from the table of origins. If a
+//! member sends rumors up to it again, they are neither delivered twice nor reported as lost.
 //!
 //! The watermarks are in a set-associative cache. If a set is full, its oldest entry is replaced.
 
@@ -11,14 +8,12 @@ use core::ops::Range;
 use crate::bounded::boxed_slice;
 use crate::types::{Instant, NodeId, RumorId};
 
-/// The size of the cache, as a multiple of the number of origins that this node can store. It is above 1, because an
-/// origin numbers its rumors from 1 again after a restart, and then needs another entry.
+/// The number of cache entries for each slot of the table of origins. Each restart of a node needs another entry.
 const ENTRIES_PER_ORIGIN: usize = 2;
 /// The number of entries in each set of the set-associative cache.
 const WAYS: usize = 8;
 
-/// An entry of the cache: one run of an origin (a node that publishes rumors) that this node has forgotten. In an
-/// unused entry, `complete` is 0.
+/// The cache entry for an origin that was removed from the table. In an unused entry, `complete` is 0.
 #[derive(Clone, Copy, Debug)]
 #[repr(C, packed(4))]
 pub(super) struct ForgottenOrigin {
@@ -50,7 +45,7 @@ impl ForgottenOrigin {
     }
 }
 
-/// For each forgotten origin, the sequence number up to which all its rumors have arrived or were given up (watermark).
+/// A cache of the [watermarks](super::SequenceWindow) of origins that were removed from the table.
 #[derive(Debug)]
 pub struct ForgottenOrigins {
     entries: Box<[ForgottenOrigin]>,
@@ -76,8 +71,8 @@ impl ForgottenOrigins {
         entries_for(origins) * size_of::<ForgottenOrigin>()
     }
 
-    /// Returns the sequence number up to which all rumors of a forgotten origin have arrived or were given up
-    /// (watermark), or 0 if none is remembered. `boot` is the lower half of the origin's boot id.
+    /// Returns the [watermark](super::SequenceWindow) of a forgotten origin, or 0 if none is cached. `boot` is the
+    /// lower half of the origin's boot id.
     #[must_use]
     pub fn watermark(&self, id: NodeId, boot: u32) -> u64 {
         let set = &self.entries[self.set(id, boot)];
@@ -109,8 +104,7 @@ impl ForgottenOrigins {
         set[0] = ForgottenOrigin { id, boot, complete, published_at };
     }
 
-    /// Returns the time up to which a forgotten origin may have published although the cache has no entry for it. `None`
-    /// if no entry was ever replaced.
+    /// Returns the latest publication time among the entries evicted from this cache, or `None` if none was evicted.
     #[must_use]
     pub const fn dropped_until(&self) -> Option<Instant> {
         self.dropped_until

@@ -1,8 +1,8 @@
 //! Lists the fresh origins: those with new rumors whose digest is not queued yet.
 //!
-//! A new rumor only marks its origin as fresh. Later the node queues the digest, and schedules the check whether the
-//! origin has settled. It does so in the next gossip round, or earlier if a datagram has room for digests or the timer
-//! for rumors fires. So urgent rumors are forwarded first, and many rumors of one origin share this work.
+//! A new rumor only marks its origin as fresh. The digest is queued, and the origin's next check scheduled, in the next
+//! gossip round, or earlier if a datagram has room for digests or the rumor timer fires. So urgent rumors are forwarded
+//! sooner, and many rumors of one origin share this work.
 
 use super::{Origin, Origins};
 use crate::bounded::boxed_slice;
@@ -10,7 +10,7 @@ use crate::bounded::boxed_slice;
 /// The slots of the origins that are [fresh](Origin::is_fresh), in the order in which they became so.
 #[derive(Debug)]
 pub struct FreshOrigins {
-    /// There is room for all slots.
+    /// The first `len` entries are in use. The capacity is that of the table of origins.
     slots: Box<[u32]>,
     len: usize,
 }
@@ -40,8 +40,8 @@ impl FreshOrigins {
         &self.slots[..self.len]
     }
 
-    /// Adds the origin at a slot, unless it is fresh already. A fresh origin does not count in the fingerprint of the
-    /// rumors. So this returns the amount that the origin has added to it until now, which the caller must subtract.
+    /// Marks an origin as fresh, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value, which the
+    /// caller must subtract from the fingerprint.
     #[must_use]
     pub fn add(&mut self, slot: u32, origin: &mut Origin) -> u64 {
         if origin.is_fresh {

@@ -1,10 +1,10 @@
 //! Decides when a node gives up missing rumors before the retention time is over.
 
-/// Before the retention time is over, missing rumors are given up only after this many members have reported that they
-/// can no longer supply them. If there are fewer other members, reports of all of them are enough.
+/// To give up missing rumors before the retention time, this many members must report that they cannot supply them. A
+/// smaller cluster needs a report from every other member.
 const LOSS_REPORTS_ENOUGH: usize = 4;
-/// Before the retention time is over, missing rumors are given up only after this many refused requests. Members evict rumors
-/// in different orders, so a few may still have a rumor that the origin and most others have evicted.
+/// To give up missing rumors before the retention time, this many requests must be answered without them. Members evict
+/// rumors in different orders, so a few may still have a rumor that the origin and most others have evicted.
 pub const REFUSALS_ENOUGH: u8 = 32;
 
 /// Counts the members that have reported that they cannot supply the missing rumors of an origin. A digest is such a
@@ -18,7 +18,7 @@ pub struct LossReports {
     count: u8,
     /// Whether the origin itself cannot supply the missing rumors either: it has reported this, or it is down.
     origin_lacks_them: bool,
-    /// The sequence number up to which the digest of no reporting member shows a rumor that it can supply.
+    /// The highest sequence number up to which none of the `senders` can supply a rumor.
     up_to: u64,
 }
 

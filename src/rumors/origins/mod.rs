@@ -1,5 +1,5 @@
-//! The table of origins: the nodes that publish rumors. Each instance of an origin, which is one run of its process,
-//! has an entry of its own, because it numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
+//! The table of origins: the nodes that publish rumors. Each instance (process) of a node has its own entry, because it
+//! numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
 
 mod forgotten;
 mod fresh;
@@ -32,26 +32,26 @@ use stream_links::StreamLinks;
 pub struct Gap {
     /// The time at which this node noticed the gap.
     pub since: Instant,
-    /// The last sequence number before the gap. All rumors up to it have arrived or were given up.
+    /// The last sequence number before the gap, which is the [watermark](SequenceWindow).
     pub after: u64,
     /// The highest sequence number of this origin that this node knew when it noticed the gap. It is never 0, so
     /// an `Option<Gap>` is no larger than a `Gap`.
     pub highest: NonZeroU64,
 }
 
-/// The state of a node's search for the first rumor that an origin has published after the node joined.
+/// Whether this node knows which rumors of an origin were published before it joined. These are not reported as lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// Missing rumors wait for the origin to say which of them are from before the join.
+    /// This node waits for the origin's answer before it gives up on missing rumors.
     Awaited,
-    /// The origin has not answered in time. Missing rumors are given up, but their report may still wait.
+    /// The wait has timed out. Missing rumors may be given up, but the report of their loss may be deferred.
     Overdue,
-    /// [`Origin::maybe_before_join`] is final, so later missing rumors can be reported as lost without a question.
+    /// [`Origin::maybe_before_join`] is final, so later missing rumors can be reported as lost at once.
     Known,
 }
 
-/// One instance of an origin.
-// The fields that the fast paths need for a new rumor are in the first two cache lines.
+/// The receive state for one origin: one instance of a node that publishes rumors.
+// The fields that each new rumor updates come first.
 #[derive(Clone, Debug)]
 #[repr(C, align(64))]
 pub struct Origin {
@@ -63,31 +63,29 @@ pub struct Origin {
     pub retained: u32,
     /// The sequence numbers of the rumors that have arrived.
     pub window: SequenceWindow,
-    /// This node cannot supply the rumors up to this sequence number to other members, because they were evicted, are
-    /// older than the retention time, or were never retained. The number is updated whenever this node tells others
-    /// which rumors it has (in a digest).
+    /// This node cannot supply the rumors up to this sequence number: they were evicted, have expired, or were never
+    /// stored. Updated whenever a digest is computed.
     pub supplied_after: u64,
-    /// `digest` is valid before this time. Each mutable access to the origin ends its validity.
+    /// The expiry of the cached `digest`. Every mutable access resets it, so no change of the origin can be overlooked.
     digest_expires: Instant,
     /// The time at which the last new rumor arrived at this node.
     pub last_arrival: Instant,
     /// The latest publication time of all rumors that have arrived.
     pub last_published: Instant,
-    /// The amount that this origin adds to the fingerprint by which nodes compare their rumors. It is 0 while the last
-    /// rumors of the origin may still be on their way to some members, and after they have expired.
+    /// This origin's term in the fingerprint of the rumors: its [`settled_sum`]. 0 while its last rumors may still be
+    /// spreading, and after the origin has gone and its rumors have expired.
     pub in_fingerprint: u64,
-    /// Whether new rumors have arrived for which the origin's digest and its next check are not scheduled yet.
+    /// Whether the origin is in [`FreshOrigins`]: it has new rumors, and its digest is not queued yet.
     pub is_fresh: bool,
     /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
     is_used: bool,
-    /// How far `maybe_before_join` can be relied on.
+    /// Whether `maybe_before_join` is final.
     pub start: Start,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,
-    /// The links on which this node forwards the rumors of this origin while the origin publishes steadily.
+    /// The Plumtree links for this origin, used while it publishes steadily.
     pub links: StreamLinks,
-    /// The digest that this node last sent of this origin. A gossip round sends it to several peers, and later rounds
-    /// repeat it.
+    /// The cached digest. A node sends the same digest about a dozen times, to several peers in several rounds.
     digest: RawDigest,
     /// The first gap in the sequence numbers that have arrived, if there is one.
     pub gap: Option<Gap>,
@@ -109,8 +107,8 @@ impl Origin {
         !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
     }
 
-    /// Notes that a new rumor of this origin arrives at `now`, and is retained. A stream ends if the previous rumor arrived
-    /// before `pause_cutoff`. See [`StreamLinks::note_rumor`] for `from`.
+    /// Counts a new, retained rumor. If the previous one arrived before `pause_cutoff`, resets the [`StreamLinks`]
+    /// first. See [`StreamLinks::note_rumor`] for `from`.
     pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<(u32, u8)>) {
         self.retained += 1;
         if self.last_arrival < pause_cutoff {
@@ -196,7 +194,7 @@ impl Origins {
         self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
     }
 
-    /// Does the same as [`Origins::find`], and also returns a mutable reference to the origin.
+    /// Like [`Origins::find`], but also returns the origin.
     #[must_use]
     pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(u32, &mut Origin)> {
         let slot = self.find(id, boot)?;
@@ -252,8 +250,8 @@ impl Origins {
         &self.bits[slot as usize * self.words..][..self.words]
     }
 
-    /// Adds an origin that is not in the table yet. Its last rumor counts as published, and as received, at the time
-    /// `last_arrival`. Returns its slot, or `None` if there is no free one.
+    /// Adds a new origin, with `last_arrival` as both the publication and the arrival time of its last rumor. Returns
+    /// its slot, or `None` if the table is full.
     #[must_use]
     pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<u32> {
         debug_assert!(self.find(id, boot).is_none(), "each instance has one entry");
@@ -315,8 +313,8 @@ impl Origins {
     }
 }
 
-/// Returns the key of an origin in the index. The key is the node id, combined with the boot id in its lower half. The
-/// upper half decides where the index searches, so [`Origins::range`] finds all instances of a node together.
+/// Returns the index key of an origin: the node id, with the boot id XORed into its lower half. The upper half selects
+/// the position in the index, so [`Origins::range`] finds all instances of a node together.
 const fn key(id: NodeId, boot: u32) -> NodeId {
     NodeId::from_u64(id.as_u64() ^ boot as u64)
 }

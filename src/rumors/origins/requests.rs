@@ -27,10 +27,10 @@ pub struct Waits {
     pub longest: Span,
 }
 
-/// The requests for the missing rumors of one origin. All counts begin again when the first missing rumor changes.
+/// The retry state for the missing rumors of one origin. It is reset when the first missing rumor changes.
 ///
-/// A request has one of two causes. Either the wait is over, and the node chooses a member to ask. Or a digest shows
-/// that its sender has missing rumors (an *offer*), and the node asks that member.
+/// A request goes either to a member that this node chooses when the retry timer expires, or to the sender of an
+/// *offer*: a digest that shows some of the missing rumors.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RumorRequests {
     /// The time at which the next request is due.
@@ -43,7 +43,7 @@ pub struct RumorRequests {
     refusals: u8,
     /// The number of requests since the last refusal.
     unanswered: u8,
-    /// The number of requests that no offer has caused. It wraps around.
+    /// The number of requests sent by the retry timer, modulo 256. It selects the next member to ask.
     turn: u8,
     /// Whether an offer has caused the last request.
     followed_offer: bool,
@@ -56,7 +56,7 @@ impl RumorRequests {
         self.unanswered == 0 && self.refusals == 0
     }
 
-    /// Returns the number of refusals, or 255 if there were more.
+    /// Returns how many requests were answered without the first missing rumor. Saturates at 255.
     #[must_use]
     pub const fn refusals(&self) -> u8 {
         self.refusals
@@ -68,7 +68,7 @@ impl RumorRequests {
         self.due
     }
 
-    /// Returns the number of requests that no offer has caused, modulo 256. It decides which member is asked next.
+    /// Returns the number of requests sent by the retry timer, modulo 256. It selects the next member to ask.
     #[must_use]
     pub const fn turn(&self) -> u8 {
         self.turn
@@ -80,10 +80,11 @@ impl RumorRequests {
         now < self.due && self.asked.is_some_and(|asked| Some(asked.get()) == slot)
     }
 
-    /// Whether an offer may cause a request now. It may if the next request is due, or if the last one was refused.
+    /// Whether an [offer](Cause::Offer) may trigger a request now: the next request is due, or the last one was
+    /// refused.
     ///
-    /// An offer can be out of date, and so can the digest in the refusal that follows it. So an offer does not end the
-    /// wait after another offer. Otherwise two members could be asked in turn without any wait.
+    /// Digests can be stale, also those in a refusal. So two offers in a row do not skip the backoff. Otherwise two
+    /// members could be asked alternately without any wait.
     #[must_use]
     pub fn may_take_offer(&self, now: Instant) -> bool {
         self.due <= now || self.refusals > 0 && self.unanswered == 0 && !self.followed_offer
@@ -91,8 +92,8 @@ impl RumorRequests {
 
     /// Notes a request to the member at `slot` for the missing rumors up to the sequence number `up_to`.
     pub fn note_request(&mut self, now: Instant, slot: Option<u32>, up_to: u64, cause: Cause, waits: Waits) {
-        // Refusals of near members keep the wait short. Without the lower bound, many requests would be on their way
-        // to far members at the same time.
+        // Refusals by nearby members keep the backoff short. Without this lower bound, many requests to distant members
+        // would be in flight at once.
         let at_least = if self.refusals > 0 { waits.round_trip } else { Span::ZERO };
         (self.due, self.up_to) = (now + self.wait(waits).max(at_least), up_to);
         self.asked = slot.and_then(NonZeroU32::new);

@@ -1,5 +1,5 @@
-//! Handles the origins of which no rumor is missing. Such an origin first counts in the fingerprint of the rumors, and
-//! is forgotten some time after it has died or left.
+//! Handles the origins of which no rumor is missing: adds them to the fingerprint once they are
+//! [settled](crate::rumors#terms), and forgets them some time after they have died or left.
 
 use super::Origin;
 use crate::context::{Context, Timer};
@@ -8,7 +8,8 @@ use crate::rumors::Rumors;
 use crate::types::{Instant, NodeId, Phase};
 
 impl Rumors {
-    /// Queues the digests of the fresh origins, and schedules the checks that put them into the fingerprint again.
+    /// Queues the digests of the [fresh origins](super::FreshOrigins), and schedules the checks that add them to the
+    /// fingerprint again.
     pub(in crate::rumors) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
         // A node that has left may still write an ack that was queued before, but must not arm a timer.
         if self.fresh_origins.is_empty() || cx.phase() == Phase::Left {
@@ -31,7 +32,7 @@ impl Rumors {
         self.settling.nth(0).map(|(queued_at, _)| queued_at + members.settle_time())
     }
 
-    /// Checks at most `count` of the origins that were fresh a settle time ago.
+    /// Checks at most `count` origins that have waited in `settling` for [`Members::settle_time`].
     pub(in crate::rumors) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
         let queued_by = cx.now() - members.settle_time();
         for _ in 0..count {
@@ -50,9 +51,9 @@ impl Rumors {
     /// Checks an origin of which no rumor is missing. Returns the time of the next check, or `None` if no check is
     /// needed until the origin or the membership changes.
     ///
-    /// Once no new rumor has arrived for a while, the origin is settled. It then counts in the fingerprint for as long
-    /// as it is up or its last rumors can still be supplied. It is forgotten, except for its last sequence number,
-    /// once it is down, its last rumor is twice as old as the retention time, and none of its rumors is retained.
+    /// An origin is settled once no new rumor has arrived for [`Members::settle_time`]. It then counts in the
+    /// fingerprint while it is up or its last rumor has not expired. An origin that is down is removed from the table
+    /// when its last rumor is twice as old as the retention time, and none of its rumors is in the store.
     pub(in crate::rumors) fn check_complete_origin(
         &mut self,
         cx: &mut Context,
@@ -89,9 +90,8 @@ impl Rumors {
         None
     }
 
-    /// Evicts the rumors that are older than twice the retention time, unless there are unread events. If the delivery
-    /// of a rumor had to wait for an earlier one, the rumor can be that old when it is delivered. The embedder must
-    /// still be able to read its payload.
+    /// Evicts the rumors that are older than twice the retention time. Does nothing while there are unread events: a
+    /// rumor that was held back for in-order delivery can be that old, and the program must still be able to read it.
     fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         let retention = cx.params.rumor_retention * 2;
@@ -102,7 +102,7 @@ impl Rumors {
         }
     }
 
-    /// Subtracts an amount that [`FreshOrigins::add`](super::fresh::FreshOrigins::add) has returned from the fingerprint.
+    /// Subtracts from the fingerprint the value that [`FreshOrigins::add`](super::fresh::FreshOrigins::add) returned.
     pub(in crate::rumors) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
         if amount != 0 {
             (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);
@@ -139,8 +139,7 @@ impl Rumors {
     }
 }
 
-/// Returns the amount that an origin adds to the fingerprint of the rumors once no new rumor of it has arrived for a
-/// while. The amount is never 0.
+/// Returns an origin's term in the fingerprint: a hash of its id, boot id and watermark. It is never 0.
 pub fn settled_sum(record: &Origin) -> u64 {
     let mut bytes = [0; 20];
     bytes[..8].copy_from_slice(&record.id.as_u64().to_le_bytes());

@@ -1,14 +1,11 @@
-//! Selects the peers to which this node forwards the rumors of a stream. An origin is a stream while it publishes
-//! steadily.
+//! The Plumtree links of a *stream*: an origin that publishes steadily.
 //!
-//! The selected links form the broadcast tree of Plumtree. At first the rumors of a stream travel along more links than
-//! necessary, so nodes get second copies of them. A node that gets a second copy reports this to the sender (prune).
-//! Their link then becomes *lazy*: the sender pushes no more rumors of this stream along it. The remaining *eager*
-//! links form a tree of the fastest paths.
+//! At first, a node pushes the stream to all its usual peers, so members get duplicates. A member that gets a duplicate
+//! tells the sender (prune), which makes the link *lazy*: it carries no more payloads of this stream. The remaining
+//! *eager* links form a tree of the fastest paths.
 //!
-//! Digests travel in gossip rounds, to random members. If a node is cut off from the tree, a digest shows that it
-//! misses a rumor. The node then requests the rumor from another member (graft). From then on, that member pushes the
-//! stream to the node.
+//! Digests travel to random members in gossip rounds. A node that is cut off from the tree sees from a digest that it
+//! misses a rumor, and requests it (graft). The member that it asks pushes the stream to it from then on.
 
 use crate::bounded::NONE;
 use crate::types::{Instant, Span};
@@ -17,17 +14,16 @@ use crate::types::{Instant, Span};
 pub const LINKS_MAX: usize = 8;
 /// An origin that publishes this many rumors in close succession counts as a stream.
 const STREAM_AFTER: u8 = 8;
-/// The parent is the peer from which the rumors of a stream usually arrive first. It is replaced when more than this
-/// many rumors in a row arrive first from other peers.
+/// The [`Parent`] is replaced when more than this many rumors in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
 
-/// The link to a peer to which this node forwards the rumors of a stream. The low bits hold the peer's slot plus one,
-/// and the top bit is [`StreamLink::LAZY`]. 0 means no link. So [`StreamLinks::is_eager`] needs one comparison per link.
+/// A Plumtree link to one peer. The low bits hold the peer's slot plus one, and the top bit is [`StreamLink::LAZY`]. 0
+/// means no link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct StreamLink(u32);
 
 impl StreamLink {
-    /// Set if this node sends the peer no rumors of the stream, because the peer receives them earlier from other nodes.
+    /// Set if the link is pruned: the peer receives the rumors earlier from other nodes.
     const LAZY: u32 = 1 << 31;
 
     const fn eager(slot: u32) -> Self {
@@ -67,19 +63,19 @@ impl Default for Parent {
     }
 }
 
-/// The links on which this node forwards the rumors of one origin while the origin publishes steadily.
-// The fields that each rumor needs come first, so that they share cache lines.
+/// This node's links in the Plumtree of one origin. They are used while the origin is a *stream*: it publishes
+/// steadily.
 #[derive(Clone, Debug, Default)]
 #[repr(C)]
 pub struct StreamLinks {
-    /// The membership version for which `list` was last updated. The version changes whenever a member comes up, goes
-    /// down or gets a new generation (the number of its starts).
+    /// The membership version for which `list` was last updated. It changes whenever a member comes up, goes down or
+    /// begins a new generation.
     version: u32,
     /// The number of rumors that the origin has published in close succession. It stops at [`STREAM_AFTER`].
     in_succession: u8,
     /// The number of eager links in `list`.
     eager: u8,
-    /// Whether `list` may differ from the peers to which this node forwards the rumors of all other origins.
+    /// Whether `list` may differ from the default peers for eager push.
     has_other_peers: bool,
     /// The number of links in `list`.
     len: u8,
@@ -95,13 +91,13 @@ impl StreamLinks {
         self.in_succession >= STREAM_AFTER
     }
 
-    /// Forgets the links and the parent, because the origin has paused for too long to count as a steady publisher.
+    /// Resets the links and the parent, because the origin has paused for too long to count as a stream.
     pub fn end_stream(&mut self) {
         *self = Self { version: self.version, ..Self::default() };
     }
 
-    /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that the
-    /// rumor took to this node.
+    /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that
+    /// the rumor took to this node.
     pub fn note_rumor(&mut self, now: Instant, from: Option<(u32, u8)>) {
         if !self.is_stream() {
             self.in_succession += 1;
@@ -116,14 +112,11 @@ impl StreamLinks {
         }
     }
 
-    /// Whether this node may tell a peer that the peer's copy of a rumor was not the first to arrive. If the origin
-    /// publishes steadily, the peer then stops pushing its rumors to this node. `hops` is the number of hops that the
-    /// peer's copy took to this node.
+    /// Whether this node may prune the link from the peer `from`, whose duplicate has arrived after `hops` hops.
     ///
-    /// Two kinds of peers get no such report. One is the parent (the peer from which the rumors usually arrive first),
-    /// so that at least one member always pushes the stream to this node. The other is a peer whose copy took fewer
-    /// hops than the last rumor from the parent, if the parent is new (chosen less than `settled` ago). Otherwise two
-    /// nodes that have just become each other's parents could both give up all other links, and get no more rumors.
+    /// The [`Parent`] is never pruned, so at least one member always pushes the stream to this node. While the parent
+    /// is younger than `settled`, peers with a shorter path than the parent's are not pruned either. Otherwise two
+    /// nodes that have just become each other's parents could prune all other links, and get no more rumors.
     #[must_use]
     pub fn may_prune(&self, now: Instant, (from, hops): (u32, u8), settled: Span) -> bool {
         let parent = self.parent;
@@ -133,8 +126,7 @@ impl StreamLinks {
         parent.slot != from && (hops >= parent.hops || now.since(parent.since) >= settled)
     }
 
-    /// Whether there are links that were last updated for this membership version. The version changes with the set of
-    /// members that are up.
+    /// Whether links exist, and were last updated for this membership version.
     #[must_use]
     pub fn is_up_to_date(&self, version: u32) -> bool {
         self.version == version && self.len > 0
@@ -152,9 +144,9 @@ impl StreamLinks {
         !self.has_other_peers && self.eager == self.len
     }
 
-    /// Updates the links when the membership has changed or the stream begins. Links to peers that are down are
-    /// removed. `default_peers` are the peers to which this node forwards the rumors of all other origins. This node
-    /// also pushes the stream to them (eager links), until there are as many links as default peers.
+    /// Updates the links when the membership has changed or the stream begins. Removes the links to peers that are
+    /// down. Then adds eager links to `default_peers`, the usual peers for eager push, until there are as many links as
+    /// those.
     pub fn update(&mut self, version: u32, default_peers: &[u32], is_up: impl Fn(u32) -> bool) {
         self.version = version;
         let old = core::mem::take(&mut self.list);
@@ -191,8 +183,7 @@ impl StreamLinks {
         }
     }
 
-    /// Stops pushing the stream to a peer (makes the link lazy), because the peer already had a rumor that this node
-    /// sent.
+    /// Makes the link to a peer lazy, because the peer has reported a duplicate.
     pub fn prune(&mut self, slot: u32) {
         if let Some(link) = self.link_to(slot) {
             *link = StreamLink::lazy(slot);
@@ -200,8 +191,8 @@ impl StreamLinks {
         self.count_eager();
     }
 
-    /// Begins to push the stream to a peer (makes the link eager), because the peer has requested a rumor that it
-    /// missed. Adds the link if there is none. Does nothing if the origin does not publish steadily.
+    /// Makes the link to a peer eager, adding it if necessary, because the peer has requested a missing rumor. Does
+    /// nothing if the origin is not a stream.
     pub fn graft(&mut self, slot: u32) {
         if !self.is_stream() {
             return;
@@ -222,7 +213,7 @@ impl StreamLinks {
         self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
     }
 
-    /// Whether this node pushes the stream to no other peers than `sender` and the peer for which `is_origin` holds.
+    /// Whether this node is a leaf of the tree: its eager links lead only to `sender` and to the origin.
     #[must_use]
     pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
@@ -237,7 +228,7 @@ impl StreamLinks {
         true
     }
 
-    /// Whether this node pushes the stream to so many peers that [`StreamLinks::leads_only_back`] cannot hold.
+    /// Whether there are more than two eager links, so that this node cannot be a leaf of the tree.
     #[must_use]
     pub const fn branches(&self) -> bool {
         self.eager > 2
@@ -246,7 +237,7 @@ impl StreamLinks {
     /// Whether this node pushes the stream to a peer.
     #[must_use]
     pub fn is_eager(&self, slot: u32) -> bool {
-        // Without an early exit, the search takes two vector instructions. It runs for each copy of a rumor.
+        // No early exit, so that the compiler can vectorize the search. It runs for each copy of a rumor.
         self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))
     }
 }
@@ -315,9 +306,8 @@ mod tests {
         (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((5, 3))));
         let settled = Span::millis(50);
         let cases = [
-            // A peer sends a second copy of a rumor. The first copy came from the parent, after 3 hops. The columns
-            // are: the hops of the second copy, the time for which the parent has been the parent, whether the sender
-            // of the second copy gets a report, and the reason.
+            // A peer sends a duplicate of a rumor that came from the parent after 3 hops. Columns: the hops of the
+            // duplicate, the age of the parent link, whether the peer is pruned, and the reason.
             (2, Span::millis(49), false, "a shorter path, and the parent is new"),
             (2, settled, true, "the longer path is the faster one"),
             (3, Span::ZERO, true, "as long"),

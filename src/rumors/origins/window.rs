@@ -1,8 +1,5 @@
-//! Records which rumors of an origin have arrived, in constant memory.
-//!
-//! The *watermark* is the sequence number up to which all rumors have arrived or were given up. For the numbers above
-//! it, a sliding bitmap records which ones have arrived. The watermark never skips a number that is still missing (rule
-//! R8 in `docs/rules.md`).
+//! The receive window of one origin: a watermark, and a sliding bitmap for the sequence numbers above it. The watermark
+//! never skips a number that is still missing (rule R8 in `docs/rules.md`).
 
 /// The sequence numbers of one origin that have arrived.
 ///
@@ -59,9 +56,8 @@ impl SequenceWindow {
         n <= self.complete || n <= self.highest && n - self.complete <= span(bits) && get(bits, n)
     }
 
-    /// Notes that the rumor with this sequence number has arrived. If the number lies beyond the bitmap, the bitmap
-    /// moves forward. Missing rumors that the bitmap no longer covers are given up. `lost` is called with the first and
-    /// last number of each run of these rumors.
+    /// Marks a sequence number as received. If it lies beyond the bitmap, the window slides forward, and missing rumors
+    /// that fall out of it are given up. `lost` is called with the first and last number of each such range.
     pub fn mark(&mut self, bits: &mut [u64], n: u64, lost: impl FnMut(u64, u64)) -> Marked {
         if self.has(bits, n) {
             return Marked::Known;
@@ -86,7 +82,7 @@ impl SequenceWindow {
         !self.has_gap() && n == self.highest + 1
     }
 
-    /// Does the same as [`SequenceWindow::mark`] for the number for which [`SequenceWindow::is_next`] holds.
+    /// Marks the number after the highest one as received. The window must have no gap.
     pub fn mark_next(&mut self) {
         debug_assert!(!self.has_gap());
         *self = Self::starting_after(self.highest + 1);
@@ -105,8 +101,8 @@ impl SequenceWindow {
         set(bits, n, false);
     }
 
-    /// Gives up all missing rumors up to the sequence number `to`. `lost` is called with the first and last number of
-    /// each run of missing rumors.
+    /// Advances the watermark to at least `to`. `lost` is called with the first and last number of each range of
+    /// missing rumors that this skips.
     pub fn give_up(&mut self, bits: &mut [u64], to: u64, mut lost: impl FnMut(u64, u64)) {
         if to <= self.complete {
             return;

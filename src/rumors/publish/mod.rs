@@ -1,4 +1,4 @@
-//! Accepts the rumors that the embedder publishes.
+//! Accepts the rumors that the program publishes.
 
 pub(crate) mod own_history;
 
@@ -82,8 +82,7 @@ impl Rumors {
 
     /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
     fn add_own_origin(&mut self, cx: &Context) -> Result<u32, Refusal> {
-        // If this node had to give up its name, it may have removed its own entry from the table of origins. Its
-        // sequence numbers continue all the same.
+        // After a lost name conflict, this node may have removed its own entry. Its sequence numbers must continue.
         let window = SequenceWindow::starting_after(self.published.map_or(0, |last| last.sequence));
         let slot = self.origins.add(cx.me.id, cx.me.boot.tag(), window, cx.now());
         slot.ok_or(Refusal::TooManyOrigins { max: cx.params.limits.origins })
@@ -91,9 +90,9 @@ impl Rumors {
 
     /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
     ///
-    /// Fails if this would evict a rumor that was sent to fewer members than one gossip round reaches. If only one
-    /// other member had received it, the rumor could be lost with that member. A bulk rumor does not evict any rumor
-    /// that is still being sent. If no other member is up, no rumor waits for anybody.
+    /// Fails if this would evict a rumor that waits for eager push, or was sent fewer than [`Self::enough_sends`]
+    /// times: with too few copies, it could be lost with one member. A bulk rumor evicts no rumor that is still queued.
+    /// Never fails while no other member is up.
     fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
         match self.room_after_quick_eviction(len) {
             Some(room) => Ok(room),
@@ -101,7 +100,7 @@ impl Rumors {
         }
     }
 
-    /// Does the work of [`Self::make_room`] if several rumors must be evicted, or one that is still in use.
+    /// The general case of [`Self::make_room`]: several rumors must be evicted, or the oldest is queued or held.
     fn make_room_slowly(
         &mut self,
         cx: &mut Context,

@@ -1,7 +1,8 @@
-//! Remembers how many rumors this node had published at earlier times, also after the rumors have left the store.
+//! A log of checkpoints (time, sequence number) of this node's own rumors, called *marks*. It tells a member which
+//! rumors were published before it joined, even after they have left the store.
 //!
-//! The memory is fixed, so the marks are thinned out with their age. The error of an answer is a small part of the time
-//! that the question looks back. A mark that is followed by a long pause stays, so answers about a pause are exact.
+//! The log has a fixed size, so older marks are thinned out. The error of an answer is a small fraction of the time
+//! that it looks back. A mark before a long pause stays, so answers about a pause are exact.
 
 use crate::types::Instant;
 
@@ -9,8 +10,8 @@ use crate::types::Instant;
 const MARKS_MAX: usize = 256;
 /// Thinning leaves at most this many marks.
 const MARKS_AFTER_THINNING: usize = MARKS_MAX * 3 / 4;
-/// Thinning first joins periods that together are no longer than their age divided by this number. If too many marks
-/// remain, it halves the number.
+/// Thinning first merges adjacent periods that together last at most their age divided by this number. The divisor is
+/// halved until few enough marks remain.
 const FINEST_PART: u32 = 64;
 
 /// The times and sequence numbers of some of this node's own rumors (marks), the oldest first.
@@ -48,8 +49,8 @@ impl OwnHistory {
         self.0.push((at, sequence));
     }
 
-    /// Removes each mark whose neighbours are at most their age divided by `part` apart. If `part` is 0, removes all
-    /// but the first and the last.
+    /// Removes each mark whose two neighbours are close: at most the age of the later one divided by `part` apart. If
+    /// `part` is 0, keeps only the first and the last mark.
     fn thin_out(&mut self, now: Instant, part: u32) {
         let (marks, mut kept) = (&mut self.0, 1);
         for at in 1..marks.len() {

@@ -20,14 +20,13 @@ use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 /// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 32;
 
-/// Some rumors of an origin that this node already had when a member sent them.
+/// Up to 64 duplicates of one origin, to be reported to their sender.
 struct KnownRumors {
-    /// The slot of the node that has published the rumors (their origin).
+    /// The slot of the origin.
     origin: u32,
-    /// The sequence number before the 64 rumors that `which` can mark.
+    /// The sequence number before the first one that `which` covers.
     base: u64,
-    /// One bit for each of the 64 rumors after `base`, which is set if this node had the rumor. The lowest bit stands
-    /// for the first of them.
+    /// A bitmap: bit `i` is set if the rumor `base + 1 + i` was a duplicate.
     which: u64,
 }
 
@@ -60,8 +59,7 @@ impl Rumors {
         }
     }
 
-    /// Processes the rumors in runs where that is possible, and the others one by one. Queues the feedback for their
-    /// sender.
+    /// Processes the rumors in [runs] where possible, and otherwise one by one. Queues feedback about duplicates.
     fn on_each_rumor(
         &mut self,
         cx: &mut Context,
@@ -98,8 +96,7 @@ impl Rumors {
         }
     }
 
-    /// Removes the duplicates at the start of a section that need no feedback and no change to a queue, and returns their
-    /// number.
+    /// Skips the leading duplicates of a section that need no feedback and change no queue. Returns their number.
     ///
     /// Three of four urgent rumors that arrive are such duplicates, unless their origin publishes steadily. This loop
     /// writes nothing, so it takes fewer instructions than [`Self::on_rumor`].
@@ -121,13 +118,13 @@ impl Rumors {
         skipped
     }
 
-    /// Whether duplicates only have to be counted. This is not so while the node learns where each origin was when it
-    /// joined, or while an urgent rumor waits for gossip rounds.
+    /// Whether duplicates only have to be counted. They matter right after the join (`starting`), and while urgent
+    /// rumors wait for gossip rounds (see [`Self::note_duplicate`]).
     fn ignores_duplicates(&self) -> bool {
         !self.starting && self.gossip_queue.waiting(Class::Urgent as usize) == 0
     }
 
-    /// Processes one rumor that is not in a run.
+    /// Processes one rumor. This is the general path, for rumors that do not qualify for a [run](runs).
     fn on_rumor(
         &mut self,
         cx: &mut Context,
@@ -191,8 +188,7 @@ impl Rumors {
         if self.origins.get(origin).window.has(self.origins.bits(origin), id.sequence) {
             return Some(Marked::Known);
         }
-        // The rumor is marked only after the eviction, because the eviction can give up missing rumors. If this rumor
-        // is one of them, it does not count as new any more.
+        // Evict before marking: eviction can give up missing rumors, including this one, which is then no longer new.
         self.evict_for(cx, members, len);
         Some(self.mark_received(cx, members, origin, id.sequence))
     }
@@ -207,8 +203,7 @@ impl Rumors {
         self.skipped_at = now;
         let record = self.origins.get_mut(origin);
         record.last_arrival = now;
-        // This node cannot supply the rumor. A digest can only say after which rumor the available ones begin, so this
-        // node no longer offers earlier rumors either.
+        // A digest describes the available rumors as one range. This rumor is not stored, so the range begins after it.
         record.supplied_after = record.supplied_after.max(sequence);
         report_lost(&mut cx.events, &mut cx.counters, record, (sequence, sequence));
         let id = record.id;
@@ -221,7 +216,7 @@ impl Rumors {
         cx.report_too_small(Setting::RumorPayload, members.named(id), len as u64);
     }
 
-    /// Whether the publisher of a rumor (its origin) is this node itself, in its present instance.
+    /// Whether an origin is this instance of this node.
     pub(super) fn is_own(&self, cx: &Context, origin: NodeId, boot: u32) -> bool {
         (origin, boot) == (cx.me.id, cx.me.boot.tag())
     }
@@ -232,8 +227,8 @@ impl Rumors {
         if self.is_own(cx, record.id, record.boot) { 0 } else { PLAUSIBLE_AHEAD }
     }
 
-    /// Returns the slot of a rumor's origin. Adds the origin if it is new. Returns `None` if there is no room for it,
-    /// or if this node had the rumor before it forgot the origin.
+    /// Returns the slot of a rumor's origin, and adds the origin if it is new. Returns `None` if the table is full, or
+    /// if the rumor is a duplicate from a [forgotten origin](super::origins::ForgottenOrigins).
     fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<u32> {
         match self.origins.find(id.origin, id.boot) {
             Some(slot) if !self.starting => Some(slot),
@@ -241,7 +236,7 @@ impl Rumors {
         }
     }
 
-    /// Does the work of [`Self::origin_of`] if the origin is new, or if this node has just joined.
+    /// The rare case of [`Self::origin_of`]: the origin is new, or this node has just joined.
     fn add_or_start_origin(
         &mut self,
         cx: &mut Context,
@@ -279,8 +274,8 @@ impl Rumors {
         let (record, bits) = self.origins.with_bits(origin);
         let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
         debug_assert!(record.window.complete() >= before, "the watermark never falls");
-        // If a gap was given up, the rumors that were held behind it can be delivered. Those that wait for the present
-        // rumor are delivered after it has been retained.
+        // Deliver the rumors that were held behind a gap that is now given up. Rumors that wait for the present one are
+        // delivered once it is stored.
         let after = record.window.complete().min(sequence - 1);
         if record.held > 0 && after > before {
             self.deliver_held(cx, origin, before, after);
@@ -319,8 +314,8 @@ impl Rumors {
         cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
     }
 
-    /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a gossip
-    /// round follows.
+    /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a
+    /// gossip round follows.
     fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
         let (now, origin) = (cx.now(), rumor.origin);
         let pause_cutoff = now - stream_pause_max(cx);
@@ -334,21 +329,18 @@ impl Rumors {
         }
     }
 
-    /// Whether this node had a rumor already at the time at which the sender sent this copy of it. Always true for
-    /// rumors that are forwarded to certain peers.
+    /// Whether a duplicate deserves feedback: this node already had the rumor when the copy was sent.
     ///
-    /// Several members may send this node the same rumor at the same time. All copies but the first are useless, but
-    /// their senders could not know that, so they get no feedback. Rumors for certain peers are an exception: they are
-    /// pushed along fixed links, and a link on which the rumor arrives second is not needed.
+    /// If copies cross in flight, their senders could not have known, and get no feedback. Duplicates from eager push
+    /// always deserve it, because they show a redundant link.
     fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
         let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now();
         has_fixed_links(cx, class, self.origins.get(origin).links.is_stream())
             || !self.store.find(origin, sequence).is_some_and(arrived_later)
     }
 
-    /// Adds a known rumor to the feedback for its sender. The sender may then stop sending this rumor, or stop pushing
-    /// the rumors of its origin to this node. A sender gets no feedback if it should go on sending the rumors of this
-    /// origin to this node.
+    /// Adds a duplicate to the feedback for its sender, which may then stop sending the rumor or prune its link. Does
+    /// nothing if the link must not be pruned.
     fn add_feedback(
         &self,
         cx: &Context,
@@ -374,8 +366,8 @@ impl Rumors {
         }
     }
 
-    /// Processes feedback: the sender already had some rumors when this node sent them. If their origin is a stream,
-    /// which means that it publishes steadily, this node stops pushing its rumors to the sender (prune).
+    /// Processes feedback about rumors that were duplicates at the sender of the feedback. If their origin is a
+    /// [stream](crate::rumors#terms), prunes the link to that sender.
     pub(crate) fn on_rumor_feedback(&mut self, cx: &mut Context, sender: Sender, known: &[RawRumorIds]) {
         for ids in known.iter().map(RawRumorIds::get) {
             let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));

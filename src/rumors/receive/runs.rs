@@ -1,10 +1,10 @@
-//! Processes runs of new rumors, which is faster than processing each rumor by itself.
+//! The fast path for received rumors: processes them in batches, called *runs*.
 //!
-//! A run consists of successive new rumors of one datagram that need no special handling: they have the same class, and
-//! each is the next rumor of a known origin that has no gaps. Under load, most new rumors are in a run.
+//! A run consists of successive new rumors of one datagram. They have the same class, and each is the next in sequence
+//! of a known origin without gaps. Under load, most new rumors are in a run. All others take [`Rumors::on_rumor`].
 //!
-//! A run changes the same tables as a single rumor does. But each table is changed for the whole run in a loop of its
-//! own, so that its bounds and the settings are read only once.
+//! A run changes the same tables as a single rumor does, but one table after the other, so that bounds and settings are
+//! read once. A single loop over all tables is no faster, because it needs more registers than the processor has.
 
 use arrayvec::ArrayVec;
 
@@ -22,19 +22,19 @@ use crate::rumors::store::{NewRumor, Room};
 use crate::types::{Class, Instant, NodeId, Span};
 use crate::wire::{RawRumor, RumorView, Rumors as RumorSection};
 
-/// The state of the origins that decides how the rumors of a run are forwarded.
+/// A summary of the Plumtree state of a run's origins, from which [`Rumors::spread_run`] chooses the routes.
 #[derive(Clone, Copy, Default)]
 struct RouteHints {
-    /// Bit `n` is set if rumor `n` is not part of a stream. A later rumor of the run can still make its origin a stream.
+    /// Bit `n` is set if the origin of rumor `n` was not a [stream](crate::rumors#terms) when that rumor arrived.
     outside_streams: u64,
-    /// Whether this node may be a leaf in the tree of any of the streams.
+    /// Whether this node may be a leaf in the tree of any of the origins.
     may_end_here: bool,
 }
 
 const _: () = assert!(RUN_MAX <= u64::BITS as usize, "`RouteHints` has a bit for each rumor");
 
 impl RouteHints {
-    /// Adds the rumor at position `nth` of the run, which `origin` has just noted. `version` is the membership version.
+    /// Adds the rumor at position `nth` of the run, after [`Origin::note_rumor`]. `version` is the membership version.
     fn add(&mut self, nth: usize, origin: &Origin, version: u32) {
         debug_assert!(origin.links.is_stream() || !origin.links.branches(), "only a stream has links");
         if !origin.links.branches() {
@@ -45,8 +45,8 @@ impl RouteHints {
 }
 
 impl Rumors {
-    /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the
-    /// first rumor needs special handling. `sender` is the slot of the member that has sent the rumors.
+    /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the first rumor
+    /// needs the general path. `sender` is the slot of the member that has sent the rumors.
     pub(super) fn on_run(
         &mut self,
         cx: &mut Context,
@@ -73,8 +73,7 @@ impl Rumors {
         self.deliver_run(cx, first, &run);
         self.spread_run(cx, members, first, &run, routes);
         count_run(cx, &run);
-        // The memory for the payloads may not be in the cache. Writes to it would hold up all later ones, so they come
-        // last.
+        // Store last: writing the payloads may miss the cache, which would stall all later writes.
         self.store_run(room, cx.now(), &run);
         true
     }
@@ -89,7 +88,7 @@ impl Rumors {
         since_join.min(cx.params.rumor_retention)
     }
 
-    /// Whether a run of these rumors would stop short of the ends of both rings in the store.
+    /// Whether a run of these rumors fits into the store without wrapping around either of its two ring buffers.
     fn has_room_for_run(&self, rumors: &RumorSection<'_>) -> bool {
         let (count_max, bytes_max) = self.store.run_max();
         rumors.len_max().min(RUN_MAX) <= count_max && rumors.bytes() <= bytes_max
@@ -123,7 +122,8 @@ impl Rumors {
         routes
     }
 
-    /// Evicts the oldest rumors until there is room for `count` more with payloads of `bytes` bytes, and returns this room.
+    /// Evicts the oldest rumors until there is room for `count` more with payloads of `bytes` bytes, and returns this
+    /// room.
     fn evict_for_run(&mut self, cx: &mut Context, members: &Members, count: usize, bytes: usize) -> Room {
         let (next_pushed, is_gossiping) = (self.push_queue.oldest().unwrap_or(NONE), !self.gossip_queue.is_empty());
         self.store.pop_for(count, |index, entry| {
@@ -141,8 +141,7 @@ impl Rumors {
         }
     }
 
-    /// Delivers the rumors to whose topics the embedder has subscribed. `first` is the index of the first rumor in the
-    /// store.
+    /// Delivers the rumors with subscribed topics. `first` is the store index of the first rumor.
     fn deliver_run(&self, cx: &mut Context, first: u32, run: &Run<'_>) {
         let rumors = run.rumors.iter().enumerate().map(|(nth, new)| RumorRef {
             id: new.rumor.id(),
@@ -238,16 +237,16 @@ impl Accepted<'_> {
     }
 }
 
-/// The conditions under which a rumor needs no special handling.
+/// The conditions under which a rumor qualifies for a [`Run`].
 pub(in crate::rumors) struct Conditions {
     class: Class,
     /// The estimated time at which the datagram was sent.
     sent_at: Instant,
-    /// A rumor needs special handling if its age in the datagram is at least this.
+    /// A rumor qualifies only if its age in the datagram is below this, in microseconds.
     too_old_us: u32,
     /// The maximum length of a payload.
     len_max: usize,
-    /// The id of this node. Its own rumors need special handling.
+    /// The id of this node. Its own rumors never qualify.
     own_id: NodeId,
 }
 
@@ -263,8 +262,8 @@ impl Conditions {
         }
     }
 
-    /// Marks a rumor as received if it meets the conditions, and is the next one in the `window` of its origin. `origin`
-    /// is the slot of the origin.
+    /// Marks a rumor as received if it meets the conditions, and is the next one in the `window` of its origin.
+    /// `origin` is the slot of the origin.
     ///
     /// An empty payload is excluded: it takes one byte in the store, which the run would not count.
     fn mark_if_usual<'a>(
@@ -286,7 +285,7 @@ impl Conditions {
     }
 }
 
-/// The rumors of a run, and what they have in common.
+/// Successive new rumors of one datagram that are processed as a batch.
 pub(in crate::rumors) struct Run<'a> {
     pub rumors: ArrayVec<Accepted<'a>, RUN_MAX>,
     pub class: Class,
@@ -304,7 +303,7 @@ impl<'a> Run<'a> {
         Self { rumors: ArrayVec::new_const(), class, sender, travel_time, has_one_origin: false }
     }
 
-    /// Moves rumors into the run until one needs special handling, and marks them as received.
+    /// Moves rumors into the run until one does not qualify, and marks them as received.
     pub(in crate::rumors) fn accept(
         &mut self,
         conditions: &Conditions,

@@ -1,12 +1,12 @@
-//! Finds out whether missing rumors were published before this node joined. Such rumors are not reported as lost.
+//! Decides whether missing rumors were published before this node joined. Such rumors are not reported as lost.
 //!
-//! The walk of a new member (see `start`) shows only the rumors that one peer knows. The node may learn of older ones at
-//! any later time: a partition heals, or the node has founded a cluster and is then found by its former members. So
-//! before it gives up the first rumors of an origin, it asks how many the origin had published when this node joined.
-//! The origin knows that. Other members answer from the times at which they learned of the rumors. If the answer is late, the
-//! rumors are given up, and their report waits (see `losses`).
+//! The first digest exchange of a new member (`start`) shows only the rumors that one peer knows. Older rumors may turn
+//! up at any later time, for example when a partition heals. So before a node gives up the first rumors of an origin,
+//! it sends a *start request*: how many rumors had the origin published when this node joined? The origin knows that.
+//! Other members estimate it from the rumors that they have received. If the answer is late, the rumors are given up,
+//! but the loss report is deferred (`losses`).
 //!
-//! Earlier builds do not answer. For them, the node relies on the ages of the rumors that they can still supply.
+//! Members of protocol versions below 4 do not answer. The node then relies on the ages of the rumors that they retain.
 
 use core::num::NonZeroU64;
 
@@ -20,24 +20,24 @@ use crate::rumors::publish::payload_max;
 use crate::types::{DropReason, Instant, Span};
 use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
-/// How long missing rumors wait for the answer of their origin before they may be given up, in settle times.
+/// The wait for the answer to a start request before missing rumors may be given up, in [`Members::settle_time`]s.
 const ANSWER_WAIT: u32 = 2;
-/// If the origin is known to answer, they wait at least for the retention time divided by this number.
+/// If the origin is up and supports start requests, the wait is at least the retention time divided by this number.
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
-/// The protocol version from which on members answer.
+/// The first protocol version that answers a [`RawRumorStartRequest`].
 pub(super) const ANSWERS_VERSION: u8 = 4;
 /// The rates of two clocks differ by at most one part in this many. NTP slews each by at most half as much.
 const CLOCK_RATE_PART: u32 = 1_000;
 
-/// Returns by how much the clock of another member may misjudge the time since this node joined. A rumor counts as
-/// earlier than the join only if it is so by more than this, so that no later loss is left out.
+/// Returns the maximum drift of another member's clock since this node joined. A rumor counts as published before the
+/// join only if it precedes the join by more than this, so that no real loss goes unreported.
 fn clock_error(cx: &Context, joined_at: Instant) -> Span {
     cx.now().since(joined_at) / CLOCK_RATE_PART
 }
 
 impl Rumors {
-    /// Notes that no question about an origin is needed if nothing of it is missing, and its last rumor was published
-    /// after this node joined. Must be called before a gap opens.
+    /// Sets [`Start::Known`] without a request if the origin has no gap, and its last rumor was published after this
+    /// node joined. Must be called before a gap opens.
     pub(super) fn note_if_start_is_past(&mut self, origin: u32) {
         let record = self.origins.get(origin);
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
@@ -61,14 +61,14 @@ impl Rumors {
         record.gap.is_none_or(|gap| cx.now().since(gap.since) < wait)
     }
 
-    /// Returns the slot of an origin in the member table, if it is up and its version answers questions.
+    /// Returns the member slot of an origin, if it is up and speaks at least [`ANSWERS_VERSION`].
     pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<u32> {
         let answers = |slot: &u32| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
         members.table.find(record.id).filter(|slot| answers(slot) && self.is_up(cx, members, record))
     }
 
-    /// Decides about a rumor of an origin for which this node does not know where its rumors begin. Returns `false` if
-    /// the rumor must be left for a later request, because it would push missing rumors out of the window too early.
+    /// Whether to accept a rumor while its origin is not [`Start::Known`]. Returns `false` if the rumor would slide the
+    /// window past missing rumors that must not be given up yet. It is then requested again later.
     pub(in crate::rumors) fn admits_before_start_is_known(
         &mut self,
         cx: &mut Context,
@@ -92,7 +92,7 @@ impl Rumors {
         true
     }
 
-    /// Notes that neither a rumor nor an earlier one is to be reported as lost, if it was published before the join.
+    /// If the publication time `at` is before the join, excludes this rumor and all earlier ones from loss reports.
     pub(in crate::rumors) fn note_if_published_before_join(
         &mut self,
         cx: &Context,
@@ -105,15 +105,15 @@ impl Rumors {
         }
     }
 
-    /// Whether a rumor was published before this node joined. The time of a publication is an estimate, so a rumor from
-    /// the last gossip interval before the join counts as later. That does less harm than missing one from after it.
+    /// Whether a rumor was published before this node joined. Publication times are estimates, so the last gossip
+    /// interval before the join counts as after it: an extra rumor does less harm than a missed one.
     pub(in crate::rumors) fn is_before_join(&self, cx: &Context, published_at: Instant) -> bool {
         let latest = published_at + cx.params.gossip_interval;
         self.joined_at.is_none_or(|joined_at| latest < joined_at && latest + clock_error(cx, joined_at) < joined_at)
     }
 
-    /// Asks the member at `slot`, whose digest shows that it lacks the first missing rumor of an origin, which rumors
-    /// are from before the join. Asks the origin too, if it is up.
+    /// Sends a [`StartRequest`] to the member at `slot`, whose digest shows that it lacks the first missing rumor of an
+    /// origin. Sends one to the origin too, if it is up.
     pub(super) fn ask_for_start(&self, cx: &mut Context, members: &Members, origin: u32, slot: u32, digest: &Digest) {
         let record = self.origins.get(origin);
         let supplied_after = digest.complete.checked_sub(u64::from(digest.kept)).filter(|_| digest.kept > 0);
@@ -127,8 +127,8 @@ impl Rumors {
         }
     }
 
-    /// Writes the question which rumors of an origin are from before the join. Also requests the first rumor that the
-    /// receiver can supply: its age may answer the question, even if the receiver runs an earlier build.
+    /// Writes a [`RawRumorStartRequest`]. Also requests the first rumor that the receiver can supply: its age may give
+    /// the answer, even if the receiver speaks a protocol version below 4.
     pub(crate) fn write_start_request(
         &self,
         cx: &mut Context,
@@ -186,7 +186,7 @@ impl Rumors {
         found
     }
 
-    /// Notes which rumors of an origin are from before the join. Only the answer of the origin itself is final.
+    /// Processes the answer to a [`RawRumorStartRequest`]. Only the answer of the origin itself is final.
     pub(crate) fn on_start_answer(
         &mut self,
         cx: &mut Context,
@@ -197,7 +197,7 @@ impl Rumors {
         let (id, boot) = answer.request().origin();
         let (Some(slot), Some(joined_at)) = (sender.slot, self.joined_at) else { return };
         let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
-        // If the request has waited on its way, the answer is about a later time than the join.
+        // The request names a relative time. If it was delayed, the answer refers to a time after the join.
         let delay = cx.now().since(joined_at).saturating_sub(answer.request().ago());
         if delay > members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip) {
             cx.counters.late_answers += 1;
@@ -213,11 +213,11 @@ impl Rumors {
         }
     }
 
-    /// Stops waiting for an answer, because missing rumors of an origin are given up now.
+    /// Moves an origin from [`Start::Awaited`] to [`Start::Overdue`], because its missing rumors are given up now.
     ///
-    /// If the origin is up and has not answered, it may run an earlier build. The rumors that it lacks are from before the
-    /// join if they have expired, and this node joined less than the retention time ago. They must have expired if
-    /// there are too few later rumors to have evicted them.
+    /// An origin that is up and has not answered may speak a protocol version below 4. If there are too few later
+    /// rumors to have caused evictions, the rumors that it lacks must have expired. If this node joined less than the
+    /// retention time ago, these expired rumors predate the join.
     pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: u32) {
         let (record, limits) = (self.origins.get(origin), &cx.params.limits);
         if record.start != Start::Awaited {
@@ -238,23 +238,22 @@ impl Rumors {
         record.start = Start::Overdue;
     }
 
-    /// Notes that the rumors of an origin up to a sequence number are not to be reported as lost, if they may have been
-    /// published before this node joined.
+    /// Excludes the rumors up to `up_to` from loss reports if [`Self::may_predate_join`] holds for their origin.
     pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
         if self.may_predate_join(cx, members, origin) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
     }
 
-    /// Does the same if the origin is an instance that this node has replaced.
+    /// Excludes the rumors up to `up_to` from loss reports if their origin [was replaced](was_replaced) by this node.
     pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
         if was_replaced(cx, members, self.origins.get(origin)) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
     }
 
-    /// Does the same for the end of another instance with this node's name, unless a rumor of it has arrived that is
-    /// later than the join. The age of the end is no evidence: a member that never had the rumor can only guess it.
+    /// Excludes the rumors up to `end` from loss reports if their origin is another instance with this node's name, and
+    /// no rumor of it from after the join has arrived. The age in a rumor-ends record is ignored: it may be a guess.
     pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: u32, end: u64) {
         let record = self.origins.get_mut(origin);
         let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;
@@ -269,11 +268,10 @@ impl Rumors {
     /// retention time. They do not all stop at the same moment. So a node may first learn of such an origin after it
     /// has joined, from a member that still sends digests of it.
     ///
-    /// The answer is no in these cases:
+    /// Returns `false` in these cases:
     /// - A rumor has arrived that the origin published after this node joined.
     /// - The origin may have been a member together with this node: see [`may_have_been_member`].
-    /// - The rumors have been missing only for a short time. The origin may be a member whose profile has not arrived
-    ///   yet.
+    /// - The gap is recent. The origin may be a new member that this node has not heard of yet.
     /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
     ///   digests of origins that left before the join.
     fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
@@ -283,7 +281,7 @@ impl Rumors {
         let record = self.origins.get(origin);
         let Some(gap) = record.gap else { return false };
         let joined_lately = self.joined_at.is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
-        // `add_origin` has set the time of the last arrival to this distant past.
+        // True if `last_arrival` is still the placeholder that `add_origin` has set.
         let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
         let all_are_old = has_none || self.joined_at.is_some_and(|at| record.last_published < at);
         let missing_for_long = now.since(gap.since) >= settle;
@@ -294,14 +292,14 @@ impl Rumors {
     }
 }
 
-/// Whether an origin is another instance with this node's name. Such an instance has ended before this one joined,
-/// however late the node hears of it, unless the name is used twice.
+/// Whether an origin is another instance with this node's name. Barring a name conflict, that instance ended before
+/// this node joined.
 fn is_predecessor(cx: &Context, record: &Origin) -> bool {
     record.id == cx.me.id && record.boot != cx.me.boot.tag()
 }
 
-/// Whether the member tables show that this node has taken the place of an origin, or of a later instance of its name. A
-/// member that was paused passes on ages that are too low, so they cannot overrule this.
+/// Whether an origin is an earlier instance of this node, and the member tables confirm that this node has succeeded
+/// it. This overrides the ages of its rumors, which are too low if a paused member has forwarded them.
 fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
     let join = &members.join;
     is_predecessor(cx, record) && !join.predecessors.is_empty() && join.reported_conflict.is_none()

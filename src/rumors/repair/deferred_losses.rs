@@ -1,14 +1,13 @@
-//! Keeps the rumors that this node has given up, but has not reported as lost yet, because they may be older than its
-//! membership.
+//! Buffers loss reports until it is known whether the lost rumors were published before this node joined.
 
 use core::ops::RangeInclusive;
 
 /// The maximum number of origins whose reports are deferred at the same time.
 const ORIGINS_MAX: usize = 256;
-/// The list has room for one run for each of these origins, and for this many further runs.
+/// The capacity for [`Run`]s is one for each origin, plus this number.
 const SPARE_RUNS: usize = 64;
 
-/// Successive rumors of one origin that were given up.
+/// A range of sequence numbers of one origin that were given up.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     /// The slot of the origin.
@@ -17,18 +16,18 @@ struct Run {
     to: u64,
 }
 
-/// The wait for the answer of one origin.
+/// The retry state of the start requests that ask one origin which of its rumors predate this node's join.
 #[derive(Clone, Copy, Debug)]
 pub struct Inquiry {
     /// The slot of the origin.
     pub origin: u32,
-    /// The number of questions that were sent to the origin.
+    /// The number of start requests sent to the origin.
     pub questions: u8,
-    /// The number of successive rounds in which the origin could not be asked.
+    /// The number of successive retries at which the origin was down or could not answer start requests.
     pub absences: u8,
 }
 
-/// The losses whose reports are deferred.
+/// The lost rumors that are not reported yet, because they may have been published before this node joined.
 #[derive(Debug)]
 pub struct DeferredLosses {
     /// The runs, in the order in which they were given up.

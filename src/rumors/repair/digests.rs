@@ -11,8 +11,8 @@ use crate::types::Instant;
 use crate::wire::{Digest, Kind, RawDigest, Writer};
 
 impl Rumors {
-    /// Adds digests to a datagram until at most `reserved` bytes of it remain free. Those that were sent least often come
-    /// first.
+    /// Adds digests to a datagram until at most `reserved` bytes of it remain free. Those that were sent least often
+    /// come first.
     pub(in crate::rumors) fn write_digests(
         &mut self,
         cx: &mut Context,
@@ -67,16 +67,16 @@ impl Rumors {
         digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
     }
 
-    /// Returns the digest of an origin for a page of a walk. Unlike other digests, it always shows the highest sequence
-    /// number that this node knows. A new member uses the page to learn which rumors were published before it joined.
-    /// It would report any omitted rumor as lost.
+    /// Returns the digest of an origin for a page of anti-entropy. Unlike other digests, it always shows the highest
+    /// known sequence number. A new member learns from it which rumors predate its join, and would report others as
+    /// lost.
     pub(super) fn digest_for_page(&mut self, cx: &Context, origin: u32) -> Digest {
         let digest = self.digest_of(cx, origin);
         Digest { ahead: saturated(self.origins.get(origin).window.highest() - digest.complete), ..digest }
     }
 
-    /// Returns a digest that shows exactly which rumor of an origin is the first that this node can supply. If it can
-    /// supply more rumors than the 16 bits of the field `kept` can count, the digest leaves out the latest ones.
+    /// Returns a digest that shows exactly the first rumor of an origin that this node can supply. If the 16-bit field
+    /// `kept` would saturate, the digest omits the latest rumors instead.
     pub(super) fn digest_of_first(&mut self, cx: &Context, origin: u32) -> Digest {
         let record = self.origins.get_mut(origin);
         update_supplied_after(cx, record, origin, &self.store);
@@ -85,13 +85,12 @@ impl Rumors {
     }
 }
 
-/// Does the work of [`Rumors::sends_digests_of`].
+/// See [`Rumors::sends_digests_of`].
 fn is_in_digests(cx: &Context, members: &Members, record: &Origin) -> bool {
     cx.now() < record.last_published + cx.params.rumor_retention || is_instance_up(cx, members, record.id, record.boot)
 }
 
-/// Computes the digest of an origin, and keeps it for later datagrams. Returns `None` if this node no longer sends
-/// digests of the origin.
+/// Computes and caches the digest of an origin. Returns `None` if this node no longer sends digests of the origin.
 fn renew_digest(
     cx: &Context,
     members: &Members,
@@ -119,8 +118,8 @@ fn renew_digest(
 ///
 /// Returns the publication time of the first rumor that can be supplied, if there is one.
 fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: &RumorStore) -> Option<Instant> {
-    // Sequence numbers can jump ahead by billions, for which the loop below would take too long. So the loop looks only
-    // at the last `reach` numbers. Rumors from before such a jump are then no longer supplied.
+    // Sequence numbers can jump by billions, so bound the loop to the last `reach` numbers. Rumors from before such a
+    // jump are then no longer supplied.
     let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
     record.supplied_after = record.supplied_after.max(record.window.complete().saturating_sub(reach));
     while record.supplied_after < record.window.complete() {
@@ -133,8 +132,7 @@ fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: 
     None
 }
 
-/// Returns a digest which says that this node misses no rumor of an origin up to `complete`. Each of them must have
-/// arrived or have been given up.
+/// Returns a digest with the watermark `complete`, which must not be above the origin's actual watermark.
 fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
     let record = origins.get(origin);
     debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
@@ -145,10 +143,9 @@ fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
 
 /// Returns the fields `ahead` and `seen` of a digest, which describe the rumors after `complete`.
 ///
-/// The digest shows the highest sequence number that this node knows from the digests of others, so that all members
-/// learn of it. There is one exception. If the rumor with this number may be from before this node joined, the digest
-/// only shows rumors that have arrived. Otherwise members that joined later would take the missing ones for new, and
-/// report them as lost.
+/// `ahead` normally reaches the highest sequence number that this node has heard of, so that all members learn of it.
+/// If that rumor may predate this node's join, `ahead` covers only received rumors. Otherwise later joiners would take
+/// the missing rumors for new ones, and report them as lost.
 fn beyond(origins: &Origins, origin: u32, complete: u64) -> (u16, u64) {
     let record = origins.get(origin);
     let seen = record.window.arrived_after(origins.bits(origin), complete);

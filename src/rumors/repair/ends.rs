@@ -1,9 +1,12 @@
-//! Tells members how many rumors departed origins had published, after these rumors have expired.
+//! Gossips the *end* of each departed origin: its last sequence number, after its rumors have expired.
 //!
 //! Digests and the fingerprint cover an origin that has died, left or restarted only for the retention time. A member
-//! that is away for longer would never learn that it has missed rumors of that origin. So each node sends the last
-//! sequence numbers that it remembers (the *ends*) to a random member: several times after a member has come up, and
-//! otherwise once in each retention time. The receiver reports the rumors that it lacks as lost.
+//! that is away for longer would never learn that it has missed rumors. So each node sends the ends that it remembers
+//! to a random member: several times after a member has come up, and otherwise once in each retention time. The
+//! receiver reports the rumors that it lacks as lost.
+//!
+//! Ends are pushed, not compared, because members of protocol versions below 4 would not count them in the fingerprint.
+//! A cluster without departed origins sends nothing for them.
 
 use super::missing::is_instance_up;
 use crate::context::{Context, Sender, Timer};
@@ -13,27 +16,27 @@ use crate::rumors::messages::rumor_ends::{NextEnds, RawRumorEnd};
 use crate::types::{DropReason, Instant, Phase, Span};
 use crate::wire::Writer;
 
-/// The end of an origin is sent until its last rumor is this old.
+/// A [`RawRumorEnd`] is gossiped until the rumor that it names is this old.
 const SENT_FOR: Span = Span::secs(86_400);
-/// The number of times that a node sends ends, one spreading time apart, after a member has come up. If all nodes do
-/// so, that member gets none of these datagrams with a probability of e^-12.
+/// The number of rounds of [`RawRumorEnd`]s after a member has come up, one [`Members::settle_time`] apart. If all
+/// nodes send them, that member gets none with a probability of e^-12.
 const QUICK_ROUNDS: u8 = 12;
-/// The protocol version from which on members read ends.
+/// The first protocol version that processes a [`RawRumorEnd`].
 const ENDS_VERSION: u8 = 4;
 
-/// The schedule by which a node sends ends.
+/// The schedule for gossiping the last sequence numbers of departed origins ([`RawRumorEnd`]).
 #[derive(Debug, Default)]
 pub(in crate::rumors) struct EndRounds {
     /// The time of the next round. `None` while this node has no end to send.
     pub due: Option<Instant>,
-    /// The number of further rounds that come one spreading time after the one before.
+    /// The number of [`QUICK_ROUNDS`] that remain.
     quick: u8,
     /// The index in the cache of forgotten origins with which the next datagram begins.
     cursor: usize,
 }
 
 impl Rumors {
-    /// Remembers the end of an origin that is not up, and whose rumors have expired.
+    /// Remembers the last sequence number of a departed origin whose rumors have expired, and schedules its gossip.
     pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, origin: u32) {
         let record = self.origins.get(origin);
         if record.window.complete() > 0 {
@@ -42,7 +45,7 @@ impl Rumors {
         }
     }
 
-    /// Sends the ends often for a while, because a member has come up that may lack some.
+    /// Starts the [`QUICK_ROUNDS`], because a member has come up that may have missed rumors of departed origins.
     pub(crate) fn hasten_ends(&mut self, cx: &mut Context, members: &Members) {
         if self.end_rounds.due.is_some() && cx.phase() == Phase::Joined {
             self.end_rounds.quick = QUICK_ROUNDS;
@@ -57,7 +60,7 @@ impl Rumors {
         cx.arm_earlier(Timer::Rumors, due);
     }
 
-    /// Sends ends to a random member, if that is due.
+    /// Sends [`RawRumorEnd`]s to a random member, if a round is due.
     pub(super) fn send_due_ends(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         if self.end_rounds.due.is_none_or(|due| now < due) {
@@ -79,7 +82,7 @@ impl Rumors {
         rounds.due = Some(now + if rounds.quick > 0 { members.settle_time() } else { cx.params.rumor_retention });
     }
 
-    /// Writes as many ends as fit. If there are more, the next datagram continues with them.
+    /// Writes as many [`RawRumorEnd`]s as fit. The next datagram continues with the rest.
     pub(crate) fn write_ends(&mut self, cx: &Context, writer: &mut Writer<'_>) {
         let ends = self.forgotten.published_after(cx.now() - SENT_FOR, self.end_rounds.cursor);
         let records = ends.clone().map(|end| RawRumorEnd::new(end.last, cx.now().since(end.published_at)));
@@ -87,12 +90,13 @@ impl Rumors {
         self.end_rounds.cursor = { ends }.nth(written).map_or(0, |end| end.index);
     }
 
-    /// Reports the rumors of departed origins as lost that a member knows of, and this node does not.
+    /// Processes the last sequence numbers of departed origins, and reports the rumors that this node has missed as
+    /// lost.
     pub(crate) fn on_ends(&mut self, cx: &mut Context, members: &Members, sender: Sender, ends: &[RawRumorEnd]) {
         if sender.slot.is_none() {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
-        // In a datagram that has waited during a pause, the ages are too low.
+        // Ages are too low in a datagram that waited in the socket while this process was paused.
         if cx.phase() != Phase::Joined || self.starting || members.reads_old_datagrams(cx) {
             return;
         }
@@ -103,8 +107,8 @@ impl Rumors {
         }
     }
 
-    /// Whether the last rumor of a departed origin was published after this node joined, cannot arrive any more, and was
-    /// neither delivered nor reported.
+    /// Whether the last rumor of a departed origin was published after this node joined, cannot arrive any more, and
+    /// was neither delivered nor reported.
     fn has_missed(&self, cx: &Context, members: &Members, end: &RawRumorEnd) -> bool {
         let (last, published_at) = (end.last(), cx.now() - end.age());
         let is_due = end.age() >= cx.params.rumor_retention && self.joined_at.is_some_and(|at| at < published_at);
@@ -123,7 +127,7 @@ impl Rumors {
         }
     }
 
-    /// Gives up all missing rumors of an origin up to its end, and passes the end on to other members.
+    /// Gives up all missing rumors of a departed origin, and gossips its last sequence number to other members.
     fn give_up_to_end(&mut self, cx: &mut Context, members: &Members, end: &RawRumorEnd) {
         let (last, published_at) = (end.last(), cx.now() - end.age());
         let known = self.origins.find(last.origin, last.boot);

@@ -1,8 +1,8 @@
 //! Reports rumors as lost, or defers the report until their origin has said which of them are from before the join.
 //!
-//! Missing rumors cannot wait long for that answer (see `before_join`): they hold up later ones, which expire or are
-//! evicted. The answer can take any time, because datagrams are lost, or one of the two nodes is paused. So the rumors
-//! are given up in time, and only the report waits. That wait is counted in questions, which a pause does not use up.
+//! Missing rumors cannot wait long for that answer (see `before_join`): they block later rumors, which expire or are
+//! evicted. But packet loss or a paused process can delay the answer indefinitely. So the rumors are given up on time,
+//! and only the report waits. Its timeout counts requests, not time, so that a pause does not use it up.
 
 use super::before_join::ANSWERS_VERSION;
 use crate::context::{Context, Events, Timer};
@@ -13,11 +13,11 @@ use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_start::StartRequest;
 use crate::rumors::origins::{Origin, Start};
 
-/// The losses are reported after this many questions that the origin has not answered, one in each settle time.
+/// Deferred losses are reported after this many unanswered [`StartRequest`]s, one in each [`Members::settle_time`].
 const QUESTIONS_MAX: u8 = u8::MAX;
-/// The losses are reported after this many successive rounds in which the origin could not be asked.
+/// Deferred losses are reported after this many successive retries at which the origin could not be asked.
 const ABSENCES_MAX: u8 = 8;
-/// The maximum number of origins that one round deals with.
+/// The maximum number of origins that one call of [`Rumors::send_due_inquiries`] handles.
 const INQUIRIES_AT_ONCE: usize = 64;
 
 /// Reports that the rumors `from..=to` of an origin are lost. Leaves out those that may have been published before this
@@ -35,7 +35,7 @@ pub(in crate::rumors) fn report_lost(
     }
 }
 
-/// Returns a random member that answers questions about other origins.
+/// Returns a random reachable member whose protocol version answers a [`StartRequest`].
 fn random_witness(cx: &mut Context, members: &Members) -> Option<u32> {
     let mut drawn = [0; 1];
     let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION && members.is_reachable(slot);
@@ -64,14 +64,14 @@ impl Rumors {
         }
     }
 
-    /// Whether a question about an origin may be answered. If the origin is not up, it may come back, or another member
-    /// may know the age of its rumors.
+    /// Whether a [`StartRequest`] about an origin may still be answered. If the origin is down, it may come back, or
+    /// another member may know the age of its rumors.
     fn may_yet_answer(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
         self.answering_slot(cx, members, record).is_some() || !self.is_up(cx, members, record)
     }
 
-    /// Asks the origins of the deferred losses again if that is due, or other members in place of origins that are not up.
-    /// Reports the losses of those that do not answer.
+    /// Retries the [`StartRequest`]s for deferred losses, if that is due. Asks a random member in place of an origin
+    /// that cannot answer. Reports the losses once the retries are used up.
     pub(super) fn send_due_inquiries(&mut self, cx: &mut Context, members: &Members) {
         if self.next_inquiries.is_none_or(|due| cx.now() < due) {
             return;

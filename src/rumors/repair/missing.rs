@@ -1,5 +1,4 @@
-//! Finds the rumors that this node misses. Digests show which rumors other members have. This node requests the missing
-//! ones, and finally gives them up.
+//! Detects missing rumors from digests, requests them with backoff, and finally gives them up.
 
 use core::num::NonZeroU64;
 
@@ -15,25 +14,22 @@ use crate::rumors::origins::{
 use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::{Digest, RawDigest};
 
-/// A request names the missing rumors of an origin in groups of 64 successive sequence numbers. This is the maximum
-/// number of such groups.
+/// The maximum number of records for one origin in a request. Each is a bitmap of 64 successive sequence numbers.
 pub(super) const RUNS_MAX: usize = 4;
 /// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
 const LONGEST_WAIT_INTERVALS: u32 = 64;
-/// If an origin has gone, members that miss the same rumors count as reports of their loss only after the retention
-/// time divided by this number.
+/// If an origin has gone, a member that also misses its rumors counts as evidence of their loss only once the gap is as
+/// old as the retention time divided by this number.
 const PATIENCE_PART: u32 = 4;
-/// Origins that are due within a short time are checked for missing rumors together. This time is a gossip interval
-/// divided by this number.
+/// The checks for missing rumors are coalesced: they run about this many times in a gossip interval at most.
 const CHECKS_IN_AN_INTERVAL: u32 = 16;
 /// The maximum number of origins that are checked for missing rumors in one call. If more are due, the timer fires
 /// again at once.
 const CHECKS_AT_ONCE: usize = 64;
 
 impl Rumors {
-    /// Adds an origin, which is a node that publishes rumors, to the table of origins. Returns its slot. This node
-    /// receives its rumors from the sequence number `begin_after + 1` on. If the origin was in the table before and was
-    /// forgotten, this node continues after the rumors that had arrived by then.
+    /// Adds an origin to the table, and returns its slot. Its watermark starts at `begin_after`, or at the remembered
+    /// value if the origin was in the table before.
     ///
     /// Returns `None` if there is no free slot, and counts and reports that the table is full.
     pub(in crate::rumors) fn add_origin(
@@ -49,7 +45,7 @@ impl Rumors {
             0 => begin_after,
             complete => complete,
         });
-        // No rumor of this origin has arrived yet, so the time of the last one is set to a distant past.
+        // No rumor of this origin has arrived yet, so use a time in the distant past as a placeholder.
         let long_ago = now - cx.params.rumor_retention;
         let Some(slot) = self.origins.add(id, boot, window, long_ago) else {
             cx.counters.origins_refused += 1;
@@ -113,22 +109,21 @@ impl Rumors {
         let record = self.origins.get_mut(origin);
         let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
         if lacking_to > record.window.complete() {
-            // Digests also come in gossip rounds. Only those that follow a request, or the origin's, cause a question.
+            // Only the origin's digest, or one that answers a request, triggers a start request. Gossiped ones do not.
             let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
             if let Some(slot) = sender.slot.filter(|_| is_chosen && record.start == Start::Awaited && !starting) {
                 self.ask_for_start(cx, members, origin, slot, digest);
             }
-            // `kept` says how many of the latest rumors the sender can supply, but never more than `u16::MAX`. A member
-            // that sends this value may still have the missing rumors.
+            // `kept` saturates at `u16::MAX`. A member that sends this value may still have the missing rumors.
             if digest.kept < u16::MAX {
                 self.note_loss_report(cx, members, sender, origin, lacking_to);
             }
         } else if has_first_missing {
             record.loss_reports = LossReports::default();
         } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
-            // The sender misses these rumors too. If the origin was cut off, all members do, and only the origin can
-            // name those that are lost. To wait for more would let its later rumors expire as well. If the origin has
-            // gone, members that hold the rumors get some time to become reachable.
+            // The sender misses these rumors too. If the origin was cut off, all members do, so count this as a loss
+            // report once the origin has made one: waiting for more would let its later rumors expire as well. If the
+            // origin has gone, first wait a while for members that hold the rumors to become reachable.
             let record = self.origins.get(origin);
             let patience = cx.params.rumor_retention / PATIENCE_PART;
             let counts =
@@ -141,7 +136,7 @@ impl Rumors {
         let record = self.origins.get(origin);
         let complete = record.window.complete();
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
-        // A wrong digest may offer rumors beyond the highest number that it names. They are not missing.
+        // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
         let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
         if record.requests.expects_answer(now, sender.slot) {
             // An answer has a digest for each group of 64 rumors of which the member lacks any. The field `seen` may
@@ -210,9 +205,9 @@ impl Rumors {
     /// Notes that a member cannot supply any rumor of an origin up to a sequence number. Once enough members have
     /// reported this, and enough requests were refused, the missing rumors are given up.
     ///
-    /// Members that joined after the publication report the same. So two more conditions must hold: the rumors have
-    /// been missing for a while, and the origin itself has reported this, has died or has left. If the conditions never
-    /// hold, the missing rumors are given up after the retention time.
+    /// Members that joined after the publication report the same. So the gap must also have lasted for
+    /// [`Members::settle_time`], and the origin must have reported the loss itself, died or left. Otherwise the missing
+    /// rumors are given up after the retention time.
     fn note_loss_report(&mut self, cx: &mut Context, members: &Members, sender: Sender, origin: u32, up_to: u64) {
         let now = cx.now();
         let settle = members.settle_time();
@@ -266,8 +261,8 @@ impl Rumors {
         }
     }
 
-    /// Updates everything that depends on the rumors of an origin that have arrived: its share in the fingerprint, its
-    /// first gap, and the time of its next check. Must be called after every change to these rumors.
+    /// Updates an origin's term in the fingerprint, its first gap and the time of its next check. Must be called after
+    /// every change of its receive window.
     pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
         let now = cx.now();
         let settle = members.settle_time();
@@ -306,7 +301,7 @@ impl Rumors {
     /// Looks for missing rumors of the origins whose next check is due.
     pub(crate) fn on_rumors_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        // A check may forget an origin, which must not be listed then.
+        // Empty `fresh_origins` first, because a check may remove an origin from the table.
         self.schedule_fresh_origins(cx, members);
         self.check_settling(cx, members, CHECKS_AT_ONCE);
         let mut drawn = None;
@@ -352,11 +347,10 @@ impl Rumors {
     /// Requests the missing rumors of an origin from a member, unless an earlier request is still open. Returns the
     /// time of the next check.
     ///
-    /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone or has gone,
-    /// every second request goes to the origin or to [another zone](far_holder). All other requests go to a random member among
-    /// those that this node probes itself. This member is drawn once for all origins that are due now (`drawn`), so
-    /// that one datagram requests the rumors of many origins. It also gets the requests for another zone if a slow link
-    /// does not permit them now.
+    /// Every fourth request goes to the origin itself, if it is up. If the origin is in another zone or has gone, every
+    /// second request goes to the origin or to [another zone](far_holder), as far as a slow link permits. All other
+    /// requests go to a random near member. `drawn` keeps that member for all origins that are due now, so that their
+    /// requests share a datagram.
     fn request_missing(
         &mut self,
         cx: &mut Context,
@@ -370,8 +364,7 @@ impl Rumors {
         if now < requests.due() {
             return requests.due();
         }
-        // A request that is not sent now must not double the wait for the next one. This happens if a budget is used up
-        // or the outbox is full.
+        // If a rate limit or a full outbox prevents the request, retry soon without increasing the backoff.
         let try_again_at = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;
         if !cx.has_budget() {
             return try_again_at;
@@ -401,8 +394,8 @@ impl Rumors {
             cx.counters.rumors_asked += 1;
         }
         let due = self.note_request(cx, members, origin, slot, Cause::Timer);
-        // An origin with a gap does not count in the fingerprint, and if it has gone, the gap may stay until its rumors
-        // have expired. So a member that has missed all of them can only learn of them from digests.
+        // An origin with a gap is not in the fingerprint, and the gap of a departed origin may stay until its rumors
+        // expire. So repeat its digest: nothing else would alert a member that has missed all of its rumors.
         if !is_up && cx.params.rumor_digests && due.since(now) >= members.settle_time() {
             self.repeat_digest(cx, origin);
         }
@@ -415,8 +408,8 @@ impl Rumors {
     }
 }
 
-/// Returns a random member of another zone that may hold the rumors of the origin `id`: one of the origin's zone if the
-/// origin is up, and otherwise any. Returns `None` if the origin is up and near.
+/// Returns a random member of another zone that may hold the rumors of the origin `id`: of the origin's zone if the
+/// origin is up, and otherwise of any. Returns `None` if the origin is up and not [far](Members::is_far).
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<u32> {
     if is_up {
         let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;

@@ -1,26 +1,23 @@
-//! Finds out which rumor of each origin is the first that a node must receive after it has joined. For this, the node
-//! requests the digests of all origins from a member (a walk, see `sync`).
+//! Finds the sequence number at which each origin's rumors begin for a node that has just joined. For this, the node
+//! fetches the digests of all origins from a member (see `walk`).
 //!
 //! A member that has just joined as well knows too few origins. It does not answer, and the node tries another one. If
-//! no member answers for twice the time in which an update reaches all members, the node assumes that all have just
-//! joined, and that nothing was published before. If a datagram has shown that a member has received rumors, the node
-//! tries for longer, since requests and answers may be lost.
+//! no member answers in time, the node assumes that all have just joined, and that nothing was published before. It
+//! tries for longer if a header has shown that a member has rumors, since requests and answers may be lost.
 
 use crate::context::Context;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::types::Phase;
 
-/// The time for which a node that has just joined tries to get digests, in multiples of the time in which an update
-/// reaches all members. This value applies if no other member seems to have received rumors.
+/// How long a new member tries to fetch digests if no peer seems to have rumors, in [`Members::settle_time`]s.
 const TRY_FOR: u32 = 2;
-/// The time for which a node that has just joined tries to get digests, in the same unit as [`TRY_FOR`]. This value
-/// applies if a datagram has shown that another member has received rumors.
+/// Replaces [`TRY_FOR`] if a peer's header has shown that it has received rumors.
 const TRY_FOR_IF_RUMORS: u32 = 10;
 
 impl Rumors {
-    /// Begins to receive rumors, because this node has become a member. If it was a member before, and had to give up
-    /// its name in between, it continues after the rumors that it had received.
+    /// Begins to receive rumors, because this node has become a member. If it rejoins after a lost name conflict, it
+    /// continues after the rumors that it had received.
     pub(crate) fn begin_receiving_rumors(&mut self, cx: &mut Context, members: &Members) {
         debug_assert_eq!(cx.phase(), Phase::Joined);
         let now = cx.now();

@@ -1,4 +1,4 @@
-//! Writes requests for missing rumors, and answers the requests of other members. `repair` decides what to request.
+//! Writes requests for missing rumors, and answers the requests of other members. `missing` decides what to request.
 
 use super::missing::RUNS_MAX;
 use crate::context::{Context, Message, Outgoing, Sender};
@@ -6,8 +6,7 @@ use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
-/// A datagram that answers a request also answers the next request only if at least this many of its bytes are still
-/// free.
+/// A datagram with requested rumors also takes the answer to the next request only if this many bytes are still free.
 const SUPPLY_ROOM: usize = 128;
 const _: () = assert!(SUPPLY_ROOM > SECTION_HEADER + size_of::<RawRumor>(), "a short rumor fits");
 
@@ -54,8 +53,8 @@ impl Rumors {
         }
     }
 
-    /// Queues answers to requests for rumors. If the origin is a stream, which means that it publishes steadily, this
-    /// node pushes its rumors to the sender from now on (graft).
+    /// Queues answers to requests for rumors. If the origin is a [stream](crate::rumors#terms), also grafts the link to
+    /// the sender.
     pub(crate) fn on_rumor_wants(
         &mut self,
         cx: &mut Context,
@@ -64,7 +63,7 @@ impl Rumors {
         wants: &[RawRumorIds],
     ) {
         if !members.is_member(&sender) {
-            // The rumors are longer than the request, and the sender's address may be forged.
+            // Prevent amplification: the answer is larger than the request, whose source address may be forged.
             return;
         }
         for ids in wants.iter().map(RawRumorIds::get) {

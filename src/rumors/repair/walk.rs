@@ -1,15 +1,14 @@
-//! Finds differences between the rumors of two nodes by a walk through the digests of all origins.
+//! Anti-entropy for rumors. In a *walk*, a node fetches the digests of all origins from one peer, in the order of their
+//! ids, one datagram (*page*) at a time.
 //!
-//! Gossip rounds send digests only while there are new rumors. A node that was cut off for longer learns from the
-//! fingerprint in each header that it has missed some rumors. It then requests the digests of all origins from the
-//! sender, in the order of their ids. Each answer is one datagram of digests (a page). A node that has just joined does
-//! the same.
+//! Gossip rounds send digests only while there are new rumors. A node that was cut off for longer sees from the
+//! fingerprint in a header that it has missed rumors, and walks with the sender. A new member walks too.
 //!
-//! While the fingerprint of a node changes, it also differs from those of peers that miss nothing. But rumors may come
-//! for ever, and missing ones expire. So a node that keeps seeing differences walks at a steady pace.
+//! While a node's fingerprint changes, it also differs from those of peers that miss nothing. But publishing may never
+//! pause, and missing rumors expire. So a node that keeps seeing differences walks at a steady pace.
 //!
-//! Over a link of limited bandwidth, a peer may stop answering after a few pages. So a walk over such a link begins at a
-//! random id and wraps around. Otherwise the origins with high ids would never be compared.
+//! Over a link of limited bandwidth, a peer may stop answering after a few pages. So a walk over such a link begins at
+//! a random id and wraps around. Otherwise the origins with high ids would never be compared.
 
 use arrayvec::ArrayVec;
 
@@ -22,18 +21,17 @@ use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, R
 
 /// The maximum number of requests for one page of digests.
 const TRIES_MAX: u8 = 3;
-/// A walk requests the digests of all origins from a peer. The wait before the next walk doubles after each one that
-/// has found nothing new, but at most this many times.
+/// The backoff doubles after each [`RumorWalk`] that has found nothing new, at most this many times.
 const DOUBLINGS: u32 = 6;
-/// The pause between two walks while the fingerprint keeps changing, in settle times.
+/// The base pause between two [`RumorWalk`]s while the fingerprint keeps changing, in [`Members::settle_time`]s.
 const RESTLESS_PAUSE: u32 = 4;
-/// That pause is a gossip interval longer for each so many origins, so that the walks take a few datagrams a second
-/// however many pages they have.
+/// [`RESTLESS_PAUSE`] grows by one gossip interval for each this many origins, so that anti-entropy takes only a few
+/// datagrams a second however many origins there are.
 const ORIGINS_PER_INTERVAL: u32 = 8;
-/// That pause is short enough for this many walks within the retention time.
+/// The pause between two [`RumorWalk`]s is capped, so that this many fit into the retention time.
 const WALKS_IN_RETENTION: u32 = 6;
 
-/// A walk in progress: this node requests the digests of all origins from one peer, page by page.
+/// An anti-entropy session: this node fetches the digests of all origins from one peer, one datagram (page) at a time.
 #[derive(Debug)]
 pub(in crate::rumors) struct RumorWalk {
     /// The slot of the peer.
@@ -64,17 +62,17 @@ impl RumorWalk {
     }
 }
 
-/// Decides when this node may request the digests of all origins again (a walk), because its fingerprint differs from a
-/// peer's.
+/// Decides when a differing fingerprint may start the next [`RumorWalk`].
 #[derive(Debug)]
 pub(in crate::rumors) struct WalkPace {
     not_before: Instant,
     /// The number of successive walks that have found nothing new, at most [`DOUBLINGS`].
     useless_walks: u32,
-    /// The times of the first and the last difference to a near peer, in a series without a long pause or a walk.
+    /// The first and the latest time of the current series of mismatches with near peers. A walk or a long pause ends
+    /// it.
     differences: Option<(Instant, Instant)>,
-    /// The earliest time of the next walk with a far peer while the fingerprint changes. Datagrams from other zones are
-    /// rare, so near peers must not use up their turn.
+    /// The earliest time of the next walk with a [far](Members::is_far) peer while the fingerprint changes. Datagrams
+    /// from other zones are rare, so far peers have their own schedule.
     far_not_before: Instant,
 }
 
@@ -83,8 +81,8 @@ impl WalkPace {
         Self { not_before: now, useless_walks: 0, differences: None, far_not_before: now }
     }
 
-    /// Notes that the fingerprint of a peer differs. Returns whether a walk is due although this node's fingerprint
-    /// changes. `pause` is the time between two such walks.
+    /// Notes a fingerprint mismatch. Returns whether a walk is due even if this node's fingerprint is still changing.
+    /// `pause` is the time between two such walks.
     fn note_difference(&mut self, now: Instant, is_far: bool, pause: Span) -> bool {
         if is_far {
             return self.far_not_before <= now;
@@ -123,7 +121,7 @@ impl Rumors {
         }
     }
 
-    /// Does the work of [`Self::compare_rumors`] if the fingerprints differ. `theirs` and `counter` are from the header.
+    /// Starts a [`RumorWalk`] after a fingerprint mismatch, if one is due. `theirs` and `counter` are from the header.
     fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: u32, (theirs, counter): (u16, u32)) {
         let (now, peer, settle) = (cx.now(), members.peer_at(slot), members.settle_time());
         let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (self.origins.len() / ORIGINS_PER_INTERVAL);
@@ -310,8 +308,8 @@ impl Rumors {
         }
     }
 
-    /// Sends the digests of the settled origins again of which a page shows fewer rumors than this node has. This node
-    /// may be the only one that has them. While the fingerprints change, few of the others' walks would lead to it.
+    /// Gossips again the digests of settled origins for which the peer's page is behind. This node may be the only one
+    /// with these rumors, and while fingerprints keep changing, few members would choose it for anti-entropy.
     fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
         let is_lacking = |origin: &u32| {
             let record = self.origins.get(*origin);

@@ -1,7 +1,5 @@
-//! Keeps the first rumors of a batch in their wire form.
-//!
-//! A batch of new rumors goes to several peers in succession, and most of them get the same rumors. So the datagrams to
-//! the later peers copy these bytes from the datagram to an earlier one.
+//! Caches the encoded form of the first rumors of a push batch. Most peers of a batch get the same rumors, so the
+//! datagrams to later peers copy these bytes instead of encoding them again.
 
 use arrayvec::ArrayVec;
 

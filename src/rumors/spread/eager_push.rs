@@ -14,11 +14,10 @@ use crate::rumors::origins::Origin;
 use crate::types::{Instant, NodeId, Part, RumorId};
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
-/// While the budgets do not permit this node to forward new rumors at once, it tries again this many times in a gossip
-/// interval.
+/// While a rate limit blocks eager push, the node retries this many times in a gossip interval.
 const PUSHES_IN_AN_INTERVAL: u32 = 16;
 
-/// The maximum number of rumors that are collected for a gossip round. If there are more, they are forwarded earlier.
+/// The maximum number of rumors that wait in the push queue for the next gossip round. Reaching it pushes them earlier.
 const COLLECTED_MAX: usize = 256;
 
 /// A peer to which rumors are pushed. The fields decide which rumors it gets.
@@ -27,8 +26,7 @@ struct PushPeer {
     id: NodeId,
     /// Whether the peer is in another zone. Such a peer gets only the rumors that this node itself has published.
     is_far: bool,
-    /// Whether the peer gets the urgent rumors of ordinary origins. For an origin that publishes steadily (a stream),
-    /// this node selects the peers separately.
+    /// Whether the peer is a default peer for eager push. [Streams](crate::rumors#terms) have their own links instead.
     is_eager: bool,
     /// The origins whose rumors the receiving event loop of the peer handles. `None` if it gets the rumors of all
     /// origins.
@@ -38,8 +36,8 @@ struct PushPeer {
 }
 
 impl Rumors {
-    /// Delays the rest of the rumors that are being forwarded (the batch), because a budget is used up. Rumors that
-    /// arrive meanwhile form the next batch, so they share datagrams.
+    /// Delays the rest of the current batch, because a rate limit is reached. Rumors that arrive meanwhile form the
+    /// next batch, so they share datagrams.
     fn delay_batch(&mut self, cx: &mut Context) {
         let now = cx.now();
         if !cx.is_armed(Timer::RumorPush) {
@@ -48,9 +46,8 @@ impl Rumors {
         }
     }
 
-    /// Collects all new rumors in a batch, and selects the peers that get it. These are the peers for eager push, the
-    /// peers to which this node forwards the rumors of steady origins (streams), and `bridges`, which are members of
-    /// other zones. [`Rumors::needs`] decides which of them gets which rumor.
+    /// Makes a batch of all rumors in the push queue, and selects its peers: the default peers for eager push, the
+    /// Plumtree links of the origins, and `bridges` in other zones. [`Rumors::needs`] decides who gets which rumor.
     pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[u32]) {
         let eager_peers = members.eager_peers(cx);
         let version = members.graph.version();
@@ -102,7 +99,7 @@ impl Rumors {
         }
     }
 
-    /// Returns what decides which rumors of the batch a peer gets.
+    /// Returns the [`PushPeer`] for the member at `slot`.
     fn push_peer(&self, cx: &Context, members: &Members, slot: u32) -> PushPeer {
         let (member, is_far) = (members.table.get(slot), members.is_far(slot));
         let part = self.push_queue.event_loop().map(|event_loop| {
@@ -113,12 +110,12 @@ impl Rumors {
         PushPeer { slot, id: member.id, is_far, is_eager: needs_all || cx.eager.slots.contains(&slot), part, needs_all }
     }
 
-    /// Returns the event loop of the present receiver that gets the rumors that are being forwarded.
+    /// Returns which event loop of the current peer gets the next datagram of the batch.
     pub(crate) fn receiving_loop(&self) -> u8 {
         self.push_queue.event_loop().unwrap_or(0)
     }
 
-    /// Whether no rumor has to be forwarded yet: there is none, or the next gossip round forwards them all.
+    /// Whether eager push has nothing to send now: its queue is empty, or may wait for the next gossip round.
     pub(crate) fn collects(&self) -> bool {
         let queue = &self.push_queue;
         queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
@@ -137,7 +134,7 @@ impl Rumors {
         })
     }
 
-    /// Whether a peer needs a rumor of the batch, which contains the new rumors that are being forwarded.
+    /// Whether the rumor at `index` has to be pushed to `peer`.
     fn needs(&self, cx: &Context, index: u32, peer: &PushPeer) -> bool {
         if peer.needs_all {
             return true;
@@ -147,15 +144,14 @@ impl Rumors {
             return false;
         }
         if peer.is_far {
-            // The peer is a bridge to another zone. It only needs this node's own rumors from this node, because each
-            // origin sends its rumors to that zone itself.
+            // Each origin sends its rumors to other zones itself, so this peer gets only this node's own rumors.
             return self.is_own(cx, origin.id, origin.boot);
         }
         self.is_for_near_peer(cx, index, (peer.slot, peer.id), || peer.is_eager)
     }
 
-    /// Whether the rumor at `index` is pushed to a member that is not far. `is_eager` returns whether
-    /// the member is a peer for eager push.
+    /// Whether the rumor at `index` is pushed to a member that is not [far](Members::is_far). `is_eager` returns
+    /// whether the member is a default peer for eager push.
     fn is_for_near_peer(
         &self,
         cx: &Context,
@@ -174,8 +170,7 @@ impl Rumors {
         is_target && !entry.is_from(slot) && id != origin.id
     }
 
-    /// Skips the next of the new rumors that are being forwarded (the batch), up to the first one that has to be sent
-    /// to a peer. Skips all of them if the peer is not up.
+    /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
     fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: u32) {
         let Some((_, batch)) = self.push_queue.next() else { return };
         let up = peer != LOCAL_SLOT && members.table.at(peer).is_some_and(|member| member.state.is_up());
@@ -208,9 +203,8 @@ impl Rumors {
             pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
                 while let [index, later @ ..] = rest {
                     if self.needs(cx, *index, &receiver) {
-                        // If an origin publishes steadily (a stream), feedback about useless copies turns the links for
-                        // its rumors into a tree. Bridges are not asked for feedback, since each zone gets two copies
-                        // on purpose.
+                        // Feedback about duplicates prunes the links of a stream to a tree. Peers in other zones are
+                        // not asked for it, since each zone gets two copies on purpose.
                         let asks =
                             self.origins.get(self.store.get(*index).origin).links.is_stream() && !receiver.is_far;
                         if !self.wire_rumor(now, *index, asks).add_to(records) {
@@ -268,13 +262,13 @@ impl Rumors {
         }
     }
 
-    /// Whether rumors wait and none is being forwarded, so that [`Self::begin_batch`] is due.
+    /// Whether rumors wait and no batch is in progress, so that [`Self::begin_batch`] is due.
     pub(crate) fn needs_batch(&self) -> bool {
         !self.push_queue.has_batch() && !self.push_queue.waiting().is_empty()
     }
 
-    /// Returns the peer that gets the next datagram of the batch, and pays for the datagram. Returns `Continue` if it has
-    /// only skipped a peer or ended the batch, and `Break(None)` if no rumor waits or a budget is used up.
+    /// Returns the peer that gets the next datagram of the batch, and charges that datagram to the rate limit. Returns
+    /// `Continue` if the caller should call again, and `Break(None)` if no rumor waits or a rate limit is reached.
     pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> ControlFlow<Option<u32>> {
         if !self.push_queue.has_batch() {
             self.push_now = false;
@@ -309,8 +303,8 @@ impl Rumors {
         self.push_queue.next().map(|(peer, batch)| (peer, batch.len()))
     }
 
-    /// Skips a rumor if an attempt to write a datagram has made no progress since `before`. The rumor is then too long
-    /// for the path. If longer datagrams turn out to reach the peer later, it requests the rumor.
+    /// Skips one rumor if [`Self::push_progress`] is still `before` after an attempt to write a datagram. The rumor
+    /// then exceeds the path MTU. The peer requests it if longer datagrams turn out to reach it.
     pub(crate) fn skip_if_stuck(&mut self, before: Option<(u32, usize)>) {
         if self.push_progress() == before {
             debug_assert!(false, "rumors that are too long were skipped");

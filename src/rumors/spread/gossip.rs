@@ -1,6 +1,7 @@
 //! Sends rumors and their digests in gossip rounds.
 //!
-//! Urgent rumors are sent here only if the queue of the eager push was full.
+//! Urgent rumors are sent here only if the queue of the eager push was full. Otherwise the rounds carry only their
+//! digests, and members request the few rumors that the push has missed.
 
 use crate::config::Sends;
 use crate::context::Context;
@@ -13,8 +14,8 @@ use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 impl Rumors {
     /// Prepares a gossip round.
     ///
-    /// If no other member is up, the waiting rumors leave the queue. They would keep new rumors out of the store when
-    /// the next member comes, which learns from digests which of them it needs.
+    /// If no other member is up, empties the gossip queue. Queued rumors would block new publications once a member
+    /// joins, and that member learns from digests which of them it needs.
     pub(crate) fn begin_round(&mut self, cx: &mut Context, members: &Members) {
         self.push_collected();
         self.schedule_fresh_origins(cx, members);
@@ -34,8 +35,7 @@ impl Rumors {
         !self.gossip_queue.is_empty() || !self.digest_queue.is_empty() || !self.fresh_origins.is_empty()
     }
 
-    /// Whether any waiting rumor or digest is not yet in the datagrams that are being sent to the present peer (the
-    /// burst).
+    /// Whether any queued rumor or digest is not in the current [burst](Self::begin_rumor_burst) yet.
     pub(crate) fn has_more_rumors(&self) -> bool {
         let classes = Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some());
         classes || self.digest_queue.least_sent(0).is_some() || !self.fresh_origins.is_empty()
@@ -146,8 +146,7 @@ impl Rumors {
         }
     }
 
-    /// Notes that another member has sent this node a rumor that it had already. If this is an urgent rumor that waits
-    /// for gossip rounds, the copy counts as one of this node's own transmissions.
+    /// Notes a received duplicate. If it is an urgent rumor in the gossip queue, it counts as one of this node's sends.
     pub(in crate::rumors) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, sequence: u64, class: Class) {
         if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
             self.count_as_sent(cx, origin, sequence);
@@ -175,8 +174,7 @@ impl Rumors {
         sends.min(crate::bounded::TRANSMISSIONS_MAX)
     }
 
-    /// Notes that a receiver already had a rumor when this node sent it. The rumor may then leave the queue of the
-    /// gossip rounds.
+    /// Notes feedback that a rumor from this node was a duplicate. The stopping rule may then remove it from the queue.
     pub(in crate::rumors) fn note_redundant_send(&mut self, cx: &mut Context, origin: u32, sequence: u64) {
         let found = self.store.find(origin, sequence);
         let Some(index) = found.filter(|index| self.gossip_queue.status(*index).is_some()) else { return };

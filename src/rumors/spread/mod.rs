@@ -1,4 +1,4 @@
-//! Sends new rumors on: at once along a graph or a tree (eager push), or in gossip rounds.
+//! Forwards new rumors: at once along a graph or a tree (eager push), or in gossip rounds.
 
 mod batch_head;
 mod eager_push;

@@ -7,11 +7,11 @@ const PEERS: usize = 128;
 
 /// The peers that have said how many event loops they have.
 ///
-/// The boot id of a peer selects its entry, and a later peer may replace it. The rumors for the earlier peer then go to
-/// its first event loop, which passes them on, and says again how many there are.
+/// This is a direct-mapped cache, indexed by boot id. After a collision, rumors for the displaced peer go to its first
+/// event loop, which passes them on and announces the number of loops again.
 #[derive(Debug)]
 pub struct PeerLoops {
-    /// The highest number of event loops that any peer has had.
+    /// The highest number of event loops that any peer has announced.
     most: u8,
     peers: [(BootId, u8); PEERS],
 }

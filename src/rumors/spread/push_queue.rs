@@ -1,4 +1,4 @@
-//! Collects the new rumors that this node has to forward at once.
+//! The queue of rumors for eager push.
 //!
 //! The rumors are forwarded in batches. A batch holds all rumors that have arrived since the last batch, and goes to a
 //! few peers, one after the other. Each peer gets the rumors that it needs, in as many datagrams as necessary.
@@ -32,7 +32,7 @@ pub struct PushQueue {
     current_peer: usize,
     /// The number of rumors of the batch that were sent to the current peer or skipped for it.
     handled: usize,
-    /// The first rumors of the current batch, as an earlier peer got them.
+    /// The encoded form of the first rumors of the current batch.
     head: BatchHead,
     /// The peers that get the current batch.
     peers: ArrayVec<Peer, PEERS_MAX>,
@@ -42,7 +42,7 @@ pub struct PushQueue {
 #[derive(Clone, Copy, Debug)]
 struct Peer {
     slot: u32,
-    /// The event loop that gets those rumors of the batch that it handles. `None` if the first event loop gets all.
+    /// The peer's event loop that this entry addresses. `None` if its first event loop gets all rumors.
     event_loop: Option<u8>,
     /// Whether the peer is known to need every rumor of the batch.
     needs_all: bool,
@@ -153,8 +153,7 @@ impl PushQueue {
         (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
     }
 
-    /// Lets the batch that has just begun also go to the peers that `stream_peers` returns for any of its rumors. If
-    /// there is not enough room, the last of these peers are left out.
+    /// Adds to the new batch the peers that `stream_peers` returns for any of its rumors, as many as fit.
     pub fn add_peers<I: Iterator<Item = u32>>(&mut self, stream_peers: impl Fn(u32) -> I) {
         for peer in self.rumors[self.begin..self.end].iter().flat_map(|rumor| stream_peers(*rumor)) {
             let is_listed = self.peers.iter().any(|listed| listed.slot == peer);
@@ -199,8 +198,8 @@ impl PushQueue {
         Some((peer.slot, &self.all()[self.handled..self.batch_len]))
     }
 
-    /// Returns the count and the bytes of the first rumors of the batch, if they were written at `now` for an earlier
-    /// peer, and the current peer has not got any rumor yet.
+    /// Returns the count and the encoded bytes of the first rumors of the batch. Returns `None` unless they were
+    /// encoded at `now`, and nothing of the batch was sent to the current peer yet.
     #[must_use]
     pub fn written_rumors(&self, now: Instant) -> Option<(u8, &[u8])> {
         self.head.get(now).filter(|_| self.handled == 0)
@@ -221,7 +220,7 @@ impl PushQueue {
         self.peers.get(self.current_peer).and_then(|peer| peer.event_loop)
     }
 
-    /// Returns the number of peers and event loops that have got the current batch already.
+    /// Returns the index of the current peer in the list of the batch's peers.
     #[must_use]
     pub const fn turn(&self) -> usize {
         self.current_peer

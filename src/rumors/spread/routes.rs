@@ -10,11 +10,10 @@ use crate::types::{Class, Span};
 /// The first gossip round after an urgent rumor comes within a gossip interval divided by this number.
 const EARLY_ROUND_PART: u32 = 4;
 
-/// Whether the rumors of an origin are forwarded to certain peers, and not to random ones in gossip rounds.
+/// Whether a rumor is forwarded by eager push to fixed peers, instead of to random peers in gossip rounds.
 ///
-/// If an origin publishes steadily (a stream), its normal rumors are forwarded like urgent ones, so that few copies are
-/// sent. But the origin collects them for a gossip interval. This is not done if the configuration has a rule for
-/// rumors in gossip rounds that depends on feedback.
+/// This holds for urgent rumors. It also holds for normal rumors of a [stream](crate::rumors#terms), to save copies,
+/// unless the configured stopping rule uses feedback. The origin first batches those for a gossip interval.
 pub(in crate::rumors) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
     if class == Class::Urgent {
         return true;
@@ -25,9 +24,9 @@ pub(in crate::rumors) fn has_fixed_links(cx: &Context, class: Class, is_stream: 
 /// How this node forwards a new rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::rumors) enum Route {
-    /// Not at all: this node is a leaf of the tree along which the rumors of a stream travel.
+    /// Not at all: this node is a leaf of the origin's Plumtree.
     EndsHere,
-    /// To certain peers. See [`has_fixed_links`].
+    /// By eager push. See [`has_fixed_links`].
     FixedLinks,
     /// To random peers, in gossip rounds.
     GossipRounds,
@@ -58,9 +57,7 @@ impl Route {
 }
 
 impl Rumors {
-    /// Starts the dissemination of a rumor that is new to this node. Queues it for certain peers if it is urgent or
-    /// belongs to a stream, and otherwise for random ones in gossip rounds. Returns whether it is queued for certain
-    /// peers.
+    /// Queues a new rumor for its [`Route`]. Returns `false` if it waits for gossip rounds.
     pub(in crate::rumors) fn spread_rumor(
         &mut self,
         cx: &mut Context,
@@ -72,8 +69,8 @@ impl Rumors {
         self.spread_on(cx, route, index, rumor.class)
     }
 
-    /// Marks the next rumor of an origin without gaps as received, updates the origin, and does the same as
-    /// [`Self::spread_rumor`]. `index` is the index at which the caller stores the rumor.
+    /// Like [`Self::spread_rumor`], but first marks the rumor as received and updates its origin. The rumor must be the
+    /// next in sequence of an origin without gaps. `index` is the index at which the caller stores it.
     pub(in crate::rumors) fn spread_next_rumor(
         &mut self,
         cx: &mut Context,
@@ -92,8 +89,8 @@ impl Rumors {
         self.spread_on(cx, route, index, rumor.class)
     }
 
-    /// Queues a new rumor for its route, and [hurries](Self::hurry) if it is urgent. Returns `false` if it waits for gossip
-    /// rounds.
+    /// Queues a new rumor for its route, and calls [`Self::hurry`] if it is urgent. Returns `false` if it waits for
+    /// gossip rounds.
     fn spread_on(&mut self, cx: &mut Context, route: Route, index: u32, class: Class) -> bool {
         let is_pushed = self.queue_rumor(index, class, route);
         if class == Class::Urgent {
@@ -125,11 +122,10 @@ impl Rumors {
     }
 }
 
-/// The maximum time between two successive rumors of a stream, in gossip intervals. A stream is an origin that
-/// publishes steadily.
+/// An origin stops being a [stream](crate::rumors#terms) if it publishes nothing for this many gossip intervals.
 const STREAM_PAUSE_INTERVALS: u32 = 10;
 
-/// Returns the maximum time between two successive rumors of a stream.
+/// Returns the maximum time between two successive rumors of a [stream](crate::rumors#terms).
 pub(in crate::rumors) fn stream_pause_max(cx: &Context) -> Span {
     cx.params.gossip_interval * STREAM_PAUSE_INTERVALS
 }

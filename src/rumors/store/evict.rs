@@ -14,7 +14,7 @@ impl Rumors {
         }
     }
 
-    /// Does the work of [`Self::evict_for`] if several rumors must be evicted, or one that is still in use.
+    /// The general case of [`Self::evict_for`]: several rumors must be evicted, or the oldest is queued or held.
     fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         loop {
             match self.store.room_for(len) {
@@ -24,8 +24,8 @@ impl Rumors {
         }
     }
 
-    /// Returns the room for a payload of `len` bytes, if there is room after at most one eviction. Evicts only a rumor that
-    /// is neither held nor queued, which needs no other changes.
+    /// Returns the room for a payload of `len` bytes, if that takes at most one eviction. Never evicts a rumor that
+    /// still waits to be delivered or sent.
     pub(in crate::rumors) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
         if let Some(room) = self.store.room_for(len) {
             return Some(room);
@@ -41,9 +41,8 @@ impl Rumors {
         self.store.room_for(len)
     }
 
-    /// Removes the oldest retained rumor. If the rumor is held because an earlier one is missing, it is reported as
-    /// lost, together with all missing ones before it. The held rumor must not be delivered before the missing ones,
-    /// and after its removal it cannot be delivered any more.
+    /// Removes the oldest rumor from the store. If it was held back for in-order delivery, it can no longer be
+    /// delivered, and is reported as lost together with all missing rumors before it.
     pub(in crate::rumors) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
         let Some((index, entry)) = self.store.oldest() else { return };
         let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
@@ -62,7 +61,7 @@ impl Rumors {
         self.store.pop();
     }
 
-    /// Reports a held rumor as lost, together with all missing ones before it.
+    /// Reports a rumor that was held back for in-order delivery as lost, together with all missing rumors before it.
     fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
         let entry = self.store.get_mut(index);
         entry.held = false;

@@ -3,13 +3,10 @@
 //! The payloads lie one after the other in a ring of bytes. No payload has to be moved, and free bytes need not be
 //! searched for, because only the oldest payload is ever removed.
 //!
-//! An index finds a rumor by its origin and sequence number:
-//! - Each retained rumor gets a running number.
-//! - Origin and sequence number select a cell of a hash table. The cell holds the running number of the newest rumor
-//!   that selects this cell. The entry of each rumor holds the number of the next older one with the same cell.
-//! - A search follows these numbers from newer rumors to older ones. It ends at the first number whose rumor is no
-//!   longer retained. The number alone shows this, because rumors are removed in the order of their numbers. So cells
-//!   never have to be cleared.
+//! A chained hash table finds a rumor by its origin and sequence number. Each stored rumor gets a *serial number*. A
+//! cell holds the serial number of its newest rumor, and each entry that of the next older rumor in the same cell.
+//! Rumors are removed in the order of their serial numbers, so a search ends at the first number below that of the
+//! oldest rumor, and cells never have to be cleared.
 
 mod evict;
 mod send_record;
@@ -18,8 +15,8 @@ use crate::bounded::{NONE, boxed_slice};
 use crate::types::{Class, Instant, Span, Topic};
 use send_record::SendRecord;
 
-/// A retained rumor, without its payload. The entry is exactly one cache line, because it is read each time the rumor is
-/// received or sent.
+/// A retained rumor, without its payload. The entry is exactly one cache line, because it is read each time the rumor
+/// is received or sent.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(64))]
 pub struct RetainedRumor {
@@ -38,8 +35,7 @@ pub struct RetainedRumor {
     sender: u32,
     /// The offset of the payload in the ring of bytes.
     offset: u32,
-    /// The store numbers all rumors in the order in which it gets them. This field is the number of the next older
-    /// rumor in the same hash cell.
+    /// The serial number of the next older rumor in the same hash cell. See [`RumorStore::next_number`].
     next_older: u32,
     /// The length of the payload in bytes.
     len: u16,
@@ -110,7 +106,7 @@ pub struct NewRumor<'a> {
     pub payload: &'a [u8],
 }
 
-/// The room for the next rumors in the store.
+/// A free position in the [`RumorStore`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct Room {
     /// The index that the next rumor gets.
@@ -122,7 +118,7 @@ pub struct Room {
 /// The minimum number of hash cells for each rumor that the store can hold.
 const CELLS_PER_RUMOR: usize = 2;
 
-/// The number of entries that are made usable together. They fill about one page of memory.
+/// The number of entries that are initialized at once. They fill about one page of memory.
 const ENTRIES_AT_ONCE: usize = 64;
 
 /// The retained rumors, in the order of their arrival.
@@ -139,11 +135,9 @@ pub struct RumorStore {
     bytes: Box<[u8]>,
     /// The offset in `bytes` after the newest payload.
     head: usize,
-    /// The number that the next stored rumor gets. The store numbers all rumors in the order in which it gets them.
-    /// After `u32::MAX`, it begins again at 0.
+    /// The serial number that the next stored rumor gets. It wraps around.
     next_number: u32,
-    /// A hash table that finds a rumor by its origin and sequence number. Each cell holds the number that the store
-    /// gave to the newest rumor in this cell.
+    /// A hash table by origin and sequence number. Each cell holds the serial number of the newest rumor in its chain.
     cells: Box<[u32]>,
 }
 
@@ -168,8 +162,7 @@ impl RumorStore {
             len: 0,
             bytes: boxed_slice(bytes, 0),
             head: 0,
-            // Begin to number the rumors far from 0. An empty hash cell holds 0, which must not look like the number of
-            // a retained rumor.
+            // Start far from 0, because an empty hash cell holds 0, which must not look like a retained rumor.
             next_number: 1 << 31,
             cells: boxed_slice(cells_for(rumors), 0),
         }
@@ -224,9 +217,7 @@ impl RumorStore {
         let mut last_rank = 0;
         loop {
             let rank = self.rank_of(number);
-            // The newest rumor has the rank 1, and older ones have higher ranks, so the rank must grow with each step.
-            // If it does not, this number dates from before the numbers wrapped around, and its rumor is no longer
-            // retained.
+            // Ranks must grow along the chain. Otherwise this is a stale number from before the counter wrapped around.
             if rank <= last_rank || rank > self.len {
                 return None;
             }
@@ -239,8 +230,7 @@ impl RumorStore {
         }
     }
 
-    /// Returns the rank of the rumor that the store has given this number. The newest rumor has the rank 1, the one
-    /// before it the rank 2, and so on.
+    /// Returns the rank of the rumor with this serial number: 1 for the newest rumor, 2 for the one before, and so on.
     const fn rank_of(&self, number: u32) -> usize {
         self.next_number.wrapping_sub(number) as usize
     }
@@ -276,8 +266,8 @@ impl RumorStore {
         self.room_for_run(1, len.max(1))
     }
 
-    /// Returns the maximum number of rumors and of bytes in the next run, if enough rumors are removed first. A run does
-    /// not continue past the end of either ring.
+    /// Returns how many entries and how many bytes lie between the write positions and the ends of the two ring
+    /// buffers. [`RumorStore::push_run`] cannot wrap around.
     #[must_use]
     pub const fn run_max(&self) -> (usize, usize) {
         let head = if self.len == 0 { 0 } else { self.head };
@@ -290,7 +280,8 @@ impl RumorStore {
         payload.len().max(1)
     }
 
-    /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed first.
+    /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed
+    /// first.
     #[must_use]
     pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
         if self.len + count <= self.capacity {
@@ -379,7 +370,7 @@ impl RumorStore {
         );
     }
 
-    /// Makes at least the first `len` entries usable. Their memory was allocated at the start.
+    /// Initializes at least the first `len` entries. Their memory was allocated at the start.
     fn use_entries(&mut self, len: usize) {
         let blank = NewRumor {
             sequence: 0,
@@ -460,8 +451,7 @@ mod tests {
     fn wrapped_counters_hide_no_rumors() {
         let mut store = RumorStore::new(32, 1 << 16);
         store.next_number = u32::MAX - 5_000;
-        // The store numbers its rumors. In this test the numbers wrap around, so one rumor gets the number 0, which
-        // empty hash cells hold too.
+        // The serial numbers wrap around, so one rumor gets the number 0, which empty hash cells hold too.
         agrees_with_a_queue(store, 32, 3, 7, 8);
     }
 

@@ -1,4 +1,5 @@
-//! AEGIS-128L (RFC 10032), the default cipher, by the crate `aegis`.
+//! AEGIS-128L (RFC 10032), the default cipher, by the crate `aegis`. Its nonce has room for the whole boot id and
+//! packet counter, so nothing has to be derived or cached for each sender.
 //!
 //! The crate is used with its C code, which finds out at run time whether the processor has AES instructions. The same
 //! crate can do without C (its feature `pure-rust`), but then it uses AES instructions only if they are enabled at

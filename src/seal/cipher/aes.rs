@@ -3,6 +3,7 @@
 //! GCM has room for only 96 bits in its nonce, and it fails completely if a nonce repeats. So each instance of a sender
 //! has a key of its own, which is derived from the cluster key and from the instance's boot id, as in XAES-256-GCM
 //! (C2SP). This is done again for each datagram. It takes 170 ns, and so a node needs no memory for the keys of others.
+//! The crate `ring` is no faster at this, takes twice as long to build, and does not wipe its keys from memory.
 
 use aes_gcm::aes::cipher::BlockCipherEncrypt;
 use aes_gcm::aes::cipher::consts::U12;
