@@ -4,7 +4,7 @@
 //! eight neighbours, however large the cluster is. Two nodes stay neighbours as long as one of them picks the other,
 //! because both have to remember the flow between them.
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::{BootId, Flow, FlowReport, Mass};
 
 /// The number of random members that a node picks as its neighbours. Chosen by simulation: with 3, averaging takes a
@@ -51,7 +51,7 @@ impl Number {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AveragingLink {
     /// The slot of the neighbour in the member table.
-    pub slot: u32,
+    pub slot: MemberSlot,
     /// The boot id of the neighbour, which differs for each instance.
     pub boot: BootId,
     /// Whether this node has picked the neighbour.
@@ -201,7 +201,7 @@ impl Averages {
 
     /// Returns the index of the link to the member with this slot and boot id, or `None` if it is no neighbour.
     #[must_use]
-    pub fn link_to(&self, slot: u32, boot: BootId) -> Option<usize> {
+    pub fn link_to(&self, slot: MemberSlot, boot: BootId) -> Option<usize> {
         self.links().find(|(_, link)| (link.slot, link.boot) == (slot, boot)).map(|(at, _)| at)
     }
 
@@ -213,7 +213,7 @@ impl Averages {
 
     /// Makes a member a neighbour of this node. The member must not be a neighbour yet. Returns the index of the link,
     /// or `None` if there is no room.
-    pub fn add_link(&mut self, slot: u32, boot: BootId) -> Option<usize> {
+    pub fn add_link(&mut self, slot: MemberSlot, boot: BootId) -> Option<usize> {
         debug_assert!(self.link_to(slot, boot).is_none(), "two nodes have one flow for each number");
         let at = self.links.iter().position(Option::is_none)?;
         self.links[at] = Some(AveragingLink { slot, boot, picked: false, wanted: false, missed: 0 });
@@ -254,7 +254,7 @@ mod tests {
         let mut averages = Averages::new(2);
         let at = averages.join(7).expect("room");
         averages.contribute(at, Some(8.0));
-        let link = averages.add_link(1, BootId::from_u64(1)).expect("room");
+        let link = averages.add_link(MemberSlot::new(1), BootId::from_u64(1)).expect("room");
         let report = FlowReport { flow: Flow::default(), share: Mass { sum: 2.0, count: 1.0 } };
         averages.apply_report(at, link, &report, Exchange { is_request: true, neighbour_decides: false });
         assert_eq!(averages.share(at), Mass { sum: 5.0, count: 1.0 });

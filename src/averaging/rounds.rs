@@ -23,6 +23,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::averages::{Averages, Exchange, LINKS, PICKS};
+use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -187,7 +188,7 @@ impl Averaging {
         if self.rounds_since_new > ANNOUNCED_ROUNDS && cx.rng.below(THEN_ONE_ROUND_IN) > 0 {
             return;
         }
-        let mut drawn = [0];
+        let mut drawn = [MemberSlot::NONE];
         if members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot)) > 0 {
             cx.push(members.outgoing(drawn[0], Message::AveragesNotice));
         }
@@ -223,9 +224,9 @@ impl Averaging {
     /// average covers all members of the cluster.
     fn pick_neighbours(&mut self, cx: &mut Context, members: &Members) {
         let missing = PICKS.saturating_sub(self.averages.picks());
-        let mut found = [0; PICKS];
+        let mut found = [MemberSlot::NONE; PICKS];
         let averages = &self.averages;
-        let is_new = |slot: u32| !averages.links().any(|(_, link)| link.slot == slot && link.picked);
+        let is_new = |slot: MemberSlot| !averages.links().any(|(_, link)| link.slot == slot && link.picked);
         let found_len = members
             .roster
             .sample_all(&mut cx.rng, &mut found[..missing], |slot| is_new(slot) && members.is_reachable(slot));
@@ -235,7 +236,7 @@ impl Averaging {
     }
 
     /// Makes a member one of the neighbours that this node has picked, if there is room.
-    fn pick(&mut self, members: &Members, slot: u32) {
+    fn pick(&mut self, members: &Members, slot: MemberSlot) {
         let boot = members.table.get(slot).boot;
         let averages = &mut self.averages;
         let at = averages.link_to(slot, boot).or_else(|| averages.add_link(slot, boot));
@@ -248,7 +249,7 @@ impl Averaging {
     /// Decides whether a member that has just come up becomes a neighbour of this node, in place of a present
     /// neighbour. The decision is random, so that all members are picked equally often. If each node kept its
     /// neighbours, members from the other side of a healed partition would not be picked.
-    pub(crate) fn neighbour_up(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+    pub(crate) fn neighbour_up(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
         if self.averages.is_off() || slot == LOCAL_SLOT {
             return;
         }
@@ -382,7 +383,7 @@ impl Averaging {
 
     /// Returns the index of the link to a member that averages with this node. If there is no link yet, adds one, but
     /// only if the member has picked this node as a neighbour.
-    fn link_for(&mut self, cx: &mut Context, slot: u32, sender: Sender, flows: &Flows<'_>) -> Option<usize> {
+    fn link_for(&mut self, cx: &mut Context, slot: MemberSlot, sender: Sender, flows: &Flows<'_>) -> Option<usize> {
         let averages = &mut self.averages;
         let known = averages.link_to(slot, sender.boot);
         let may_add = flows.is_picked() && !flows.is_answer();

@@ -9,9 +9,11 @@
 //! 32 bits of milliseconds wrap around after 49 days. So all deadlines lie within [`HORIZON`] after a base time, which
 //! advances as deadlines become due. A later deadline fires at the horizon, and the caller must then set it again.
 
+use core::marker::PhantomData;
+
 use arrayvec::ArrayVec;
 
-use super::boxed_slice;
+use super::{Slot, boxed_slice};
 use crate::types::Instant;
 
 /// The number of deadlines that are compared in one group.
@@ -32,7 +34,7 @@ const _: () = {
 
 /// The deadlines of the keys `0..capacity`, rounded up to whole milliseconds.
 #[derive(Debug)]
-pub struct CompactTimers {
+pub struct CompactTimers<S = u32> {
     /// For each key, the lower 32 bits of its deadline in milliseconds, or 0 if it has none. Then follow the earliest
     /// deadline of each group of keys, the earliest of each group of these, and so on, up to the earliest of all.
     ticks: Box<[u32]>,
@@ -42,6 +44,7 @@ pub struct CompactTimers {
     /// The base time in milliseconds, from which the upper bits of each deadline follow. All earlier deadlines have
     /// fired.
     base: u64,
+    slot: PhantomData<S>,
 }
 
 /// Returns the length of `ticks` for this many keys.
@@ -55,6 +58,14 @@ const fn ticks_for(capacity: usize) -> usize {
 }
 
 impl CompactTimers {
+    /// Returns the number of bytes that [`CompactTimers::new`] allocates: 4.3 for each key.
+    #[must_use]
+    pub const fn memory_bytes(capacity: usize) -> usize {
+        ticks_for(capacity) * size_of::<u32>()
+    }
+}
+
+impl<S: Slot> CompactTimers<S> {
     /// Creates timers for the keys `0..capacity`, at most 2^24 of them.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
@@ -67,13 +78,7 @@ impl CompactTimers {
             all += round;
         }
         debug_assert_eq!(all, ticks_for(capacity), "`memory_bytes` is exact");
-        Self { ticks: boxed_slice(all, NEVER), rounds, base: 0 }
-    }
-
-    /// Returns the number of bytes that [`CompactTimers::new`] allocates: 4.3 for each key.
-    #[must_use]
-    pub const fn memory_bytes(capacity: usize) -> usize {
-        ticks_for(capacity) * size_of::<u32>()
+        Self { ticks: boxed_slice(all, NEVER), rounds, base: 0, slot: PhantomData }
     }
 
     /// Returns the earliest deadline.
@@ -85,7 +90,7 @@ impl CompactTimers {
 
     /// Sets the deadline of `key` to `at`, in place of any deadline that the key had. A timer fires after at most 24.8
     /// days. If this is before `at`, the caller must then set the timer again.
-    pub fn set(&mut self, now: Instant, key: u32, at: Instant) {
+    pub fn set(&mut self, now: Instant, key: S, at: Instant) {
         if self.ticks.last() == Some(&NEVER) {
             // Usually `pop_due` advances the base time. But while no deadline was set, the caller may not have called
             // `pop_due` for months.
@@ -95,20 +100,20 @@ impl CompactTimers {
         // A tick of 0 means that no deadline is set. So a deadline whose tick would be 0, which happens once in 49
         // days, fires one millisecond later.
         let tick = (millis as u32).max(1);
-        self.set_tick(key as usize, tick);
+        self.set_tick(key.to_number() as usize, tick);
         debug_assert!(
             self.ticks.last().is_some_and(|first| self.millis_after_base(*first) <= self.millis_after_base(tick))
         );
     }
 
     /// Removes the deadline of `key`.
-    pub fn cancel(&mut self, key: u32) {
-        self.set_tick(key as usize, NEVER);
+    pub fn cancel(&mut self, key: S) {
+        self.set_tick(key.to_number() as usize, NEVER);
     }
 
     /// Removes and returns the key with the earliest deadline, if it is due at `now`. Of several such keys the lowest
     /// comes first.
-    pub fn pop_due(&mut self, now: Instant) -> Option<u32> {
+    pub fn pop_due(&mut self, now: Instant) -> Option<S> {
         let now = now.as_nanos() / NANOS;
         let winner = *self.ticks.last()?;
         debug_assert!(
@@ -121,7 +126,7 @@ impl CompactTimers {
         due?;
         let key = self.key_of(winner);
         self.set_tick(key, NEVER);
-        Some(key as u32)
+        Some(S::from_number(key as u32))
     }
 
     /// Returns the milliseconds from the base time to a tick, which is the lower 32 bits of a time in milliseconds.

@@ -1,56 +1,58 @@
 //! Timers in a binary heap: each key has at most one deadline.
 
-use super::boxed_slice;
+use super::{Slot, boxed_slice};
 use crate::types::Instant;
 
 /// The deadlines of the keys `0..capacity`. If `n` keys have a deadline, it takes O(log n) steps to set or cancel one,
 /// and one step to read the earliest.
 #[derive(Debug)]
-pub struct Deadlines {
+pub struct Deadlines<S = u32> {
     /// The heap, with the earliest deadline first. It never grows: room for all keys is reserved at the start, but no
     /// memory is touched before it is needed.
-    heap: Vec<(Instant, u32)>,
+    heap: Vec<(Instant, S)>,
     /// For each key its index in the heap plus one, or 0 if it has no deadline.
     positions: Box<[u32]>,
 }
 
 impl Deadlines {
+    /// Returns the number of bytes that [`Deadlines::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(capacity: usize) -> usize {
+        capacity * (size_of::<(Instant, u32)>() + size_of::<u32>())
+    }
+}
+
+impl<S: Slot + Ord + core::fmt::Debug> Deadlines<S> {
     /// Creates timers for the keys `0..capacity`. None is set.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
         Self { heap: Vec::with_capacity(capacity), positions: boxed_slice(capacity, 0) }
     }
 
-    /// Returns the number of bytes that [`Deadlines::new`] allocates.
-    #[must_use]
-    pub const fn memory_bytes(capacity: usize) -> usize {
-        capacity * (size_of::<(Instant, u32)>() + size_of::<u32>())
-    }
-
     /// Returns the earliest deadline and its key.
     #[must_use]
-    pub fn first(&self) -> Option<(Instant, u32)> {
+    pub fn first(&self) -> Option<(Instant, S)> {
         self.heap.first().copied()
     }
 
     /// Whether `key` has a deadline.
     #[must_use]
-    pub fn has(&self, key: u32) -> bool {
-        self.positions[key as usize] != 0
+    pub fn has(&self, key: S) -> bool {
+        self.positions[key.to_number() as usize] != 0
     }
 
     /// Returns the deadline of `key`, if it has one.
     #[must_use]
-    pub fn get(&self, key: u32) -> Option<Instant> {
-        let at = self.positions[key as usize].checked_sub(1)?;
+    pub fn get(&self, key: S) -> Option<Instant> {
+        let at = self.positions[key.to_number() as usize].checked_sub(1)?;
         let (due, owner) = self.heap[at as usize];
         debug_assert_eq!(owner, key, "the heap and the positions agree");
         Some(due)
     }
 
     /// Sets the deadline of `key` to `at`. This replaces any deadline that the key had.
-    pub fn set(&mut self, key: u32, at: Instant) {
-        match self.positions[key as usize].checked_sub(1) {
+    pub fn set(&mut self, key: S, at: Instant) {
+        match self.positions[key.to_number() as usize].checked_sub(1) {
             None => {
                 debug_assert!(self.heap.len() < self.heap.capacity(), "the heap never grows");
                 self.heap.push((at, key));
@@ -64,16 +66,16 @@ impl Deadlines {
     }
 
     /// Sets the deadline of `key` to `at`, unless the key already has an earlier one.
-    pub fn set_earlier(&mut self, key: u32, at: Instant) {
+    pub fn set_earlier(&mut self, key: S, at: Instant) {
         if self.get(key).is_none_or(|due| at < due) {
             self.set(key, at);
         }
     }
 
     /// Removes the deadline of `key`, if it has one.
-    pub fn cancel(&mut self, key: u32) {
-        let Some(position) = self.positions[key as usize].checked_sub(1) else { return };
-        self.positions[key as usize] = 0;
+    pub fn cancel(&mut self, key: S) {
+        let Some(position) = self.positions[key.to_number() as usize].checked_sub(1) else { return };
+        self.positions[key.to_number() as usize] = 0;
         let position = position as usize;
         let Some(last) = self.heap.pop() else { return };
         if position < self.heap.len() {
@@ -82,7 +84,7 @@ impl Deadlines {
     }
 
     /// Removes and returns the earliest deadline and its key, if it is due at `now`.
-    pub fn pop_due(&mut self, now: Instant) -> Option<(Instant, u32)> {
+    pub fn pop_due(&mut self, now: Instant) -> Option<(Instant, S)> {
         let (due, key) = self.first().filter(|(due, _)| *due <= now)?;
         self.cancel(key);
         debug_assert!(self.first().is_none_or(|next| next > (due, key)), "deadlines fire in order");
@@ -95,19 +97,19 @@ impl Deadlines {
     pub fn check_invariants(&self) {
         for (at, (due, key)) in self.heap.iter().enumerate() {
             assert!(self.heap[at.saturating_sub(1) / 2] <= (*due, *key), "the heap is not in order at {at}");
-            assert_eq!(self.positions[*key as usize] as usize, at + 1);
+            assert_eq!(self.positions[key.to_number() as usize] as usize, at + 1);
         }
         assert_eq!(self.positions.iter().filter(|position| **position > 0).count(), self.heap.len());
     }
 
     /// Writes an entry into the heap, and notes its position.
-    fn set_entry(&mut self, position: usize, entry: (Instant, u32)) {
+    fn set_entry(&mut self, position: usize, entry: (Instant, S)) {
         self.heap[position] = entry;
-        self.positions[entry.1 as usize] = position as u32 + 1;
+        self.positions[entry.1.to_number() as usize] = position as u32 + 1;
     }
 
     /// Puts an entry into the heap, in place of the one at `position`, and restores the order.
-    fn replace(&mut self, position: usize, entry: (Instant, u32)) {
+    fn replace(&mut self, position: usize, entry: (Instant, S)) {
         let raised = self.sift_up(position, entry);
         let position = if raised < position { raised } else { self.sift_down(position, entry) };
         self.set_entry(position, entry);
@@ -115,7 +117,7 @@ impl Deadlines {
 
     /// Moves the parents of `position` down for as long as they are later than `entry`. Returns the position that has
     /// become free.
-    fn sift_up(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
+    fn sift_up(&mut self, mut position: usize, entry: (Instant, S)) -> usize {
         while position > 0 {
             let parent = (position - 1) / 2;
             if !is_before(entry, self.heap[parent]) {
@@ -129,7 +131,7 @@ impl Deadlines {
 
     /// Moves the earlier child of `position` up for as long as it is earlier than `entry`. Returns the position that has
     /// become free.
-    fn sift_down(&mut self, mut position: usize, entry: (Instant, u32)) -> usize {
+    fn sift_down(&mut self, mut position: usize, entry: (Instant, S)) -> usize {
         loop {
             let mut child = 2 * position + 1;
             let Some(&left) = self.heap.get(child) else { return position };
@@ -146,8 +148,8 @@ impl Deadlines {
 
 /// Whether `a` is due before `b`. Of two equal deadlines, the one with the lower key comes first. The comparison has no
 /// branch, since the processor could not predict it.
-fn is_before(a: (Instant, u32), b: (Instant, u32)) -> bool {
-    a.0.rank_with(a.1) < b.0.rank_with(b.1)
+fn is_before<S: Slot>(a: (Instant, S), b: (Instant, S)) -> bool {
+    a.0.rank_with(a.1.to_number()) < b.0.rank_with(b.1.to_number())
 }
 
 #[cfg(test)]

@@ -10,18 +10,21 @@
 //! compares the tags first, so it rarely has to look up the full id of another member. A cache line holds sixteen
 //! cells, so a search stays within one or two lines.
 
-use super::boxed_slice;
+use core::marker::PhantomData;
+
+use super::{Slot, boxed_slice};
 use crate::types::NodeId;
 
 /// A map from ids to slots.
 #[derive(Debug)]
-pub struct Index {
+pub struct Index<S = u32> {
     cells: Box<[u32]>,
     /// The number of low bits of a cell that hold the slot. The other bits hold the tag: the lowest bits of the upper
     /// half of the id.
     slot_bits: u32,
     /// The mask of the bits that hold the slot.
     slot_mask: u32,
+    slot: PhantomData<S>,
 }
 
 /// The value of an empty cell. It is zero, so that a new index needs no physical memory before it is written to. A full
@@ -42,6 +45,26 @@ const fn sparse_cells_for(members: usize) -> usize {
 }
 
 impl Index {
+    /// Returns the number of bytes that [`Index::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(members: usize) -> usize {
+        cells_for(members) * size_of::<u32>()
+    }
+
+    /// Returns the number of bytes that [`Index::dense`] allocates.
+    #[must_use]
+    pub const fn dense_memory_bytes(members: usize) -> usize {
+        dense_cells_for(members) * size_of::<u32>()
+    }
+
+    /// Returns the number of bytes that [`Index::sparse`] allocates.
+    #[must_use]
+    pub const fn sparse_memory_bytes(members: usize) -> usize {
+        sparse_cells_for(members) * size_of::<u32>()
+    }
+}
+
+impl<S: Slot + Eq> Index<S> {
     /// Creates an index for `members` ids with twice as many cells. A search that finds nothing looks at 2.5 cells on
     /// average.
     #[must_use]
@@ -67,25 +90,7 @@ impl Index {
         assert!(members < cells, "a search ends at an empty cell");
         let slot_bits = usize::BITS - members.leading_zeros();
         assert!(slot_bits < u32::BITS, "a cell has room for the slot and for a part of the id");
-        Self { cells: boxed_slice(cells, EMPTY), slot_bits, slot_mask: (1 << slot_bits) - 1 }
-    }
-
-    /// Returns the number of bytes that [`Index::new`] allocates.
-    #[must_use]
-    pub const fn memory_bytes(members: usize) -> usize {
-        cells_for(members) * size_of::<u32>()
-    }
-
-    /// Returns the number of bytes that [`Index::dense`] allocates.
-    #[must_use]
-    pub const fn dense_memory_bytes(members: usize) -> usize {
-        dense_cells_for(members) * size_of::<u32>()
-    }
-
-    /// Returns the number of bytes that [`Index::sparse`] allocates.
-    #[must_use]
-    pub const fn sparse_memory_bytes(members: usize) -> usize {
-        sparse_cells_for(members) * size_of::<u32>()
+        Self { cells: boxed_slice(cells, EMPTY), slot_bits, slot_mask: (1 << slot_bits) - 1, slot: PhantomData }
     }
 
     /// Returns the home cell of an id, where a search for the id begins: the upper half of the id, scaled to the number
@@ -110,19 +115,19 @@ impl Index {
     }
 
     /// Returns the value of a cell that maps an id to a slot.
-    fn cell_for(&self, id: NodeId, slot: u32) -> u32 {
-        debug_assert!(slot < self.slot_mask, "the slot does not reach into the tag");
-        self.tag(id) | (slot + 1)
+    fn cell_for(&self, id: NodeId, slot: S) -> u32 {
+        debug_assert!(slot.to_number() < self.slot_mask, "the slot does not reach into the tag");
+        self.tag(id) | (slot.to_number() + 1)
     }
 
-    const fn slot_in(&self, cell: u32) -> u32 {
-        (cell & self.slot_mask) - 1
+    fn slot_in(&self, cell: u32) -> S {
+        S::from_number((cell & self.slot_mask) - 1)
     }
 
     /// Returns the slot of an id. `is` tells whether a slot has this id. It is called only if the tag in the cell
     /// matches.
     #[must_use]
-    pub fn find(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<u32> {
+    pub fn find(&self, id: NodeId, is: impl Fn(S) -> bool) -> Option<S> {
         let tag = self.tag(id);
         let mut position = self.home(id);
         loop {
@@ -140,10 +145,10 @@ impl Index {
     /// Does the same as [`Index::find`], but calls `is` without comparing the tags first. This is faster if the first
     /// slot is nearly always the right one.
     #[must_use]
-    pub fn find_untagged(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<u32> {
+    pub fn find_untagged(&self, id: NodeId, is: impl Fn(S) -> bool) -> Option<S> {
         let mut position = self.home(id);
         loop {
-            let slot = (self.cells.get(position)? & self.slot_mask).checked_sub(1)?;
+            let slot = S::from_number((self.cells.get(position)? & self.slot_mask).checked_sub(1)?);
             if is(slot) {
                 return Some(slot);
             }
@@ -152,7 +157,7 @@ impl Index {
     }
 
     /// Adds an id that is not in the index yet. The caller must not add more ids than the index was created for.
-    pub fn insert(&mut self, id: NodeId, slot: u32) {
+    pub fn insert(&mut self, id: NodeId, slot: S) {
         let home = self.home(id);
         let mut position = home;
         while self.cells[position] != EMPTY {
@@ -163,38 +168,38 @@ impl Index {
     }
 
     /// Removes an id. `id_of` returns the id of a slot.
-    pub fn remove(&mut self, id: NodeId, id_of: impl Fn(u32) -> NodeId) {
+    pub fn remove(&mut self, id: NodeId, id_of: impl Fn(S) -> NodeId) {
         self.remove_where(id, |slot| id_of(slot) == id, &id_of);
     }
 
     /// Removes one slot of an id. Other slots with the same id stay.
-    pub fn remove_slot(&mut self, id: NodeId, slot: u32, id_of: impl Fn(u32) -> NodeId) {
+    pub fn remove_slot(&mut self, id: NodeId, slot: S, id_of: impl Fn(S) -> NodeId) {
         self.remove_where(id, |other| other == slot, &id_of);
     }
 
     /// Removes a slot whose id is no longer known. This reads the whole table.
-    pub fn remove_anywhere(&mut self, slot: u32, id_of: impl Fn(u32) -> NodeId) {
+    pub fn remove_anywhere(&mut self, slot: S, id_of: impl Fn(S) -> NodeId) {
         let is = |here: &u32| *here != EMPTY && self.slot_in(*here) == slot;
         if let Some(gap) = self.cells.iter().position(is) {
             self.close_gap(gap, &id_of);
         }
     }
 
-    fn remove_where(&mut self, id: NodeId, is: impl Fn(u32) -> bool, id_of: &impl Fn(u32) -> NodeId) {
+    fn remove_where(&mut self, id: NodeId, is: impl Fn(S) -> bool, id_of: &impl Fn(S) -> NodeId) {
         if let Some(gap) = self.position_where(id, is) {
             self.close_gap(gap, id_of);
         }
     }
 
     /// Maps an id to another slot than before. `slot` is the old one, and `by` the new one.
-    pub fn replace_slot(&mut self, id: NodeId, slot: u32, by: u32) {
+    pub fn replace_slot(&mut self, id: NodeId, slot: S, by: S) {
         if let Some(position) = self.position_where(id, |other| other == slot) {
             self.cells[position] = self.cell_for(id, by);
         }
     }
 
     /// Searches from the home cell of an id on. Returns the position of the first cell whose slot satisfies `is`.
-    fn position_where(&self, id: NodeId, is: impl Fn(u32) -> bool) -> Option<usize> {
+    fn position_where(&self, id: NodeId, is: impl Fn(S) -> bool) -> Option<usize> {
         let mut position = self.home(id);
         loop {
             let here = self.cells[position];
@@ -209,7 +214,7 @@ impl Index {
     }
 
     /// Empties a cell. A search ends at an empty cell, so later entries that it would miss are moved back.
-    fn close_gap(&mut self, mut gap: usize, id_of: &impl Fn(u32) -> NodeId) {
+    fn close_gap(&mut self, mut gap: usize, id_of: &impl Fn(S) -> NodeId) {
         let mut position = gap;
         loop {
             position = self.next_position(position);
@@ -230,7 +235,7 @@ impl Index {
 
     /// Returns the slots of all ids that differ from `id` only in the lowest `below` bits. `below` is at least 32. In
     /// rare cases, slots of other ids are returned too.
-    pub fn alike(&self, id: NodeId, below: u32) -> impl Iterator<Item = u32> + '_ {
+    pub fn alike(&self, id: NodeId, below: u32) -> impl Iterator<Item = S> + '_ {
         debug_assert!((u32::BITS..=u64::BITS).contains(&below), "cells hold nothing of the lower half of an id");
         let free = u64::MAX >> (u64::BITS - below);
         let (first, last) = (NodeId::from_u64(id.as_u64() & !free), NodeId::from_u64(id.as_u64() | free));
@@ -242,7 +247,7 @@ impl Index {
 
     /// Returns the slots of all ids in `first..=last`, in no particular order. May also return slots of ids just
     /// outside this range.
-    pub fn near(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
+    pub fn near(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = S> + '_ {
         self.cells_between(first, last).map(|here| self.slot_in(here))
     }
 

@@ -1,34 +1,44 @@
 //! One bit for each slot of a table.
 
-use super::boxed_slice;
+use core::marker::PhantomData;
+
+use super::{Slot, boxed_slice};
 
 /// A set of slots that one step of an algorithm has marked.
-#[derive(Debug, Default)]
-pub struct Marks(Box<[u64]>);
+#[derive(Debug)]
+pub struct Marks<S = u32>(Box<[u64]>, PhantomData<S>);
+
+impl<S> Default for Marks<S> {
+    fn default() -> Self {
+        Self(Box::default(), PhantomData)
+    }
+}
 
 impl Marks {
-    /// Creates an empty set for this many slots.
-    pub fn new(slots: usize) -> Self {
-        Self(boxed_slice(slots.div_ceil(64), 0))
-    }
-
     pub const fn memory_bytes(slots: usize) -> usize {
         slots.div_ceil(64) * size_of::<u64>()
+    }
+}
+
+impl<S: Slot> Marks<S> {
+    /// Creates an empty set for this many slots.
+    pub fn new(slots: usize) -> Self {
+        Self(boxed_slice(slots.div_ceil(64), 0), PhantomData)
     }
 
     pub fn clear(&mut self) {
         self.0.fill(0);
     }
 
-    pub const fn insert(&mut self, slot: u32) {
-        self.0[slot as usize / 64] |= 1 << (slot % 64);
+    pub fn insert(&mut self, slot: S) {
+        self.0[slot.to_number() as usize / 64] |= 1 << (slot.to_number() % 64);
     }
 
-    pub const fn remove(&mut self, slot: u32) {
-        self.0[slot as usize / 64] &= !(1 << (slot % 64));
+    pub fn remove(&mut self, slot: S) {
+        self.0[slot.to_number() as usize / 64] &= !(1 << (slot.to_number() % 64));
     }
 
-    pub const fn contains(&self, slot: u32) -> bool {
-        self.0[slot as usize / 64] & 1 << (slot % 64) != 0
+    pub fn contains(&self, slot: S) -> bool {
+        self.0[slot.to_number() as usize / 64] & 1 << (slot.to_number() % 64) != 0
     }
 }

@@ -12,6 +12,7 @@ mod marks;
 mod ring;
 mod set_queue;
 mod slot_set;
+mod slots;
 mod transmit_queue;
 
 pub use arena::Arena;
@@ -23,6 +24,7 @@ pub(crate) use marks::Marks;
 pub use ring::Ring;
 pub use set_queue::SetQueue;
 pub use slot_set::SlotSet;
+pub use slots::{EntrySlot, LogSlot, MemberSlot, OriginSlot, Slot};
 pub use transmit_queue::{Offer, TRANSMISSIONS_MAX, TransmitQueue};
 
 /// This value in place of the number of a slot means that there is no slot.

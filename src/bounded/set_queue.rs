@@ -3,29 +3,31 @@
 //! It has one bit for each slot, and a ring of the slots that wait. So a push does not touch the data that the caller
 //! keeps for the slot.
 
-use super::boxed_slice;
 use super::ring::Ring;
+use super::{Slot, boxed_slice};
 
 /// A first-in, first-out queue of slots. A slot that already waits keeps its position when it is pushed again.
 #[derive(Debug)]
-pub struct SetQueue {
+pub struct SetQueue<S: Slot = u32> {
     /// One bit for each slot. It is set while the slot waits.
     waiting_bits: Box<[u64]>,
     /// The slots that wait, the oldest first.
-    order: Ring<u32>,
+    order: Ring<S>,
 }
 
 impl SetQueue {
-    /// Creates an empty queue for the slots `0..slots`.
-    #[must_use]
-    pub fn new(slots: usize) -> Self {
-        Self { waiting_bits: boxed_slice(slots.div_ceil(64), 0), order: Ring::new(slots) }
-    }
-
     /// Returns the number of bytes that [`SetQueue::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(slots: usize) -> usize {
         slots.div_ceil(64) * size_of::<u64>() + Ring::<u32>::memory_bytes(slots)
+    }
+}
+
+impl<S: Slot> SetQueue<S> {
+    /// Creates an empty queue for the slots `0..slots`.
+    #[must_use]
+    pub fn new(slots: usize) -> Self {
+        Self { waiting_bits: boxed_slice(slots.div_ceil(64), 0), order: Ring::new(slots) }
     }
 
     /// Whether the queue is empty.
@@ -42,8 +44,8 @@ impl SetQueue {
     }
 
     /// Appends a slot unless it already waits. Returns whether it was appended.
-    pub fn push(&mut self, slot: u32) -> bool {
-        let (word, bit) = (slot as usize / 64, 1 << (slot % 64));
+    pub fn push(&mut self, slot: S) -> bool {
+        let (word, bit) = (slot.to_number() as usize / 64, 1 << (slot.to_number() % 64));
         let new = self.waiting_bits[word] & bit == 0;
         if new {
             self.waiting_bits[word] |= bit;
@@ -55,14 +57,14 @@ impl SetQueue {
 
     /// Returns the slot at index `nth`, counted from the front.
     #[must_use]
-    pub fn nth(&self, nth: usize) -> Option<u32> {
+    pub fn nth(&self, nth: usize) -> Option<S> {
         self.order.nth(nth)
     }
 
     /// Removes and returns the slot that has waited longest.
-    pub fn pop(&mut self) -> Option<u32> {
+    pub fn pop(&mut self) -> Option<S> {
         let slot = self.order.pop()?;
-        let (word, bit) = (slot as usize / 64, 1 << (slot % 64));
+        let (word, bit) = (slot.to_number() as usize / 64, 1 << (slot.to_number() % 64));
         debug_assert_ne!(self.waiting_bits[word] & bit, 0, "each slot waits once");
         self.waiting_bits[word] &= !bit;
         Some(slot)

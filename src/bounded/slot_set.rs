@@ -4,7 +4,9 @@
 //! Above the bits lie levels of summary words: each bit there tells whether a word of the level below has any bit set.
 //! A push and a pop touch at most one word on each of four levels. All levels lie in one array, the top level last.
 
-use super::boxed_slice;
+use core::marker::PhantomData;
+
+use super::{Slot, boxed_slice};
 
 /// Bits in a word.
 const BITS: usize = u64::BITS as usize;
@@ -14,13 +16,14 @@ const LEVELS: usize = 4;
 
 /// A set of slots. [`SlotSet::pop`] removes them in rising order. After the highest slot, it goes on with the lowest.
 #[derive(Debug)]
-pub struct SlotSet {
+pub struct SlotSet<S = u32> {
     words: Box<[u64]>,
     /// The index in `words` at which each level begins. The first level has a bit for each slot, and each further one a
     /// bit for each word of the level before.
     levels: [usize; LEVELS],
     /// The slot from which on [`SlotSet::pop`] looks for the next slot to remove.
     next: u32,
+    slot: PhantomData<S>,
 }
 
 /// Returns the index of the first word of each level of bits, and the total number of words.
@@ -37,18 +40,20 @@ const fn layout(slots: usize) -> ([usize; LEVELS], usize) {
 }
 
 impl SlotSet {
+    /// Returns the number of bytes that [`SlotSet::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(slots: usize) -> usize {
+        layout(slots).1 * size_of::<u64>()
+    }
+}
+
+impl<S: Slot> SlotSet<S> {
     /// Creates an empty set for the slots `0..slots`.
     #[must_use]
     pub fn new(slots: usize) -> Self {
         assert!(0 < slots && slots <= BITS.pow(LEVELS as u32), "the top level has one word");
         let (levels, words) = layout(slots);
-        Self { words: boxed_slice(words, 0), levels, next: 0 }
-    }
-
-    /// Returns the number of bytes that [`SlotSet::new`] allocates.
-    #[must_use]
-    pub const fn memory_bytes(slots: usize) -> usize {
-        layout(slots).1 * size_of::<u64>()
+        Self { words: boxed_slice(words, 0), levels, next: 0, slot: PhantomData }
     }
 
     /// Whether the set is empty.
@@ -58,8 +63,8 @@ impl SlotSet {
     }
 
     /// Adds a slot.
-    pub fn insert(&mut self, slot: u32) {
-        let mut at = slot as usize;
+    pub fn insert(&mut self, slot: S) {
+        let mut at = slot.to_number() as usize;
         for begin in self.levels {
             let word = &mut self.words[begin + at / BITS];
             let was_empty = *word == 0;
@@ -72,8 +77,8 @@ impl SlotSet {
     }
 
     /// Removes a slot.
-    pub fn remove(&mut self, slot: u32) {
-        let mut at = slot as usize;
+    pub fn remove(&mut self, slot: S) {
+        let mut at = slot.to_number() as usize;
         for begin in self.levels {
             let word = &mut self.words[begin + at / BITS];
             *word &= !bit(at);
@@ -85,11 +90,11 @@ impl SlotSet {
     }
 
     /// Removes and returns the next slot. The order is described at [`SlotSet`].
-    pub fn pop(&mut self) -> Option<u32> {
+    pub fn pop(&mut self) -> Option<S> {
         let slot = self.first_from(self.next).or_else(|| self.first_from(0))?;
-        self.remove(slot);
+        self.remove(S::from_number(slot));
         self.next = slot + 1;
-        Some(slot)
+        Some(S::from_number(slot))
     }
 
     /// Returns the first slot in the set at or above `from`. Goes up the levels until it finds a bit that is set, then

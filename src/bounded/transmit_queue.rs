@@ -7,8 +7,10 @@
 //!
 //! A burst is one datagram, or several to one receiver. No item is sent twice in one burst.
 
-use super::boxed_slice;
+use core::marker::PhantomData;
+
 use super::lists::Lists;
+use super::{Slot, boxed_slice};
 
 /// The maximum number of times that a node can send one item.
 pub const TRANSMISSIONS_MAX: u32 = 63;
@@ -30,7 +32,7 @@ pub enum Offer {
 /// A queue of items that a node has to send several times, such as updates and rumors. There are at most three classes
 /// of items, for instance one for each priority.
 #[derive(Debug)]
-pub struct TransmitQueue<const CLASSES: usize> {
+pub struct TransmitQueue<const CLASSES: usize, S = u32> {
     /// For each class a set of bits. Bit `n` is set if at least one waiting item of the class was sent `n` times.
     levels: [u64; CLASSES],
     lists: Lists,
@@ -44,9 +46,10 @@ pub struct TransmitQueue<const CLASSES: usize> {
     waiting: [u32; CLASSES],
     /// The number of items in the present burst, including those left out of `burst`.
     burst_len: u32,
+    slot: PhantomData<S>,
 }
 
-impl<const CLASSES: usize> TransmitQueue<CLASSES> {
+impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
     const LISTS: u8 = {
         assert!(CLASSES * (LEVELS as usize) < 255, "lists are numbered in a byte");
         CLASSES as u8 * LEVELS
@@ -63,6 +66,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
             in_burst: boxed_slice(slots.div_ceil(64), 0),
             burst: boxed_slice(burst_list_len(slots, burst), 0),
             burst_len: 0,
+            slot: PhantomData,
         }
     }
 
@@ -87,17 +91,17 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Returns the class of an item that waits, and how often the item was sent. Returns `None` if it does not wait.
     #[must_use]
-    pub fn status(&self, slot: u32) -> Option<(usize, u32)> {
-        let list = self.lists.list_of(slot)?;
+    pub fn status(&self, slot: S) -> Option<(usize, u32)> {
+        let list = self.lists.list_of(slot.to_number())?;
         Some((usize::from(list / LEVELS), u32::from(list % LEVELS)))
     }
 
     /// Queues an item that was sent `sends` times, behind all others of its class that were sent equally often. If the
     /// item waits already, it moves to this position.
-    pub fn put(&mut self, slot: u32, class: usize, sends: u32) {
+    pub fn put(&mut self, slot: S, class: usize, sends: u32) {
         debug_assert!(class < CLASSES && sends <= TRANSMISSIONS_MAX, "there is a list for it");
         let was = self.status(slot);
-        self.lists.push_back(list(class, sends), slot);
+        self.lists.push_back(list(class, sends), slot.to_number());
         self.note_removed(was);
         self.waiting[class] += 1;
         self.levels[class] |= 1 << sends;
@@ -105,20 +109,21 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     }
 
     /// Queues items as not sent yet. An item that waits already and was not sent yet keeps its position.
-    pub fn put_all_unsent(&mut self, mut slots: impl Iterator<Item = u32>, class: usize) {
+    pub fn put_all_unsent(&mut self, slots: impl Iterator<Item = S>, class: usize) {
+        let mut slots = slots.map(S::to_number);
         loop {
             let (added, other) = self.lists.append_unlisted(list(class, 0), &mut slots);
             self.waiting[class] += added;
             self.levels[class] |= u64::from(added > 0);
             let Some(slot) = other else { return };
-            self.put(slot, class, 0);
+            self.put(S::from_number(slot), class, 0);
         }
     }
 
     /// Removes an item, so that it is not sent any more.
-    pub fn remove(&mut self, slot: u32) {
+    pub fn remove(&mut self, slot: S) {
         let was = self.status(slot);
-        self.lists.remove(slot);
+        self.lists.remove(slot.to_number());
         self.note_removed(was);
         let agree = |(levels, waiting): (&u64, &u32)| (*levels == 0) == (*waiting == 0);
         debug_assert!(self.levels.iter().zip(&self.waiting).all(agree), "no waiting item is out of sight");
@@ -150,12 +155,14 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Returns whether an item was already sent to the present receiver, in the same burst.
     #[must_use]
-    pub fn is_in_burst(&self, slot: u32) -> bool {
+    pub fn is_in_burst(&self, slot: S) -> bool {
+        let slot = slot.to_number();
         self.in_burst[slot as usize / 64] & (1 << (slot % 64)) != 0
     }
 
     /// Notes that an item is sent in the present burst, so that it is not sent there again.
-    pub fn add_to_burst(&mut self, slot: u32) {
+    pub fn add_to_burst(&mut self, slot: S) {
+        let slot = slot.to_number();
         self.in_burst[slot as usize / 64] |= 1 << (slot % 64);
         if let Some(next) = self.burst.get_mut(self.burst_len as usize) {
             *next = slot;
@@ -167,13 +174,15 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     /// was sent least often, among those that were not sent in the present burst. If the caller sends the item, it must
     /// also call [`TransmitQueue::add_to_burst`], and [`TransmitQueue::put`] or [`TransmitQueue::remove`].
     #[must_use]
-    pub fn least_sent(&self, class: usize) -> Option<(u32, u32)> {
+    pub fn least_sent(&self, class: usize) -> Option<(S, u32)> {
         let mut levels = self.levels[class];
         while levels != 0 {
             let sends = levels.trailing_zeros();
             // Items that were already sent to this receiver have moved to the back of their list, so it is enough to
             // check the front one.
-            if let Some(slot) = self.lists.front(list(class, sends)).filter(|slot| !self.is_in_burst(*slot)) {
+            if let Some(slot) =
+                self.lists.front(list(class, sends)).map(S::from_number).filter(|slot| !self.is_in_burst(*slot))
+            {
                 return Some((slot, sends));
             }
             levels &= levels - 1;
@@ -183,7 +192,7 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
 
     /// Offers the items of a class to `send`, in the order of [`TransmitQueue::least_sent`], until the datagram is full or
     /// all items are in the burst. An item leaves the queue when it has been sent `sends_max` times.
-    pub fn send_least_sent(&mut self, class: usize, sends_max: u32, mut send: impl FnMut(u32) -> Offer) {
+    pub fn send_least_sent(&mut self, class: usize, sends_max: u32, mut send: impl FnMut(S) -> Offer) {
         debug_assert!(sends_max <= TRANSMISSIONS_MAX);
         while let Some((_, sends)) = self.least_sent(class) {
             let mut refused = None;
@@ -205,12 +214,12 @@ impl<const CLASSES: usize> TransmitQueue<CLASSES> {
     /// Offers the items with the [status](TransmitQueue::status) `from` to `send`, until it returns `false` or an item is
     /// already in the burst. The sent items are added to the burst. They get the status `to`, or leave the queue if that is
     /// `None`. They move in one step, which is faster than [`TransmitQueue::put`] for each.
-    pub fn send_while(&mut self, from: (usize, u32), to: Option<(usize, u32)>, mut send: impl FnMut(u32) -> bool) {
+    pub fn send_while(&mut self, from: (usize, u32), to: Option<(usize, u32)>, mut send: impl FnMut(S) -> bool) {
         let ((class, sends), in_burst) = (from, &mut *self.in_burst);
         let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();
         let sent = self.lists.move_while(list(class, sends), to.map(|(class, sends)| list(class, sends)), |slot| {
             let (word, bit) = (&mut in_burst[slot as usize / 64], 1 << (slot % 64));
-            if *word & bit != 0 || !send(slot) {
+            if *word & bit != 0 || !send(S::from_number(slot)) {
                 return false;
             }
             *word |= bit;

@@ -12,6 +12,7 @@
 //! result, unless datagrams were lost. So the wait then grows up to an hour. After either fingerprint has changed,
 //! there may be something new to learn, so the wait is at most 64 times the first wait.
 
+use crate::bounded::MemberSlot;
 use crate::types::{BootId, Instant, Span};
 
 /// The maximum number of [`Comparison`]s, one for each peer and kind. In a full list, a new one replaces the oldest.
@@ -74,7 +75,7 @@ impl FingerprintPair {
 struct Comparison {
     kind: FingerprintKind,
     /// The slot of the peer, and a part of its boot id.
-    peer: (u32, u32),
+    peer: (MemberSlot, u32),
     fingerprints: FingerprintPair,
     compared_at: Instant,
     /// The wait after the first comparison with the peer. Later waits are multiples of it.
@@ -107,7 +108,7 @@ impl Differences {
         &mut self,
         now: Instant,
         kind: FingerprintKind,
-        peer: (u32, BootId),
+        peer: (MemberSlot, BootId),
         fingerprints: &FingerprintPair,
     ) -> bool {
         let Some(at) = self.find(kind, peer) else { return true };
@@ -126,12 +127,12 @@ impl Differences {
 
     /// Returns how often this node has compared its data with those of a peer since that peer last sent anything new.
     #[must_use]
-    pub fn fruitless_comparisons(&self, kind: FingerprintKind, peer: (u32, BootId)) -> u8 {
+    pub fn fruitless_comparisons(&self, kind: FingerprintKind, peer: (MemberSlot, BootId)) -> u8 {
         self.find(kind, peer).map_or(0, |at| self.0[at].fruitless)
     }
 
     /// Restarts the backoff timer for a peer, because the peer itself has begun a comparison.
-    pub fn note_comparison_by_peer(&mut self, now: Instant, kind: FingerprintKind, peer: (u32, BootId)) {
+    pub fn note_comparison_by_peer(&mut self, now: Instant, kind: FingerprintKind, peer: (MemberSlot, BootId)) {
         if let Some(at) = self.find(kind, peer) {
             self.0[at].compared_at = now;
         }
@@ -143,7 +144,7 @@ impl Differences {
         &mut self,
         now: Instant,
         kind: FingerprintKind,
-        peer: (u32, BootId),
+        peer: (MemberSlot, BootId),
         fingerprints: FingerprintPair,
         pause: Span,
     ) {
@@ -171,13 +172,13 @@ impl Differences {
     /// Resets the backoff for a peer, because its fingerprint matches or it has sent new data.
     ///
     /// `peer` is only called if the list is not empty.
-    pub fn forget(&mut self, kind: FingerprintKind, peer: impl FnOnce() -> (u32, BootId)) {
+    pub fn forget(&mut self, kind: FingerprintKind, peer: impl FnOnce() -> (MemberSlot, BootId)) {
         if !self.0.is_empty() {
             self.forget_peer(kind, peer());
         }
     }
 
-    fn forget_peer(&mut self, kind: FingerprintKind, peer: (u32, BootId)) {
+    fn forget_peer(&mut self, kind: FingerprintKind, peer: (MemberSlot, BootId)) {
         if let Some(at) = self.find(kind, peer) {
             self.0.swap_remove(at);
             debug_assert_eq!(
@@ -188,7 +189,7 @@ impl Differences {
         }
     }
 
-    fn find(&self, kind: FingerprintKind, (slot, boot): (u32, BootId)) -> Option<usize> {
+    fn find(&self, kind: FingerprintKind, (slot, boot): (MemberSlot, BootId)) -> Option<usize> {
         self.0.iter().position(|comparison| comparison.kind == kind && comparison.peer == (slot, boot.tag()))
     }
 }
@@ -199,7 +200,7 @@ mod tests {
 
     const PAUSE: Span = Span::secs(1);
 
-    fn peer(slot: u32) -> (u32, BootId) {
+    fn peer(slot: MemberSlot) -> (MemberSlot, BootId) {
         (slot, BootId::from_u64(7))
     }
 
@@ -207,9 +208,20 @@ mod tests {
         let (mut differences, mut now) = (Differences::new(), Instant::ZERO);
         (0..comparisons)
             .map(|nth| {
-                differences.note_comparison(now, FingerprintKind::State, peer(1), fingerprints(nth), PAUSE);
+                differences.note_comparison(
+                    now,
+                    FingerprintKind::State,
+                    peer(MemberSlot::new(1)),
+                    fingerprints(nth),
+                    PAUSE,
+                );
                 let began = now;
-                while !differences.check_due(now, FingerprintKind::State, peer(1), &fingerprints(nth + 1)) {
+                while !differences.check_due(
+                    now,
+                    FingerprintKind::State,
+                    peer(MemberSlot::new(1)),
+                    &fingerprints(nth + 1),
+                ) {
                     now += PAUSE;
                 }
                 now.since(began).as_millis() / 1_000
@@ -229,25 +241,33 @@ mod tests {
     fn waits_are_separate_for_each_peer() {
         let mut differences = Differences::new();
         let (now, fingerprints) = (Instant::ZERO, FingerprintPair::from_32_bits(1, 2));
-        differences.note_comparison(now, FingerprintKind::State, peer(1), fingerprints, PAUSE);
+        differences.note_comparison(now, FingerprintKind::State, peer(MemberSlot::new(1)), fingerprints, PAUSE);
         let mut due = |kind, peer| differences.check_due(now, kind, peer, &fingerprints);
-        assert!(!due(FingerprintKind::State, peer(1)));
-        assert!(due(FingerprintKind::Members, peer(1)) && due(FingerprintKind::State, peer(2)));
-        assert!(due(FingerprintKind::State, (1, BootId::from_u64(8))), "another instance is another peer");
-        differences.forget(FingerprintKind::State, || peer(1));
-        assert!(differences.check_due(now, FingerprintKind::State, peer(1), &fingerprints));
+        assert!(!due(FingerprintKind::State, peer(MemberSlot::new(1))));
+        assert!(
+            due(FingerprintKind::Members, peer(MemberSlot::new(1)))
+                && due(FingerprintKind::State, peer(MemberSlot::new(2)))
+        );
+        assert!(
+            due(FingerprintKind::State, (MemberSlot::new(1), BootId::from_u64(8))),
+            "another instance is another peer"
+        );
+        differences.forget(FingerprintKind::State, || peer(MemberSlot::new(1)));
+        assert!(differences.check_due(now, FingerprintKind::State, peer(MemberSlot::new(1)), &fingerprints));
     }
 
     #[test]
     fn comparisons_by_the_peer_postpone_ours() {
         let (mut differences, fingerprints) = (Differences::new(), FingerprintPair::from_32_bits(1, 2));
         let at = |s| Instant::ZERO + Span::secs(s);
-        (0..3).for_each(|_| differences.note_comparison(at(0), FingerprintKind::State, peer(1), fingerprints, PAUSE));
-        assert_eq!(differences.fruitless_comparisons(FingerprintKind::State, peer(1)), 3);
-        assert!(differences.check_due(at(4), FingerprintKind::State, peer(1), &fingerprints));
-        differences.note_comparison_by_peer(at(3), FingerprintKind::State, peer(1));
-        assert!(!differences.check_due(at(6), FingerprintKind::State, peer(1), &fingerprints));
-        assert!(differences.check_due(at(7), FingerprintKind::State, peer(1), &fingerprints));
+        (0..3).for_each(|_| {
+            differences.note_comparison(at(0), FingerprintKind::State, peer(MemberSlot::new(1)), fingerprints, PAUSE)
+        });
+        assert_eq!(differences.fruitless_comparisons(FingerprintKind::State, peer(MemberSlot::new(1))), 3);
+        assert!(differences.check_due(at(4), FingerprintKind::State, peer(MemberSlot::new(1)), &fingerprints));
+        differences.note_comparison_by_peer(at(3), FingerprintKind::State, peer(MemberSlot::new(1)));
+        assert!(!differences.check_due(at(6), FingerprintKind::State, peer(MemberSlot::new(1)), &fingerprints));
+        assert!(differences.check_due(at(7), FingerprintKind::State, peer(MemberSlot::new(1)), &fingerprints));
     }
 
     #[test]
@@ -256,11 +276,17 @@ mod tests {
         let fingerprints = FingerprintPair::from_32_bits(1, 2);
         let at = |n: usize| Instant::from_nanos(n as u64);
         for n in 0..=COMPARISONS_MAX {
-            differences.note_comparison(at(n), FingerprintKind::State, peer(n as u32), fingerprints, PAUSE);
+            differences.note_comparison(
+                at(n),
+                FingerprintKind::State,
+                peer(MemberSlot::new(n as u32)),
+                fingerprints,
+                PAUSE,
+            );
         }
         let now = at(COMPARISONS_MAX);
-        assert!(differences.check_due(now, FingerprintKind::State, peer(0), &fingerprints));
-        assert!(!differences.check_due(now, FingerprintKind::State, peer(1), &fingerprints));
+        assert!(differences.check_due(now, FingerprintKind::State, peer(MemberSlot::new(0)), &fingerprints));
+        assert!(!differences.check_due(now, FingerprintKind::State, peer(MemberSlot::new(1)), &fingerprints));
         assert_eq!(differences.0.len(), COMPARISONS_MAX);
     }
 }

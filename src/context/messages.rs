@@ -5,6 +5,7 @@
 
 use super::Context;
 use super::extension::{Extension, QueuedExtension, SendMode};
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::seal::KeyId;
 use crate::types::{Incarnation, NodeId, Span};
 use crate::wire::{Kind, NackReason, SeedStatus, StatePoint, StateWant, Writer};
@@ -66,7 +67,7 @@ messages! {
     /// Answers a ping.
     Ack { nonce: u32 } Immediate,
     /// Asks a helper to ping the member at the slot `target`. The answer must arrive within the time `budget`.
-    PingRequest { target: u32, nonce: u32, budget: Span } Immediate,
+    PingRequest { target: MemberSlot, nonce: u32, budget: Span } Immediate,
     /// Answers a ping request if the target did not answer, or if the helper could not ping it.
     Nack { nonce: u32, reason: NackReason } Immediate,
     /// Contains only updates, rumors and state. `continues` marks a further datagram of a burst to the same peer.
@@ -88,7 +89,7 @@ messages! {
     /// Introduces this node to the receiver. Contains only this node's own profile.
     Introduction Alone,
     /// The profile at `slot` of the member table, which belongs to another instance with the receiver's name.
-    HeldProfile { slot: u32 } Alone,
+    HeldProfile { slot: MemberSlot } Alone,
     /// Informs the receiver that it was declared dead at the incarnation `at`.
     DeathNotice { subject: NodeId, at: Incarnation } Alone,
     /// The checksums of all buckets (id ranges) of the member table. They show in which buckets two tables differ.
@@ -105,11 +106,11 @@ messages! {
     /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
-    RumorWants { origin: u32 } WithUpdates,
+    RumorWants { origin: OriginSlot } WithUpdates,
     /// Requested rumors of one origin. `which` is a bitmap: bit `n` stands for the sequence number `base + 1 + n`.
-    RumorSupply { origin: u32, base: u64, which: u64 } Alone,
+    RumorSupply { origin: OriginSlot, base: u64, which: u64 } Alone,
     /// Tells a sender which of its rumors were duplicates. `base` and `which` are as in `RumorSupply`.
-    RumorFeedback { origin: u32, base: u64, which: u64 } WithUpdates,
+    RumorFeedback { origin: OriginSlot, base: u64, which: u64 } WithUpdates,
     /// Requests the digests of all origins. The answer is a `RumorPage`.
     RumorSync WithUpdates,
     /// Answers a `RumorSync`: the digests of the origins from the id `from` on, as many as fit into one datagram.

@@ -11,13 +11,14 @@ use core::net::SocketAddr;
 use super::Context;
 use super::messages::Message;
 use super::sender::Sender;
+use crate::bounded::MemberSlot;
 use crate::types::{BootId, DropReason};
 
 /// The receiver of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Receiver {
     /// A member: its slot, and its boot id when the message was queued.
-    Member(u32, BootId),
+    Member(MemberSlot, BootId),
     /// A node that is not in the member table, with its boot id if that is known.
     Stranger(Option<BootId>),
 }

@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::types::{BootId, NodeId};
 
 /// The sender of the datagram that is being processed.
@@ -11,5 +12,5 @@ pub(crate) struct Sender {
     pub id: NodeId,
     pub boot: BootId,
     /// The slot of the sender, if the member table holds this instance of the sender.
-    pub slot: Option<u32>,
+    pub slot: Option<MemberSlot>,
 }

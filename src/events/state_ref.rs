@@ -1,6 +1,7 @@
 //! The description of a changed key.
 
 use super::key::Key;
+use crate::bounded::EntrySlot;
 use crate::types::NodeId;
 
 /// A key whose value has changed. [`Node::state_at`](crate::Node::state_at) returns the value as long as it is the
@@ -25,11 +26,11 @@ pub struct StateRef {
     pub shared: bool,
     /// The slot that the entry of this write has, or had, in the store.
     #[cfg_attr(feature = "serde", serde(skip, default = "no_slot"))]
-    pub(crate) slot: u32,
+    pub(crate) slot: EntrySlot,
 }
 
 /// Returns a slot that no store has.
 #[cfg(feature = "serde")]
-const fn no_slot() -> u32 {
-    u32::MAX
+const fn no_slot() -> EntrySlot {
+    EntrySlot::new(u32::MAX)
 }

@@ -9,6 +9,7 @@ use super::choice::{Fitness, choose};
 use super::electorate::is_older;
 use super::messages::seating::{OwnSeating, SeatingSection};
 use super::seating::{SEATS_MAX, Seating, Seats, majority_of};
+use crate::bounded::MemberSlot;
 use crate::config::Standing;
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -209,7 +210,7 @@ impl Fences {
     }
 
     /// Whether the member is an acceptor in the Paxos instance for the next seats.
-    fn is_decider(&self, members: &Members, slot: u32) -> bool {
+    fn is_decider(&self, members: &Members, slot: MemberSlot) -> bool {
         if self.seating.is_void {
             self.electorate.counts(members, &self.seating, slot)
         } else {
@@ -225,7 +226,7 @@ impl Fences {
     /// If all led, voters with different views of the cluster would undo each other's changes.
     fn may_lead(&self, cx: &Context, members: &Members, may_step_in: bool) -> bool {
         let is_able = self.ttl.is_none() || self.is_valid(cx) && self.given_votes.may_vote(cx.now());
-        let comes_first = |slot: &u32| {
+        let comes_first = |slot: &MemberSlot| {
             let member = members.table.get(*slot);
             let answers = self.ttl.is_none() || self.own_poll.has_informed_vote(member.id, cx.now());
             member.id < cx.me.id && answers && !is_older(member) && self.is_decider(members, *slot)
@@ -255,7 +256,7 @@ impl Fences {
 
     fn chosen_seats(&self, cx: &Context, members: &Members, may_shrink: bool) -> Option<Seats> {
         let declared = self.electorate.declared.count;
-        let id = |slot: u32| members.table.get(slot).id;
+        let id = |slot: MemberSlot| members.table.get(slot).id;
         let fitness = |id| self.fitness(cx, members, id);
         let up = self.electorate.up().iter().copied().map(id);
         if !self.seating.is_void {
@@ -294,7 +295,7 @@ impl Fences {
     }
 
     /// Returns the slots of the other voters that are up and support the agreement on seats.
-    fn peers<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = u32> + 'a {
+    fn peers<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
         self.electorate.up().iter().copied().filter(|slot| *slot != LOCAL_SLOT && !is_older(members.table.get(*slot)))
     }
 

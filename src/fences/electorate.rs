@@ -4,6 +4,7 @@ use arrayvec::ArrayString;
 
 use super::poll::Poll;
 use super::seating::{SEATS_MAX, Seating, Seats, majority_of};
+use crate::bounded::MemberSlot;
 use crate::config::{SeenVoters, Voters};
 use crate::members::table::Member;
 use crate::members::{Members, Tags};
@@ -57,7 +58,7 @@ struct Remembered {
 pub(super) struct Electorate {
     pub declared: Declared,
     /// The slots of the members that are up and whose votes count: the voters, and others that still have a seat.
-    up: Vec<u32>,
+    up: Vec<MemberSlot>,
     /// The voters with a seat or, without valid seats, the largest set of voters that were up together. This keeps the
     /// quorum from shrinking when the member table forgets dead voters.
     remembered: Vec<Remembered>,
@@ -91,17 +92,17 @@ impl Electorate {
     }
 
     /// Whether the member has the tag of the voters.
-    pub fn is_voter(&self, members: &Members, slot: u32) -> bool {
+    pub fn is_voter(&self, members: &Members, slot: MemberSlot) -> bool {
         self.declared.includes(members.table.texts(slot).2)
     }
 
     /// Returns the slots of all members with the tag of the voters, in whatever state.
-    pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = u32> + 'a {
+    pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
         members.table.slots().filter(|slot| self.is_voter(members, *slot))
     }
 
     /// Whether a vote of this member counts.
-    pub fn counts(&self, members: &Members, seating: &Seating, slot: u32) -> bool {
+    pub fn counts(&self, members: &Members, seating: &Seating, slot: MemberSlot) -> bool {
         let member = members.table.get(slot);
         member.state != State::Left && (self.is_voter(members, slot) || self.counts_retiring && seating.has(member.id))
     }
@@ -153,7 +154,7 @@ impl Electorate {
     /// Counts the voters again.
     pub fn update(&mut self, members: &Members, seating: &Seating) {
         let table = &members.table;
-        let is_up = |slot: u32| members.shown_state(slot).is_up();
+        let is_up = |slot: MemberSlot| members.shown_state(slot).is_up();
         for voter in &mut self.remembered {
             if let Some(slot) = table.find(voter.id) {
                 let has_retired = seating.is_void && !self.declared.includes(table.texts(slot).2);
@@ -204,7 +205,7 @@ impl Electorate {
     }
 
     /// Returns the slots of the members that are asked for votes.
-    pub fn up(&self) -> &[u32] {
+    pub fn up(&self) -> &[MemberSlot] {
         &self.up
     }
 

@@ -23,7 +23,7 @@ pub(crate) mod messages;
 mod poll;
 pub(crate) mod seating;
 
-use crate::bounded::SetQueue;
+use crate::bounded::{MemberSlot, SetQueue};
 use crate::config::{Params, SeenVoters, Standing};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
@@ -87,7 +87,7 @@ pub(crate) struct Fences {
     release_poll: Poll,
     release_subject: Option<NodeId>,
     /// The slots of the members that are down and may still hold a fence, except for `release_subject`.
-    unreleased: SetQueue,
+    unreleased: SetQueue<MemberSlot>,
 }
 
 impl Fences {

@@ -29,7 +29,7 @@ pub use table::{MemberView, TagKey, Tags, TagsError};
 pub use zones::view::ZoneView;
 pub use zones::zone::ZoneTraffic;
 
-use crate::bounded::{SlotSet, TokenBucket};
+use crate::bounded::{MemberSlot, SlotSet, TokenBucket};
 use crate::config::Params;
 #[cfg(feature = "sim")]
 use crate::context::Timer;
@@ -97,7 +97,7 @@ pub(crate) struct Members {
     /// The members that are up and those that are down, as lists of slots.
     pub roster: Roster,
     /// The slots of the members that have changed since the embedder last read them.
-    pub changed: SlotSet,
+    pub changed: SlotSet<MemberSlot>,
     /// The parameters that decide how updates spread. `timing` is computed from them.
     pub spread: Spread,
     pub table: Table,
@@ -138,7 +138,7 @@ pub(crate) struct Members {
 pub(crate) struct UnpushedUpdates {
     /// The slot of the sender, which the push skips. `None` if the updates are this node's own, or have several
     /// senders.
-    pub from: Option<u32>,
+    pub from: Option<MemberSlot>,
     /// Whether one of the updates says that a member is dead or has left.
     pub has_down_member: bool,
 }
@@ -214,16 +214,18 @@ impl Members {
         self.gossip.check_invariants();
         self.fingerprint.check_invariants(members().map(|(_, m)| (m.id, m.incarnation, m.inclusion)));
         assert!(
-            (0..self.table.capacity()).all(|slot| self.gossip.get(slot).is_none() || self.table.at(slot).is_some())
+            (0..self.table.capacity())
+                .map(MemberSlot::new)
+                .all(|slot| self.gossip.get(slot).is_none() || self.table.at(slot).is_some())
         );
         for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
             assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
-            assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot}");
-            assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot}");
+            assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
+            assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
             let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
-            assert!(probed.is_none_or(|target| target == Some(slot)), "{slot} has the probe of {probed:?}");
+            assert!(probed.is_none_or(|target| target == Some(slot)), "{slot:?} has the probe of {probed:?}");
             let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());
-            assert!(suspected.is_none_or(|suspect| suspect == slot && member.state == State::Suspect), "{slot}");
+            assert!(suspected.is_none_or(|suspect| suspect == slot && member.state == State::Suspect), "{slot:?}");
         }
         assert_eq!(members().filter(|(_, member)| member.probe.is_some()).count(), self.probes.len() as usize);
         assert_eq!(members().filter(|(_, member)| member.suspicion.is_some()).count(), self.suspicions.len() as usize);

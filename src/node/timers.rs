@@ -1,6 +1,7 @@
 //! Runs the timers that are due: the table from each timer to its handler.
 
 use super::Node;
+use crate::bounded::MemberSlot;
 use crate::config::Standing;
 use crate::context::Timer;
 use crate::fences::Fences;
@@ -123,7 +124,7 @@ impl Node {
             return;
         }
         let mut room = cx.params.limits.events / EVENTS_PART;
-        for slot in 0..members.table.end() {
+        for slot in members.table.used_slots(MemberSlot::FIRST) {
             if members.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
                 continue;
             }

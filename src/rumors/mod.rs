@@ -31,7 +31,7 @@ mod store;
 pub use delivery::subscriptions::Order;
 pub use publish::Publication;
 
-use crate::bounded::{Deadlines, Ring, TokenBucket, TransmitQueue};
+use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, TransmitQueue};
 use crate::config::{Limits, Params};
 use crate::context::tenth_at_once;
 use crate::members::zones::repair_lottery::RepairLottery;
@@ -93,7 +93,7 @@ pub(crate) struct Rumors {
     next_inquiries: Option<Instant>,
     pub store: RumorStore,
     /// The time of each origin's next check for missing rumors, by origin slot.
-    next_checks: Deadlines,
+    next_checks: Deadlines<OriginSlot>,
     /// The last rumor that this node has published.
     pub published: Option<RumorId>,
     /// How many rumors this node had published at earlier times.
@@ -102,18 +102,18 @@ pub(crate) struct Rumors {
     /// earlier.
     joined_at: Option<Instant>,
     /// The slots of the origins whose digests are sent in gossip rounds.
-    digest_queue: TransmitQueue<1>,
+    digest_queue: TransmitQueue<1, OriginSlot>,
     /// The origins with new rumors whose digests are not queued yet.
     fresh_origins: FreshOrigins,
     /// The slots of the origins that wait to [settle](crate::rumors#terms), each with the time at which it was queued.
     /// All wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
-    settling: Ring<(Instant, u32)>,
+    settling: Ring<(Instant, OriginSlot)>,
     pub budgets: RumorBudgets,
     walk_lottery: RepairLottery,
     request_lottery: RepairLottery,
     /// The slot of a member that has sent rumors, although this node does not know the round-trip time to it yet. This
     /// node soon probes it to measure that time.
-    pub unmeasured: Option<u32>,
+    pub unmeasured: Option<MemberSlot>,
 }
 
 /// The rate limits for rumors: three quarters of the hard limits. The rest is reserved for membership, however many

@@ -4,7 +4,7 @@
 //! answered a challenge, which shows the counter that it has reached. A member keeps its window when its slot changes.
 
 use super::evicted::Evicted;
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::{BootId, Instant};
 
 /// The number of 64-bit blocks in a window. A window has one bit for each of a sender's latest packet counters, which
@@ -65,7 +65,7 @@ impl Window {
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     /// The slot of the sender's id in the member table, if the table has this id.
-    pub slot: Option<u32>,
+    pub slot: Option<MemberSlot>,
     /// Whether the table has this very instance of the sender.
     pub is_present: bool,
     pub boot: BootId,
@@ -161,7 +161,7 @@ impl Windows {
         };
         match arrival.slot.filter(|_| is_present) {
             Some(slot) => {
-                let before = core::mem::replace(&mut self.members[slot as usize], window);
+                let before = core::mem::replace(&mut self.members[slot.index()], window);
                 self.keep(before);
             }
             None => self.keep(window),
@@ -177,8 +177,8 @@ impl Windows {
 
     /// Notes that the instance `boot` has lost its slot in the member table, or was replaced there by the next one. Its
     /// datagrams that an attacker has held back must not bring it back.
-    pub fn on_departure(&mut self, slot: u32, boot: BootId) {
-        let held = core::mem::replace(&mut self.members[slot as usize], BLANK);
+    pub fn on_departure(&mut self, slot: MemberSlot, boot: BootId) {
+        let held = core::mem::replace(&mut self.members[slot.index()], BLANK);
         self.keep(held);
         self.begin_epoch(boot);
         let blank = (!self.evicted.may_contain(boot)).then_some(Window { boot: Some(boot), ..BLANK });
@@ -189,7 +189,7 @@ impl Windows {
 
     /// Returns the slot whose window belongs to the sender.
     fn member(&self, arrival: &Arrival) -> Option<usize> {
-        arrival.slot.map(|slot| slot as usize).filter(|slot| self.members[*slot].boot == Some(arrival.boot))
+        arrival.slot.map(MemberSlot::index).filter(|slot| self.members[*slot].boot == Some(arrival.boot))
     }
 
     /// Removes the window of a sender from its group.
@@ -248,7 +248,7 @@ mod tests {
     }
 
     fn member(slot: u32, boot: u64, counter: u64) -> Arrival {
-        Arrival { slot: Some(slot), is_present: true, ..stranger(boot, counter) }
+        Arrival { slot: Some(MemberSlot::new(slot)), is_present: true, ..stranger(boot, counter) }
     }
 
     #[test]
@@ -256,11 +256,11 @@ mod tests {
         let mut windows = Windows::new(4);
         assert_eq!(windows.accept(&stranger(9, 1)), Verdict::New, "before it is a member");
         assert_eq!([1, 2].map(|n| windows.accept(&member(2, 9, n))), [Verdict::Repeated, Verdict::New]);
-        windows.on_departure(2, BootId::from_u64(9));
+        windows.on_departure(MemberSlot::new(2), BootId::from_u64(9));
         assert_eq!(windows.accept(&member(2, 10, 2)), Verdict::New, "the next instance");
         let former = [2, 3].map(|n| windows.accept(&Arrival { is_present: false, ..member(2, 9, n) }));
         assert_eq!(former, [Verdict::Repeated, Verdict::Unknown], "the former instance");
-        windows.on_departure(2, BootId::from_u64(10));
+        windows.on_departure(MemberSlot::new(2), BootId::from_u64(10));
         let back = [2, 3].map(|n| windows.accept(&member(3, 10, n)));
         assert_eq!(back, [Verdict::Repeated, Verdict::New], "it comes back in another slot");
         let others = 100..100 + OTHERS as u64;

@@ -40,7 +40,7 @@ pub use surveys::survey::{Coverage, Inability};
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{CompactTimers, Marks, TransmitQueue, boxed_slice};
+use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, MemberSlot, TransmitQueue, boxed_slice};
 use crate::config::Limits;
 use crate::measure::Histogram;
 use crate::members::zones::repair_lottery::RepairLottery;
@@ -70,7 +70,7 @@ pub(crate) struct States {
     /// The [bucket](self) whose sums the next check for memory errors recomputes.
     scrub_bucket: usize,
     /// The entry slot at which the next check for memory errors continues.
-    scrub_slot: u32,
+    scrub_slot: EntrySlot,
     /// The number of the current burst. A burst is one datagram, or several that are sent in succession to the same
     /// peer.
     burst: u32,
@@ -92,7 +92,7 @@ pub(crate) struct States {
     comparison: Option<Comparison>,
     /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
     /// urgent entry that was added since it began to wait.
-    gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
+    gossip_queue: TransmitQueue<{ Class::ALL.len() }, LogSlot>,
     sync: SyncStatus,
     pub store: Store,
     /// The progress of copying the state of a member before joining.
@@ -113,7 +113,7 @@ pub(crate) struct States {
     /// The next deadline of each entry slot: the entry settles or expires, its
     /// [ghost](crate::state::store::EntryStage::Superseded) is released, or a [contribution](crate::state::shared) is
     /// checked for being obsolete.
-    deadlines: CompactTimers,
+    deadlines: CompactTimers<EntrySlot>,
     /// The pages that this node has sent in the present `comparison`, in case they have to be sent again.
     sent_pages: SentPages,
     /// The writes that this node lacks, and its request for them.
@@ -121,8 +121,8 @@ pub(crate) struct States {
     /// The requests of other members that this node is answering.
     serving: Serving,
     /// Scratch bit sets, indexed by log slot and by entry slot.
-    log_marks: Marks,
-    slot_marks: Marks,
+    log_marks: Marks<LogSlot>,
+    slot_marks: Marks<EntrySlot>,
     survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
@@ -150,7 +150,7 @@ pub(crate) struct OwnWrites {
 struct UrgentPush {
     /// The member that sent all of the changes. `None` if there is no such member: this node wrote some of them, or
     /// they came from several members.
-    from: Option<u32>,
+    from: Option<MemberSlot>,
 }
 
 impl States {
@@ -185,7 +185,7 @@ impl States {
             missing_ranges: MissingRanges::default(),
             catch_up_left: 0,
             survey: Survey::new(limits.members as usize),
-            scrub_slot: 0,
+            scrub_slot: EntrySlot::FIRST,
             scrub_bucket: 0,
             scratch: boxed_slice(Store::entry_len_max(limits), 0),
             requests: MemberRequests::default(),
@@ -228,7 +228,7 @@ impl States {
     }
 
     /// Takes the cleared bit set `log_marks` out of this struct. The caller must put it back.
-    fn take_log_marks(&mut self) -> Marks {
+    fn take_log_marks(&mut self) -> Marks<LogSlot> {
         self.log_marks.clear();
         core::mem::take(&mut self.log_marks)
     }

@@ -9,6 +9,7 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Timer};
 use crate::events::{Capacity, Event, JoinRefusal};
 use crate::members::Members;
@@ -143,7 +144,7 @@ impl Members {
     /// Asks a few random members whether they have a slot for this node.
     fn ask_for_admission(&mut self, cx: &mut Context) {
         let now = cx.now();
-        let mut asked = [0; ASKED_MEMBERS];
+        let mut asked = [MemberSlot::NONE; ASKED_MEMBERS];
         let found = self.roster.sample(&mut cx.rng, &mut asked, |_| true);
         self.admission = Admission { tries: self.admission.tries + 1, ..Admission::default() };
         for (nth, slot) in asked[..found].iter().enumerate() {

@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::members::Members;
 use crate::members::table::{Introduction, LOCAL_SLOT};
@@ -76,14 +77,14 @@ impl Members {
 
     /// Introduces this node to a member: the pings to the member contain this node's whole profile, until it acks one.
     /// If no probe of the member is in flight, one begins now.
-    pub(crate) fn introduce_to(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn introduce_to(&mut self, cx: &mut Context, slot: MemberSlot) {
         self.table.get_mut(slot).note_whois();
         self.probe(cx, slot);
     }
 
     /// Whether a claim says that an instance other than the one in `slot` is up, in the same generation. This happens
     /// if a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
-    pub(in crate::members) fn is_namesake_in_generation(&self, slot: u32, claim: &Claim) -> bool {
+    pub(in crate::members) fn is_namesake_in_generation(&self, slot: MemberSlot, claim: &Claim) -> bool {
         let held = self.table.get(slot);
         claim.state.is_up() && claim.incarnation.life() == held.incarnation.life() && claim.boot != held.boot.short()
     }
@@ -94,7 +95,7 @@ impl Members {
     pub(in crate::members) fn send_held_profile_to_namesake(
         &self,
         cx: &mut Context,
-        slot: u32,
+        slot: MemberSlot,
         namesake: &Profile<'_>,
     ) {
         if cx.phase() == Phase::Joined && cx.budgets.repair.spend(cx.now(), 1) {

@@ -6,6 +6,7 @@
 use arrayvec::ArrayVec;
 
 use super::walk_progress::{MEMBER_LIST_END, PAGES_AT_ONCE};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::types::{DropReason, NodeId, Phase};
@@ -24,7 +25,7 @@ struct Candidate {
     point: u32,
     /// The length of the member's profile in bytes.
     len: u16,
-    slot: u32,
+    slot: MemberSlot,
 }
 
 type Candidates = ArrayVec<Candidate, CANDIDATES_MAX>;

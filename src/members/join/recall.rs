@@ -7,6 +7,7 @@
 use core::net::SocketAddr;
 
 use super::targets::TargetKind;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::{ForgottenMember, LOCAL_SLOT};
@@ -54,7 +55,7 @@ pub(crate) struct Known {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KnownCursor {
     /// A slot of the member table.
-    Table(u32),
+    Table(MemberSlot),
     /// Among the recalled members, after this id. `None` is before the first.
     Recalled(Option<NodeId>),
     /// An index among the forgotten members.
@@ -63,7 +64,7 @@ pub(crate) enum KnownCursor {
 
 impl KnownCursor {
     /// The position of the first member after this node.
-    pub const FIRST: Self = Self::Table(LOCAL_SLOT + 1);
+    pub const FIRST: Self = Self::Table(LOCAL_SLOT.next());
 }
 
 /// The search of a restored node for its former members.
@@ -100,7 +101,7 @@ impl Members {
     pub(crate) fn next_known(&self, cursor: KnownCursor) -> Option<(Known, KnownCursor)> {
         match cursor {
             KnownCursor::Table(first) => {
-                let Some(slot) = (first..self.table.end()).find(|slot| self.table.at(*slot).is_some()) else {
+                let Some(slot) = self.table.used_slots(first).find(|slot| self.table.at(*slot).is_some()) else {
                     return self.next_known(KnownCursor::Recalled(None));
                 };
                 let member = self.table.get(slot);
@@ -110,7 +111,7 @@ impl Members {
                     State::Left => Presence::Left,
                 };
                 let (id, incarnation, boot, addr) = (member.id, member.incarnation, member.boot, self.table.addr(slot));
-                Some((Known { id, incarnation, boot, addr, presence }, KnownCursor::Table(slot + 1)))
+                Some((Known { id, incarnation, boot, addr, presence }, KnownCursor::Table(slot.next())))
             }
             KnownCursor::Recalled(after) => {
                 let missing = &self.recall.missing;

@@ -4,7 +4,7 @@
 
 use core::net::SocketAddr;
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::SeedStatus;
 
@@ -74,7 +74,7 @@ pub struct JoinTarget {
     /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
     pub other_cluster: bool,
     /// A cache of the slot of the member with this address.
-    pub member: Option<u32>,
+    pub member: Option<MemberSlot>,
 }
 
 impl JoinTarget {

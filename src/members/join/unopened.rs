@@ -10,6 +10,7 @@ use core::net::SocketAddr;
 
 use super::progress::JoinStep;
 use super::targets::JoinTarget;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Timer};
 use crate::events::Notice;
 use crate::members::Members;
@@ -97,7 +98,7 @@ impl Members {
                 }
             }
             Phase::Joined => {
-                let is_member = |slot: u32| self.table.get(slot).boot.tag() == header.boot_tag;
+                let is_member = |slot: MemberSlot| self.table.get(slot).boot.tag() == header.boot_tag;
                 if self.table.find(header.sender).is_some_and(is_member) {
                     self.report_unopened(cx, from, datagram, reason);
                 }
@@ -130,7 +131,7 @@ impl Members {
     }
 
     /// Whether the member at a slot is *lost*: dead, or in an unreachable zone.
-    fn is_lost(&self, slot: u32) -> bool {
+    fn is_lost(&self, slot: MemberSlot) -> bool {
         self.shown_state(slot) == State::Dead
     }
 
@@ -147,7 +148,7 @@ impl Members {
     }
 
     /// Notes that the member at a slot is about to be forgotten.
-    pub(in crate::members) fn note_forgetting(&mut self, slot: u32) {
+    pub(in crate::members) fn note_forgetting(&mut self, slot: MemberSlot) {
         if self.is_lost(slot) && !self.has_forgotten_half() {
             self.unopened.outnumbered_at = self.has_lost(self.reachable_count()).then(|| self.reachable_count());
         }

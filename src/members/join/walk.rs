@@ -5,6 +5,7 @@
 
 use super::progress::JoinStep;
 use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, WalkProgress};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::Members;
 use crate::members::updates::apply::UpdateSource;
@@ -58,7 +59,7 @@ impl Members {
     /// partitioned cluster, and this member is the only one that it knows there.
     fn ask_other_member(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
         let now = cx.now();
-        let mut other = [0];
+        let mut other = [MemberSlot::NONE];
         let table = &self.table;
         let is_other = |slot| table.addr(slot) != walk.peer.2;
         let found = cx.phase() == Phase::Joining && self.roster.sample(&mut cx.rng, &mut other, is_other) == 1;

@@ -8,6 +8,7 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
@@ -75,7 +76,7 @@ impl Members {
     }
 
     /// Records the instance at `slot` as absent before it is evicted or replaced, unless it has left the cluster.
-    pub(in crate::members) fn note_displaced(&mut self, cx: &Context, slot: u32) {
+    pub(in crate::members) fn note_displaced(&mut self, cx: &Context, slot: MemberSlot) {
         let member = *self.table.get(slot);
         let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
         if member.state != State::Left {
@@ -84,7 +85,7 @@ impl Members {
     }
 
     /// Ends the absences that match the member at `slot`, which has come up.
-    pub(in crate::members) fn end_absences(&mut self, slot: u32) {
+    pub(in crate::members) fn end_absences(&mut self, slot: MemberSlot) {
         let (member, mut earliest) = (self.table.get(slot), None::<Instant>);
         self.absences.list.retain(|absence| {
             let is_back = absence.id == member.id

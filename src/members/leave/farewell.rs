@@ -3,6 +3,7 @@
 //! A leaving node sends a leave message (its *farewell*) to a few peers, until enough have acked it or three gossip
 //! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `docs/rules.md`).
 
+use crate::bounded::MemberSlot;
 use crate::config::FANOUT_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::Event;
@@ -25,7 +26,7 @@ pub(crate) struct Farewell {
     /// The number of gossip intervals in which the farewell was sent.
     rounds: u32,
     /// The slots of the peers that have acked the farewell.
-    acked: arrayvec::ArrayVec<u32, PEERS_MAX>,
+    acked: arrayvec::ArrayVec<MemberSlot, PEERS_MAX>,
 }
 
 impl Members {
@@ -74,7 +75,7 @@ impl Members {
             return;
         }
         self.farewell.rounds += 1;
-        let mut peers = [0; PEERS_MAX];
+        let mut peers = [MemberSlot::NONE; PEERS_MAX];
         let wanted = (2 * cx.params.fanout).min(PEERS_MAX);
         let acked = &self.farewell.acked;
         let found = self.roster.sample(&mut cx.rng, &mut peers[..wanted], |slot| !acked.contains(&slot));
@@ -86,13 +87,13 @@ impl Members {
     }
 
     /// Handles an ack. Returns whether it belongs to this node's farewell.
-    pub(in crate::members) fn on_leave_ack(&mut self, cx: &mut Context, slot: u32, nonce: u32) -> bool {
+    pub(in crate::members) fn on_leave_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
         cx.phase() == Phase::Leaving && self.note_farewell_ack(cx, slot, nonce)
     }
 
     /// Notes an ack of this node's farewell, and stops if there are enough. Returns `false` if the ack belongs to
     /// another message.
-    fn note_farewell_ack(&mut self, cx: &mut Context, slot: u32, nonce: u32) -> bool {
+    fn note_farewell_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
         let is_own = nonce == self.farewell.nonce;
         if is_own && !self.farewell.acked.contains(&slot) && !self.farewell.acked.is_full() {
             self.farewell.acked.push(slot);

@@ -3,6 +3,7 @@
 //! All members receive the claim that the member has left, and no later claim about the same generation can change
 //! this. A removed member that still runs comes back with a new generation.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::updates::queue::Form;
@@ -31,7 +32,7 @@ impl Members {
         Ok(())
     }
 
-    pub(crate) fn remove(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn remove(&mut self, cx: &mut Context, slot: MemberSlot) {
         let claim = Claim { state: State::Left, accuser: cx.me.id.tag(), ..self.table.get(slot).claim() };
         self.apply_member_state(cx, slot, &claim, cx.now());
         self.announce(cx, slot, Form::Claim, None);

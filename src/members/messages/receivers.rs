@@ -1,5 +1,6 @@
 //! Finds the receiver of a queued message.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Message, Outgoing, Receiver};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -9,14 +10,14 @@ impl Members {
     /// Whether a member may not know this node: it has sent a whois, or this node's join has not settled and the member
     /// has not acked yet. Datagrams to it then carry the full boot id, and pings the profile. Introductions stop after
     /// the settle time to keep pings short: a member that still lacks the profile sends a whois.
-    pub(crate) fn may_be_unknown_to(&self, now: Instant, slot: u32) -> bool {
+    pub(crate) fn may_be_unknown_to(&self, now: Instant, slot: MemberSlot) -> bool {
         let member = self.table.get(slot);
         member.needs_introduction() || now < self.join.known_from && !member.has_acked
     }
 
     /// Returns the receiver's slot in the member table, and its boot id. The slot is `None` if the receiver is no
     /// member, has restarted or is no longer in the table. The boot id is `None` if it is not known.
-    pub(crate) fn resolve(&self, receiver: Receiver) -> (Option<u32>, Option<BootId>) {
+    pub(crate) fn resolve(&self, receiver: Receiver) -> (Option<MemberSlot>, Option<BootId>) {
         match receiver {
             Receiver::Member(slot, boot) => {
                 (Some(slot).filter(|slot| self.table.at(*slot).is_some_and(|m| m.boot == boot)), Some(boot))
@@ -26,7 +27,7 @@ impl Members {
     }
 
     /// Addresses a message to the member at a slot.
-    pub(crate) fn outgoing(&self, slot: u32, message: Message) -> Outgoing {
+    pub(crate) fn outgoing(&self, slot: MemberSlot, message: Message) -> Outgoing {
         debug_assert_ne!(slot, LOCAL_SLOT, "no node sends to itself");
         Outgoing { to: self.table.addr(slot), receiver: Receiver::Member(slot, self.table.get(slot).boot), message }
     }

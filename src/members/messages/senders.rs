@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -11,8 +12,8 @@ use crate::wire::{Datagram, Sections, State};
 impl Members {
     /// Returns the slot of a sender, or `None` if the member table does not hold it any more. A section of a datagram
     /// may remove the sender itself, to make room for another member.
-    pub(crate) fn present_slot(&self, sender: &Sender) -> Option<u32> {
-        let is_sender = |slot: &u32| {
+    pub(crate) fn present_slot(&self, sender: &Sender) -> Option<MemberSlot> {
+        let is_sender = |slot: &MemberSlot| {
             self.table.at(*slot).is_some_and(|member| member.id == sender.id && member.boot == sender.boot)
         };
         sender.slot.filter(is_sender)
@@ -26,7 +27,7 @@ impl Members {
     }
 
     /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
-    pub(crate) fn note_datagram(&mut self, cx: &mut Context, slot: u32, counter: u64) {
+    pub(crate) fn note_datagram(&mut self, cx: &mut Context, slot: MemberSlot, counter: u64) {
         debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
         let now = cx.now();
         let silent_for = now.since(self.table.get(slot).heard_at);
@@ -42,7 +43,7 @@ impl Members {
 
     /// Sends the sender the profile of the other instance that the table holds under its name. The sender must then
     /// take a higher generation, unless it has one already.
-    pub(crate) fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: u32) {
+    pub(crate) fn send_held_profile(&mut self, cx: &mut Context, sender: Sender, slot: MemberSlot) {
         if cx.phase() == Phase::Joined && cx.admit_stranger(sender.addr) {
             let message = Message::HeldProfile { slot };
             cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
@@ -112,7 +113,7 @@ impl Members {
 
     /// Estimates the one-way delay from a member as half the round-trip time, if that is known. The ages of the rumors
     /// in a datagram do not include this delay.
-    pub(crate) fn travel_time(&self, slot: u32) -> Option<Span> {
+    pub(crate) fn travel_time(&self, slot: MemberSlot) -> Option<Span> {
         self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
     }
 }

@@ -1,5 +1,6 @@
 //! Writes the content of membership messages: pings, ping requests, cookies, listings, death notices and profiles.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
@@ -37,7 +38,7 @@ impl Members {
     pub(crate) fn write_ping_request(
         &self,
         cx: &mut Context,
-        (target, nonce, budget): (u32, u32, Span),
+        (target, nonce, budget): (MemberSlot, u32, Span),
         writer: &mut Writer<'_>,
     ) {
         let member = self.table.get(target);
@@ -152,7 +153,7 @@ impl Members {
     }
 
     /// Writes the profile of the member in `slot`, unless the member was forgotten in the meantime.
-    pub(crate) fn write_held_profile(&mut self, cx: &mut Context, slot: u32, writer: &mut Writer<'_>) {
+    pub(crate) fn write_held_profile(&mut self, cx: &mut Context, slot: MemberSlot, writer: &mut Writer<'_>) {
         if self.table.at(slot).is_some() && self.table.profile(slot, self.claim_to_send(slot, 0)).write(writer) {
             cx.counters.sent_one(Kind::Profiles);
         }

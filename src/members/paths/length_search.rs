@@ -18,7 +18,7 @@
 //! The search has no timer. Each step is taken when a datagram to the member is full or would have to be longer, so a
 //! quiet node sends no padded pings.
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::context::PaddedPing;
 use crate::types::{Instant, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
@@ -295,26 +295,26 @@ impl Paths {
 
     /// Returns the length of the longest datagram that is known to reach the member at a slot.
     #[must_use]
-    pub fn limit(&self, slot: u32, boot: u32, max_len: u16) -> usize {
-        let path = self.paths.get(slot as usize).filter(|path| path.boot == boot);
+    pub fn limit(&self, slot: MemberSlot, boot: u32, max_len: u16) -> usize {
+        let path = self.paths.get(slot.index()).filter(|path| path.boot == boot);
         usize::from(path.map_or(MIN_LEN, |path| path.limit(max_len)))
     }
 
     /// Returns the length of the longest datagram that came from the member at a slot. Returns 0 if none was longer
     /// than [`MIN_MAX_DATAGRAM`], or if this node itself sends no longer ones.
     #[must_use]
-    pub fn received(&self, slot: u32, boot: u32) -> u16 {
-        self.paths.get(slot as usize).filter(|path| path.boot == boot).map_or(0, |path| path.received)
+    pub fn received(&self, slot: MemberSlot, boot: u32) -> u16 {
+        self.paths.get(slot.index()).filter(|path| path.boot == boot).map_or(0, |path| path.received)
     }
 
     /// Notes the length of a datagram that came from the member at a slot.
-    pub fn note_received(&mut self, slot: u32, boot: u32, len: usize) {
+    pub fn note_received(&mut self, slot: MemberSlot, boot: u32, len: usize) {
         if len > usize::from(MIN_LEN) {
             self.note_long(slot, boot, u16::try_from(len).unwrap_or(u16::MAX));
         }
     }
 
-    fn note_long(&mut self, slot: u32, boot: u32, len: u16) {
+    fn note_long(&mut self, slot: MemberSlot, boot: u32, len: u16) {
         if let Some(path) = self.entry_mut(slot, boot).filter(|path| path.received < len) {
             path.received = len;
             if matches!(path.stage, SearchStage::Settled { .. }) {
@@ -325,7 +325,7 @@ impl Paths {
 
     /// Returns the next step of the search for the member at a slot, given that this node has datagrams of `len` bytes
     /// for it.
-    pub fn next_step(&mut self, now: Instant, slot: u32, len: usize, peer: &PathPeer) -> PathStep {
+    pub fn next_step(&mut self, now: Instant, slot: MemberSlot, len: usize, peer: &PathPeer) -> PathStep {
         match self.entry_mut(slot, peer.boot) {
             Some(path) => path.next_step(now, len, peer),
             None if len > MIN_MAX_DATAGRAM => PathStep::TooLong,
@@ -335,18 +335,18 @@ impl Paths {
 
     /// Notes that the member at a slot has acked a padded ping, so datagrams of that length arrive. Returns the next
     /// padded ping if another length has to be tried.
-    pub fn note_ack(&mut self, now: Instant, slot: u32, number: u8, peer: &PathPeer) -> Option<PaddedPing> {
+    pub fn note_ack(&mut self, now: Instant, slot: MemberSlot, number: u8, peer: &PathPeer) -> Option<PaddedPing> {
         self.entry_mut(slot, peer.boot)?.note_ack(now, number, peer.max_len)
     }
 
     /// Handles a report of the kernel that only datagrams of up to `len` bytes fit through the path to a member.
     /// Returns a padded ping that checks this length, or `None` if the report changes nothing.
-    pub fn on_kernel_limit(&mut self, now: Instant, slot: u32, len: u16, peer: &PathPeer) -> Option<PaddedPing> {
+    pub fn on_kernel_limit(&mut self, now: Instant, slot: MemberSlot, len: u16, peer: &PathPeer) -> Option<PaddedPing> {
         self.entry_mut(slot, peer.boot)?.on_kernel_limit(now, len, peer.max_len)
     }
 
     /// Notes that a padded ping could not be sent, so that its missing ack is not counted as a loss.
-    pub fn withdraw(&mut self, slot: u32, boot: u32) {
+    pub fn withdraw(&mut self, slot: MemberSlot, boot: u32) {
         if let Some(path) = self.entry_mut(slot, boot).filter(|path| matches!(path.stage, SearchStage::Pinging { .. }))
         {
             path.stage = SearchStage::Searching;
@@ -355,7 +355,7 @@ impl Paths {
 
     /// Returns whether a report about the path to a member is due, and if so, notes that it is made now. Each report is
     /// repeated only after the maximum datagram length was determined again.
-    pub fn take_report(&mut self, now: Instant, slot: u32, boot: u32, report: PathReport) -> bool {
+    pub fn take_report(&mut self, now: Instant, slot: MemberSlot, boot: u32, report: PathReport) -> bool {
         if self.reported_at[report as usize].is_some_and(|at| now.since(at) < REPORTS_APART) {
             return false;
         }
@@ -372,8 +372,8 @@ impl Paths {
 
     /// Returns the entry of the member at a slot. If the slot belonged to another member or to an earlier instance of
     /// this one, resets the entry first.
-    fn entry_mut(&mut self, slot: u32, boot: u32) -> Option<&mut Path> {
-        let path = self.paths.get_mut(slot as usize)?;
+    fn entry_mut(&mut self, slot: MemberSlot, boot: u32) -> Option<&mut Path> {
+        let path = self.paths.get_mut(slot.index())?;
         if path.boot != boot {
             *path = Path::unknown(boot);
         }
@@ -507,8 +507,8 @@ mod tests {
         let mut paths = Paths::new(10, MIN_MAX_DATAGRAM);
         assert_eq!(Paths::memory_bytes(10, MIN_MAX_DATAGRAM), 0);
         let peer = PathPeer { boot: 1, max_len: MIN_LEN, heard_at: Instant::ZERO, ack_timeout: RTT };
-        assert_eq!(paths.next_step(Instant::ZERO, 3, MIN_MAX_DATAGRAM, &peer), PathStep::Wait);
-        assert_eq!(paths.next_step(Instant::ZERO, 3, MIN_MAX_DATAGRAM + 1, &peer), PathStep::TooLong);
-        assert_eq!(paths.limit(3, 1, MIN_LEN), MIN_MAX_DATAGRAM);
+        assert_eq!(paths.next_step(Instant::ZERO, MemberSlot::new(3), MIN_MAX_DATAGRAM, &peer), PathStep::Wait);
+        assert_eq!(paths.next_step(Instant::ZERO, MemberSlot::new(3), MIN_MAX_DATAGRAM + 1, &peer), PathStep::TooLong);
+        assert_eq!(paths.limit(MemberSlot::new(3), 1, MIN_LEN), MIN_MAX_DATAGRAM);
     }
 }

@@ -12,6 +12,7 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::events::Notice;
 use crate::members::Members;
@@ -142,7 +143,7 @@ impl Members {
         if !may_begin {
             return;
         }
-        let mut members = [0; ASKED_MAX];
+        let mut members = [MemberSlot::NONE; ASKED_MAX];
         let table = &self.table;
         let found = self.roster.sample(&mut cx.rng, &mut members, |slot| table.get(slot).state == State::Alive);
         if found == 0 || !cx.budgets.repair.spend(now, found as u32) {

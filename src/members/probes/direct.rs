@@ -5,6 +5,7 @@
 use super::in_flight::{Probe, ProbeStage};
 use super::nonce;
 use super::nonce::{Nonce, ProbeStep};
+use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
@@ -16,13 +17,13 @@ use crate::wire::{NackReason, RawNack, RawPingRequest, State};
 
 impl Members {
     /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
-    pub(crate) fn ack_timeout(&self, cx: &Context, slot: u32) -> Span {
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
         let p = &cx.params;
         self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.far_timeout(slot))
     }
 
     /// Begins a probe of a member, unless one is in flight already, or too many other probes are.
-    pub(crate) fn probe(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn probe(&mut self, cx: &mut Context, slot: MemberSlot) {
         debug_assert_ne!(slot, crate::members::table::LOCAL_SLOT, "a node probes others only");
         let now = cx.now();
         let member = self.table.get(slot);
@@ -93,7 +94,7 @@ impl Members {
             self.end_probe(cx, index);
             return;
         }
-        let mut helpers = Helpers::from([0; HELPERS_MAX]);
+        let mut helpers = Helpers::from([MemberSlot::NONE; HELPERS_MAX]);
         let found = self.choose_helpers(cx, probe, &mut helpers[..cx.params.helpers]);
         helpers.truncate(found);
         self.add_helpers_in_other_zones(cx, probe, &mut helpers);
@@ -108,7 +109,7 @@ impl Members {
     }
 
     /// Asks helpers to ping the target of a probe. Returns by how much their answers may take longer than a direct ack.
-    pub(in crate::members) fn request_pings(&mut self, cx: &mut Context, index: u32, helpers: &[u32]) -> Span {
+    pub(in crate::members) fn request_pings(&mut self, cx: &mut Context, index: u32, helpers: &[MemberSlot]) -> Span {
         let Some(probe) = self.probes.get_mut(index) else { return Span::ZERO };
         probe.begin_indirect(helpers, cx.now());
         let (target, timeout) = (probe.target, probe.timeout);
@@ -126,9 +127,9 @@ impl Members {
 
     /// Fills `chosen` with random helpers for a probe, and returns their number. For a second group, prefers members
     /// that were not asked yet, and fills up with the silent helpers of the first group.
-    fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [u32]) -> usize {
-        let can_help = |slot: u32| self.can_help(slot, probe.target);
-        let is_new = |slot: u32| can_help(slot) && !probe.helpers().contains(&slot);
+    fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [MemberSlot]) -> usize {
+        let can_help = |slot: MemberSlot| self.can_help(slot, probe.target);
+        let is_new = |slot: MemberSlot| can_help(slot) && !probe.helpers().contains(&slot);
         let mut found = self.roster.sample(&mut cx.rng, chosen, is_new);
         let silent = probe.silent_helpers().filter(|slot| can_help(*slot));
         for (free, helper) in chosen[found..].iter_mut().zip(silent) {
@@ -249,7 +250,7 @@ impl Members {
     }
 
     /// Ends a probe whose target has answered, directly or through a helper.
-    fn on_probe_ack(&mut self, cx: &mut Context, slot: u32, index: u32, step: ProbeStep, nonce: u32) {
+    fn on_probe_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, step: ProbeStep, nonce: u32) {
         let now = cx.now();
         let Some(probe) = self.probes.get(index).filter(|_| self.probes.nonce(index, step) == Some(nonce)) else {
             self.on_late_ack(cx, slot);
@@ -297,7 +298,7 @@ impl Members {
 
     /// Notes that a member has acked a ping of this node, and thus knows this node. `rtt` is `None` if the round-trip
     /// time is not certain.
-    pub(in crate::members) fn note_ack(&mut self, cx: &mut Context, slot: u32, rtt: Option<Span>) {
+    pub(in crate::members) fn note_ack(&mut self, cx: &mut Context, slot: MemberSlot, rtt: Option<Span>) {
         let member = self.table.get_mut(slot);
         member.note_ack();
         // No node waits longer than `ack_ceiling` for the ack of a near member. If an ack takes longer, one of the two
@@ -363,7 +364,7 @@ impl Members {
 
     /// Ends the probe of a member, because any authentic datagram proves that its sender is alive. If the member has
     /// never acked a ping, the probe goes on until its timer fires, so that the first ack can arrive.
-    pub(crate) fn note_proof_of_life(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn note_proof_of_life(&mut self, cx: &mut Context, slot: MemberSlot) {
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
         let needs_ack = self.probes.get(index).is_some_and(|probe| probe.needs_ack);
         if cx.params.any_proof && self.table.get(slot).has_acked && !needs_ack {
@@ -394,7 +395,7 @@ impl Members {
     }
 
     /// Ends any probe in flight to a member, because its result does not matter any more.
-    pub(in crate::members) fn end_probe_of(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn end_probe_of(&mut self, cx: &mut Context, slot: MemberSlot) {
         if let Some(index) = self.table.get(slot).probe {
             self.end_probe(cx, u32::from(index));
         }
@@ -402,7 +403,7 @@ impl Members {
 
     /// Handles an ICMP port unreachable for a member. ICMP can be forged, so this only speeds up a probe, and never
     /// declares the member dead by itself.
-    pub(crate) fn on_port_closed(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn on_port_closed(&mut self, cx: &mut Context, slot: MemberSlot) {
         if !cx.params.kernel_evidence || cx.phase() == Phase::Left || !self.table.get(slot).state.is_up() {
             return;
         }

@@ -9,6 +9,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::{Direction, neighbour};
@@ -18,7 +19,7 @@ use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
 pub(crate) const OLDER_PASSED_MAX: usize = 8;
 
 /// The slots of the members that a node watches in one direction besides its neighbour, from both rings.
-pub(in crate::members) type Watched = ArrayVec<u32, { 2 * OLDER_PASSED_MAX + 1 }>;
+pub(in crate::members) type Watched = ArrayVec<MemberSlot, { 2 * OLDER_PASSED_MAX + 1 }>;
 
 impl Members {
     /// Whether this node's zone has a ring of its own that excludes some near members (the outsiders).
@@ -29,7 +30,7 @@ impl Members {
     }
 
     /// Returns the members that this node watches in one direction, besides `first`, its neighbour there.
-    pub(super) fn further_watched(&self, cx: &Context, first: Option<u32>, direction: Direction) -> Watched {
+    pub(super) fn further_watched(&self, cx: &Context, first: Option<MemberSlot>, direction: Direction) -> Watched {
         let mut watched = Watched::new();
         if self.has_own_ring(cx) || first.is_some_and(|slot| self.is_older(slot)) {
             self.find_further_watched(cx, first, direction, &mut watched);
@@ -37,15 +38,21 @@ impl Members {
         watched
     }
 
-    fn find_further_watched(&self, cx: &Context, first: Option<u32>, direction: Direction, watched: &mut Watched) {
+    fn find_further_watched(
+        &self,
+        cx: &Context,
+        first: Option<MemberSlot>,
+        direction: Direction,
+        watched: &mut Watched,
+    ) {
         if cx.params.newest_protocol < ZONE_RINGS_VERSION {
             return;
         }
-        let next_in = |ring: &dyn Fn(u32) -> bool, slot: u32| {
+        let next_in = |ring: &dyn Fn(MemberSlot) -> bool, slot: MemberSlot| {
             neighbour(&self.table, self.table.get(slot).id, direction, |slot| self.can_watch(slot) && ring(slot))
         };
-        let watches_nobody = |slot: u32| self.table.get(slot).protocol.1 < RING_VERSION;
-        let is_near = |slot: u32| !self.is_far(slot);
+        let watches_nobody = |slot: MemberSlot| self.table.get(slot).protocol.1 < RING_VERSION;
+        let is_near = |slot: MemberSlot| !self.is_far(slot);
         if !self.has_own_ring(cx) {
             let pairs = self.behind_older(first, |slot| next_in(&is_near, slot));
             return watched.extend(pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next));
@@ -53,7 +60,7 @@ impl Members {
         let pairs = self.behind_older(first, |slot| next_in(&|slot| self.zones.is_own(slot), slot));
         watched.extend(pairs.filter(|(older, next)| next_in(&is_near, *older) != Some(*next)).map(|(_, next)| next));
 
-        let is_there = |slot: u32| is_near(slot) || !self.is_unreachable(slot);
+        let is_there = |slot: MemberSlot| is_near(slot) || !self.is_unreachable(slot);
         let first = next_in(&is_there, crate::members::table::LOCAL_SLOT);
         let pairs = self.behind_older(first, |slot| next_in(&is_there, slot));
         let unwatched = pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next);
@@ -61,15 +68,19 @@ impl Members {
     }
 
     /// Walks a ring from `first` while the members are below protocol version 4. Yields each with its next neighbour.
-    fn behind_older(&self, first: Option<u32>, next: impl Fn(u32) -> Option<u32>) -> impl Iterator<Item = (u32, u32)> {
-        let step = move |slot: u32| {
+    fn behind_older(
+        &self,
+        first: Option<MemberSlot>,
+        next: impl Fn(MemberSlot) -> Option<MemberSlot>,
+    ) -> impl Iterator<Item = (MemberSlot, MemberSlot)> {
+        let step = move |slot: MemberSlot| {
             let after = self.is_older(slot).then(|| next(slot)).flatten()?;
             (Some(after) != first).then_some((slot, after))
         };
         core::iter::successors(first.and_then(&step), move |(_, slot)| step(*slot)).take(OLDER_PASSED_MAX)
     }
 
-    fn is_older(&self, slot: u32) -> bool {
+    fn is_older(&self, slot: MemberSlot) -> bool {
         self.table.get(slot).protocol.1 < ZONE_RINGS_VERSION
     }
 }

@@ -2,7 +2,7 @@
 
 use super::nonce;
 use super::nonce::ProbeStep;
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::{HELPER_ROUNDS_MAX, HELPERS_MAX};
 use crate::types::{BootId, Instant, Span};
 use crate::wire::NackReason;
@@ -25,7 +25,7 @@ pub enum ProbeStage {
 #[repr(C, align(64))]
 pub struct Probe {
     /// The slot of the member that is probed.
-    pub target: u32,
+    pub target: MemberSlot,
     /// The sequence number of the probe, which is part of the nonces of its pings.
     pub sequence: u32,
     /// The boot id of the member that is probed.
@@ -58,7 +58,7 @@ pub struct Probe {
     /// A bitmask over `asked`: the helpers that have reported an ICMP port unreachable for the target.
     port_closed_at: u16,
     /// The slots of all helpers that were asked: first one group, then perhaps a second one.
-    asked: [u32; 2 * HELPERS_MAX],
+    asked: [MemberSlot; 2 * HELPERS_MAX],
 }
 
 const _: () = {
@@ -69,7 +69,7 @@ const _: () = {
 
 impl Probe {
     const NONE: Self = Self {
-        target: 0,
+        target: MemberSlot::FIRST,
         boot: BootId::from_u64(0),
         sequence: 0,
         stage: ProbeStage::Direct,
@@ -81,7 +81,7 @@ impl Probe {
         asks_about_zone: false,
         timeout: Span::ZERO,
         port_closed: false,
-        asked: [0; 2 * HELPERS_MAX],
+        asked: [MemberSlot::FIRST; 2 * HELPERS_MAX],
         asked_count: 0,
         last_group: 0,
         nacked: 0,
@@ -89,7 +89,7 @@ impl Probe {
     };
 
     /// Begins a new probe in this record. The old list of helpers is not cleared, because its length is set to 0.
-    fn begin(&mut self, target: u32, boot: BootId, sequence: u32, now: Instant, timeout: Span) {
+    fn begin(&mut self, target: MemberSlot, boot: BootId, sequence: u32, now: Instant, timeout: Span) {
         (self.target, self.boot, self.sequence) = (target, boot, sequence);
         (self.began_at, self.timeout, self.later_pings_at) = (now, timeout, [Instant::ZERO; 2]);
         (self.stage, self.asked_second_group, self.accuses_far, self.port_closed) =
@@ -100,27 +100,27 @@ impl Probe {
 
     /// Returns the slots of all helpers that were asked. If a second group was asked, its helpers come last.
     #[must_use]
-    pub fn helpers(&self) -> &[u32] {
+    pub fn helpers(&self) -> &[MemberSlot] {
         &self.asked[..usize::from(self.asked_count)]
     }
 
     /// Returns the slots of the helpers that have not sent a nack.
-    pub fn silent_helpers(&self) -> impl Iterator<Item = u32> + '_ {
+    pub fn silent_helpers(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.helpers_where(false)
     }
 
     /// Returns the slots of all helpers that have sent a nack. Each of them counts as an accuser of the target.
-    pub fn nack_senders(&self) -> impl Iterator<Item = u32> + '_ {
+    pub fn nack_senders(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.helpers_where(true)
     }
 
-    fn helpers_where(&self, has_nacked: bool) -> impl Iterator<Item = u32> + '_ {
+    fn helpers_where(&self, has_nacked: bool) -> impl Iterator<Item = MemberSlot> + '_ {
         let helpers = self.helpers().iter().enumerate();
         helpers.filter(move |(i, _)| (self.nacked & 1 << i != 0) == has_nacked).map(|(_, slot)| *slot)
     }
 
     /// Notes that the second ping and the requests to `helpers` are sent.
-    pub fn begin_indirect(&mut self, helpers: &[u32], now: Instant) {
+    pub fn begin_indirect(&mut self, helpers: &[MemberSlot], now: Instant) {
         debug_assert_ne!(self.stage, ProbeStage::Indirect, "the first group has had its time to answer");
         self.stage = ProbeStage::Indirect;
         self.later_pings_at[0] = now;
@@ -131,7 +131,7 @@ impl Probe {
     }
 
     /// Records a nack from a helper of either group. Returns `false` if the helper was not asked, or has nacked before.
-    pub fn note_nack(&mut self, helper: u32, reason: NackReason) -> bool {
+    pub fn note_nack(&mut self, helper: MemberSlot, reason: NackReason) -> bool {
         // If there were not enough other members, a silent helper was asked twice. Its last entry counts.
         let Some(i) = self.helpers().iter().rposition(|asked| *asked == helper) else { return false };
         let bit = 1 << i;
@@ -209,7 +209,7 @@ impl Probes {
     }
 
     /// Begins a probe and returns its index, or `None` if the maximum number of probes is in flight already.
-    pub fn begin(&mut self, target: u32, boot: BootId, now: Instant, timeout: Span) -> Option<u32> {
+    pub fn begin(&mut self, target: MemberSlot, boot: BootId, now: Instant, timeout: Span) -> Option<u32> {
         let index = self.busy.trailing_ones();
         let probe = self.probes.get_mut(index as usize)?;
         self.sequence = (self.sequence.wrapping_add(1) & 0x007f_ffff).max(1);
@@ -251,46 +251,58 @@ mod tests {
     fn a_full_table_refuses_probes() {
         let mut probes = Probes::new(2, 7);
         let mut begin = |target| probes.begin(target, BootId::from_u64(1), Instant::ZERO, Span::ZERO);
-        assert_eq!([begin(1), begin(2), begin(3)], [Some(0), Some(1), None]);
+        assert_eq!(
+            [begin(MemberSlot::new(1)), begin(MemberSlot::new(2)), begin(MemberSlot::new(3))],
+            [Some(0), Some(1), None]
+        );
         let first = probes.nonce(0, ProbeStep::Direct(0));
         probes.end(0);
         assert!(probes.get(0).is_none());
-        assert_eq!(probes.begin(4, BootId::from_u64(1), Instant::ZERO, Span::ZERO), Some(0));
+        assert_eq!(probes.begin(MemberSlot::new(4), BootId::from_u64(1), Instant::ZERO, Span::ZERO), Some(0));
         assert_ne!(probes.nonce(0, ProbeStep::Direct(0)), first, "a late ack fits no later probe");
     }
 
     #[test]
     fn each_helper_counts_one_nack() {
         let mut probe = Probe::NONE;
-        probe.begin_indirect(&[5, 6, 7], Instant::ZERO);
+        probe.begin_indirect(&[MemberSlot::new(5), MemberSlot::new(6), 7], Instant::ZERO);
         assert!(probe.no_helper_nacked());
-        assert!(probe.note_nack(6, NackReason::Refused) && !probe.note_nack(6, NackReason::Silent));
-        assert!(!probe.note_nack(9, NackReason::Silent), "it was not asked");
+        assert!(
+            probe.note_nack(MemberSlot::new(6), NackReason::Refused)
+                && !probe.note_nack(MemberSlot::new(6), NackReason::Silent)
+        );
+        assert!(!probe.note_nack(MemberSlot::new(9), NackReason::Silent), "it was not asked");
         assert_eq!(
             (probe.missing_nacks(), probe.closed_port_reports(), probe.nack_senders().collect::<Vec<_>>()),
-            (2, 1, vec![6])
+            (2, 1, vec![MemberSlot::new(6)])
         );
     }
 
     #[test]
     fn late_nacks_of_the_first_group_count() {
         let mut probe = Probe::NONE;
-        probe.begin_indirect(&[5, 6], Instant::ZERO);
-        assert!(probe.note_nack(5, NackReason::Silent) && !probe.all_helpers_nacked());
-        assert_eq!(probe.silent_helpers().collect::<Vec<_>>(), [6]);
+        probe.begin_indirect(&[MemberSlot::new(5), MemberSlot::new(6)], Instant::ZERO);
+        assert!(probe.note_nack(MemberSlot::new(5), NackReason::Silent) && !probe.all_helpers_nacked());
+        assert_eq!(probe.silent_helpers().collect::<Vec<_>>(), [6].map(MemberSlot::new));
         probe.begin_last(Instant::ZERO);
         // There is only one other member, so the silent helper is asked again.
-        probe.begin_indirect(&[7, 6], Instant::ZERO);
+        probe.begin_indirect(&[MemberSlot::new(7), MemberSlot::new(6)], Instant::ZERO);
         assert_eq!((probe.missing_nacks(), probe.all_helpers_nacked()), (2, false), "of the second group");
-        assert!(probe.note_nack(6, NackReason::Refused) && !probe.note_nack(6, NackReason::Refused));
+        assert!(
+            probe.note_nack(MemberSlot::new(6), NackReason::Refused)
+                && !probe.note_nack(MemberSlot::new(6), NackReason::Refused)
+        );
         assert_eq!((probe.missing_nacks(), probe.closed_port_reports()), (1, 1));
-        assert_eq!(probe.nack_senders().collect::<Vec<_>>(), [5, 6]);
+        assert_eq!(probe.nack_senders().collect::<Vec<_>>(), [5, 6].map(MemberSlot::new));
 
         let mut probe = Probe::NONE;
-        probe.begin_indirect(&[5], Instant::ZERO);
+        probe.begin_indirect(&[MemberSlot::new(5)], Instant::ZERO);
         probe.begin_last(Instant::ZERO);
-        probe.begin_indirect(&[6], Instant::ZERO);
-        assert!(probe.no_helper_nacked() && probe.note_nack(5, NackReason::Silent), "it was only late");
+        probe.begin_indirect(&[MemberSlot::new(6)], Instant::ZERO);
+        assert!(
+            probe.no_helper_nacked() && probe.note_nack(MemberSlot::new(5), NackReason::Silent),
+            "it was only late"
+        );
         assert_eq!((probe.no_helper_nacked(), probe.missing_nacks()), (false, 1));
     }
 }

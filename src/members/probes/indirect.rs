@@ -4,6 +4,7 @@
 //! nack, early enough to arrive while that member still waits (M1 in `docs/rules.md`).
 
 use super::relays::{RelayRequest, RelayStage};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -24,8 +25,8 @@ impl Members {
         &mut self,
         cx: &mut Context,
         sender: Sender,
-        requester: u32,
-        target: u32,
+        requester: MemberSlot,
+        target: MemberSlot,
         raw: &RawPingRequest,
     ) -> Result<(), DropReason> {
         debug_assert_ne!(target, LOCAL_SLOT, "a node pings others only");
@@ -63,7 +64,7 @@ impl Members {
     }
 
     /// Handles an ack of a target that this node has pinged for another member: sends an ack to that member.
-    pub(super) fn on_relay_ack(&mut self, cx: &mut Context, slot: u32, index: u32, nonce: u32) {
+    pub(super) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
         let now = cx.now();
         let Some(relay) =
             self.relays.get(index).filter(|r| r.request.target.0 == slot && self.relays.has_nonce(index, nonce))
@@ -116,7 +117,7 @@ impl Members {
     }
 
     /// Ends all relays to the target at `slot` with an early nack, after an ICMP port unreachable for that target.
-    pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: u32) {
+    pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: MemberSlot) {
         for index in 0..cx.params.limits.relays {
             if self.relays.get(index).is_none_or(|r| r.request.target.0 != slot) {
                 continue;

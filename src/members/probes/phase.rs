@@ -13,7 +13,7 @@
 //! If the predecessor's probe interval is up to a fifth longer or shorter than this node's, the two drift apart again
 //! and again. This node then sends up to 50 % more probes, as long as the two settings differ.
 
-use crate::bounded::NONE;
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, NodeId, Span};
 
 /// One in this many nodes never shifts its phase. Otherwise each shift would propagate around the ring for ever.
@@ -25,8 +25,8 @@ pub(crate) const TOLERANCE_PART: u32 = 5;
 /// The last pings that a node has received from its predecessor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbePhase {
-    /// The slot of the predecessor, or [`NONE`].
-    predecessor: u32,
+    /// The slot of the predecessor, or [`MemberSlot::NONE`].
+    predecessor: MemberSlot,
     /// Whether this node may shift its phase.
     adjusts: bool,
     /// The arrival times of the last two pings, the later one last.
@@ -35,10 +35,10 @@ pub(crate) struct ProbePhase {
 
 impl ProbePhase {
     /// The state of a node that has no predecessor yet.
-    pub const ALONE: Self = Self { predecessor: NONE, adjusts: false, pings: [None; 2] };
+    pub const ALONE: Self = Self { predecessor: MemberSlot::NONE, adjusts: false, pings: [None; 2] };
 
     /// Sets the slot and the id of the predecessor. `own` is the id of this node.
-    pub fn set_predecessor(&mut self, slot: u32, id: NodeId, own: NodeId) {
+    pub fn set_predecessor(&mut self, slot: MemberSlot, id: NodeId, own: NodeId) {
         if self.predecessor != slot {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
@@ -58,7 +58,7 @@ impl ProbePhase {
     }
 
     /// Whether the member in this slot is the predecessor.
-    pub const fn is_predecessor(&self, slot: u32) -> bool {
+    pub fn is_predecessor(&self, slot: MemberSlot) -> bool {
         self.predecessor == slot
     }
 
@@ -98,7 +98,7 @@ mod tests {
 
     fn after_pings(times: &[u64]) -> ProbePhase {
         let mut phase = ProbePhase::ALONE;
-        phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
+        phase.set_predecessor(MemberSlot::new(7), NodeId::from_u64(1), NodeId::from_u64(2));
         for time in times {
             phase.note_ping(at(*time));
         }
@@ -136,10 +136,10 @@ mod tests {
     #[test]
     fn only_pings_of_the_predecessor_count() {
         let mut phase = after_pings(&[1_000, 2_000]);
-        assert!(phase.is_predecessor(7) && !phase.is_predecessor(8));
-        phase.set_predecessor(7, NodeId::from_u64(1), NodeId::from_u64(2));
+        assert!(phase.is_predecessor(MemberSlot::new(7)) && !phase.is_predecessor(MemberSlot::new(8)));
+        phase.set_predecessor(MemberSlot::new(7), NodeId::from_u64(1), NodeId::from_u64(2));
         assert_eq!(phase.next_probe(at(3_000), INTERVAL, Span::ZERO), at(2_500));
-        phase.set_predecessor(8, NodeId::from_u64(0), NodeId::from_u64(2));
+        phase.set_predecessor(MemberSlot::new(8), NodeId::from_u64(0), NodeId::from_u64(2));
         assert_eq!(
             phase.next_probe(at(3_000), INTERVAL, Span::ZERO),
             at(3_000),
@@ -151,7 +151,7 @@ mod tests {
     fn the_lowest_id_and_every_fourth_keep_their_phase() {
         let adjusts = |own, predecessor| {
             let mut phase = after_pings(&[1_000, 2_000]);
-            phase.set_predecessor(7, NodeId::from_u64(predecessor), NodeId::from_u64(own));
+            phase.set_predecessor(MemberSlot::new(7), NodeId::from_u64(predecessor), NodeId::from_u64(own));
             phase.next_probe(at(3_000), INTERVAL, Span::ZERO) != at(3_000)
         };
         assert_eq!([5, 6, 7, 8].map(|own| adjusts(own, 1)), [true, true, true, false]);

@@ -3,20 +3,20 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::nonce;
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::{BootId, Instant, Span};
 
 /// A ping that another member has requested.
 #[derive(Clone, Copy, Debug)]
 pub struct RelayRequest {
     /// The slot and the boot id of the member that requested the ping.
-    pub requester: (u32, BootId),
+    pub requester: (MemberSlot, BootId),
     /// The address from which the request came. The answer goes there.
     pub reply_to: SocketAddr,
     /// The nonce of the request.
     pub request_nonce: u32,
     /// The slot and the boot id of the target.
-    pub target: (u32, BootId),
+    pub target: (MemberSlot, BootId),
     /// The time at which the ping left.
     pub began_at: Instant,
     /// The time for which the requester waits for the result.
@@ -58,10 +58,10 @@ pub struct Relays {
 
 const FREE: Relay = Relay {
     request: RelayRequest {
-        requester: (0, BootId::from_u64(0)),
+        requester: (MemberSlot::FIRST, BootId::from_u64(0)),
         reply_to: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
         request_nonce: 0,
-        target: (0, BootId::from_u64(0)),
+        target: (MemberSlot::FIRST, BootId::from_u64(0)),
         began_at: Instant::ZERO,
         budget: Span::ZERO,
     },

@@ -25,6 +25,7 @@
 //!
 //! With [`accusers`](crate::Config::accusers) at 0, all members are probed in random order, as in SWIM.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::{Direction, Introduction, LOCAL_SLOT, neighbour};
@@ -55,7 +56,7 @@ fn watches_ring(cx: &Context) -> bool {
 
 impl Members {
     /// Probes the members whose turn it is in this probe interval.
-    pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<u32>) {
+    pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<MemberSlot>) {
         let random = if watches_ring(cx) {
             let successor = self.ring_neighbour(cx, Direction::Forward);
             successor.into_iter().for_each(|slot| self.probe(cx, slot));
@@ -109,12 +110,12 @@ impl Members {
         if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
             return recorded;
         }
-        let is_suspect = |slot: &&u32| self.table.get(**slot).state == State::Suspect;
+        let is_suspect = |slot: &&MemberSlot| self.table.get(**slot).state == State::Suspect;
         self.roster.near().iter().filter(is_suspect).count() as u32
     }
 
     /// Notes the time of a ping if the member in this slot is the predecessor.
-    pub(in crate::members) fn note_ping(&mut self, cx: &Context, slot: u32) {
+    pub(in crate::members) fn note_ping(&mut self, cx: &Context, slot: MemberSlot) {
         if self.probe_phase.is_predecessor(slot) {
             self.probe_phase.note_ping(cx.now());
             self.ping_margin.note_ping(cx.now(), cx.params.probe_interval);
@@ -165,14 +166,14 @@ impl Members {
     }
 
     /// Returns this node's neighbour in its ring: that of its zone, or that of all near members.
-    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<u32> {
+    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
         let has_own_ring = self.has_own_ring(cx);
-        let is_in_ring = |slot: u32| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
+        let is_in_ring = |slot: MemberSlot| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
         neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && self.can_watch(slot))
     }
 
     /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.
-    pub(super) fn can_watch(&self, slot: u32) -> bool {
+    pub(super) fn can_watch(&self, slot: MemberSlot) -> bool {
         let member = self.table.get(slot);
         slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain
     }

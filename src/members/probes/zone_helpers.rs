@@ -7,6 +7,7 @@
 use arrayvec::ArrayVec;
 
 use super::in_flight::Probe;
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, first_from};
@@ -18,19 +19,19 @@ use crate::wire::State;
 
 impl Members {
     /// Whether the member at `slot` can be asked to ping `target`.
-    pub(in crate::members) fn can_help(&self, slot: u32, target: u32) -> bool {
+    pub(in crate::members) fn can_help(&self, slot: MemberSlot, target: MemberSlot) -> bool {
         slot != target && self.table.get(slot).state == State::Alive
     }
 
     /// Returns the helper that has last reached the zone of `target`, if it can be asked again.
-    pub(in crate::members) fn proven_helper(&self, target: u32) -> Option<u32> {
+    pub(in crate::members) fn proven_helper(&self, target: MemberSlot) -> Option<MemberSlot> {
         let helper = self.zones.get(target)?.helper?;
         let is_reached = !self.is_far(helper) || self.zones.route(helper) == Route::Direct;
         (self.table.at(helper).is_some() && self.can_help(helper, target) && is_reached).then_some(helper)
     }
 
     /// Returns how much longer than this node a helper may have to wait for an ack of `target`.
-    pub(super) fn detour(&self, cx: &Context, helper: u32, target: u32) -> Span {
+    pub(super) fn detour(&self, cx: &Context, helper: MemberSlot, target: MemberSlot) -> Span {
         let site = self.zones.position(helper);
         if self.is_far(helper) {
             // The helper's route to the target is hardly longer than the route through this node.
@@ -74,16 +75,21 @@ impl Members {
     }
 
     /// Adds a random helper from the zone with the index `site` (`None`: no zone), unless `helpers` already has one.
-    fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: u32, helpers: &mut Helpers) {
+    fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: MemberSlot, helpers: &mut Helpers) {
         let is_there =
-            |slot: u32| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
+            |slot: MemberSlot| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
         if !helpers.iter().copied().any(is_there) {
             push_new(helpers, first_from(&self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
         }
     }
 
     /// Adds a helper from a random responsive zone that is neither this node's zone nor that of `target`.
-    pub(in crate::members) fn add_helper_in_third_zone(&self, cx: &mut Context, target: u32, helpers: &mut Helpers) {
+    pub(in crate::members) fn add_helper_in_third_zone(
+        &self,
+        cx: &mut Context,
+        target: MemberSlot,
+        helpers: &mut Helpers,
+    ) {
         let excluded = [self.zones.position(LOCAL_SLOT), self.zones.position(target)];
         let mut thirds = ArrayVec::<usize, ZONES_MAX>::new();
         for (at, zone) in self.zones.all().iter().enumerate() {
@@ -100,7 +106,7 @@ impl Members {
 }
 
 /// Adds a helper if it is not listed yet. If the list is full, it replaces the first one.
-fn push_new(helpers: &mut Helpers, helper: Option<u32>) {
+fn push_new(helpers: &mut Helpers, helper: Option<MemberSlot>) {
     let Some(helper) = helper.filter(|helper| !helpers.contains(helper)) else { return };
     if helpers.is_full() {
         helpers.remove(0);

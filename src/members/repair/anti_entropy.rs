@@ -7,7 +7,7 @@
 
 use zerocopy::little_endian::U64;
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::updates::apply::UpdateSource;
@@ -60,7 +60,7 @@ pub(crate) struct Repair {
     /// The number of entries of `profiles_wanted` that are in use.
     pub wanted_len: usize,
     /// The slots of members whose profiles are to be sent to the peer that lacks them.
-    pub profiles_to_send: Box<[u32]>,
+    pub profiles_to_send: Box<[MemberSlot]>,
     /// The number of entries of `profiles_to_send` that are in use.
     pub to_send_len: usize,
 }
@@ -78,7 +78,7 @@ impl Repair {
             profiles_wanted: boxed_slice(PROFILES_MAX, NodeId::from_u64(0)),
             wanted_len: 0,
             lacks_subject: false,
-            profiles_to_send: boxed_slice(PROFILES_MAX, 0),
+            profiles_to_send: boxed_slice(PROFILES_MAX, MemberSlot::NONE),
             to_send_len: 0,
         }
     }
@@ -112,7 +112,7 @@ impl Repair {
     }
 
     /// Notes that the profile of the member at a slot is to be sent.
-    fn add_to_send(&mut self, slot: u32) {
+    fn add_to_send(&mut self, slot: MemberSlot) {
         if self.to_send_len < PROFILES_MAX {
             self.profiles_to_send[self.to_send_len] = slot;
             self.to_send_len += 1;
@@ -128,7 +128,7 @@ pub(in crate::members) fn listing_room(datagram: usize) -> usize {
 
 impl Members {
     /// Returns the slot of a member and its boot id, which shows later whether the slot still holds the same instance.
-    pub(crate) fn peer_at(&self, slot: u32) -> (u32, BootId) {
+    pub(crate) fn peer_at(&self, slot: MemberSlot) -> (MemberSlot, BootId) {
         (slot, self.table.get(slot).boot)
     }
 
@@ -136,7 +136,7 @@ impl Members {
     ///
     /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
     /// fingerprint has been stable, and different from the peers', for the settle time.
-    pub(crate) fn compare_members(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
+    pub(crate) fn compare_members(&mut self, cx: &mut Context, slot: MemberSlot, theirs: u32) {
         let now = cx.now();
         if cx.phase() != Phase::Joined {
             return;
@@ -156,20 +156,20 @@ impl Members {
     /// Returns since when the member at `slot` has differed, if it is a *witness*: the ring predecessor or a far
     /// member. A group that lacks the same update agrees internally, but at least one of its members has a witness
     /// outside it.
-    fn witness_differs_since(&mut self, slot: u32) -> Option<&mut Option<Instant>> {
+    fn witness_differs_since(&mut self, slot: MemberSlot) -> Option<&mut Option<Instant>> {
         let is_far = self.is_far(slot);
         let is_witness = is_far || self.probe_phase.is_predecessor(slot);
         is_witness.then(|| &mut self.repair.witness_differs_since[usize::from(is_far)])
     }
 
-    fn forget_difference_of_witness(&mut self, slot: u32) {
+    fn forget_difference_of_witness(&mut self, slot: MemberSlot) {
         if let Some(since) = self.witness_differs_since(slot) {
             *since = None;
         }
     }
 
     /// Does the work of [`Self::compare_members`] if the fingerprints differ.
-    fn on_other_fingerprint(&mut self, cx: &mut Context, slot: u32, theirs: u32) {
+    fn on_other_fingerprint(&mut self, cx: &mut Context, slot: MemberSlot, theirs: u32) {
         let (now, peer, settle) = (cx.now(), self.peer_at(slot), self.settle_time());
         // Under constant churn the fingerprint is never stable. So compare anyway if no peer has agreed for long, or if
         // a witness has differed for as long.
@@ -229,7 +229,7 @@ impl Members {
         self.repair.new_generations = 0;
         let again = now + self.settle_time() / 2;
         cx.arm(Timer::CatchUp, again);
-        let mut peer = [0];
+        let mut peer = [MemberSlot::NONE];
         if self.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 && cx.budgets.repair.spend(now, 1) {
             cx.counters.repairs_begun += 1;
             cx.push(self.outgoing(peer[0], Message::Sums));
@@ -311,7 +311,7 @@ impl Members {
     ///
     /// Returns a far member whose death this node may have missed: the listing omits it, or has a later generation of
     /// it that is down.
-    fn find_profiles_to_send(&mut self, listing: &Listing<'_>) -> Option<u32> {
+    fn find_profiles_to_send(&mut self, listing: &Listing<'_>) -> Option<MemberSlot> {
         let mut unknown_far = None;
         for slot in self.table.range(listing.first(), listing.last()) {
             let member = self.table.get(slot);
@@ -346,7 +346,7 @@ impl Members {
     }
 
     /// Requests the profiles that a listing has shown to be missing here, and sends those that its sender lacks.
-    pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: u32, listing: &Listing<'_>) {
+    pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: MemberSlot, listing: &Listing<'_>) {
         if let Some(slot) = self.find_profiles_to_send(listing) {
             self.probe_to_accuse(cx, slot);
         }

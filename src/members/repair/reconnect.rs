@@ -7,6 +7,7 @@
 use core::net::SocketAddr;
 
 use super::greetings::Greeting;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Timer};
 use crate::members::Members;
 use crate::members::join::targets::TargetKind;
@@ -20,18 +21,18 @@ const GREETERS: u32 = 3;
 
 impl Members {
     /// Begins to greet the address of a member that has just died or left.
-    pub(in crate::members) fn greet_gone_member(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn greet_gone_member(&mut self, cx: &mut Context, slot: MemberSlot) {
         self.begin_greeting(cx, slot, true);
     }
 
     /// Begins to greet the address of a member that is up, because another instance with its name has sent a datagram.
-    pub(in crate::members) fn greet_successor(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn greet_successor(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.roster.is_up(slot) && self.greetings.at(self.table.addr(slot)).is_none() {
             self.begin_greeting(cx, slot, false);
         }
     }
 
-    fn begin_greeting(&mut self, cx: &mut Context, slot: u32, is_shared: bool) {
+    fn begin_greeting(&mut self, cx: &mut Context, slot: MemberSlot, is_shared: bool) {
         let now = cx.now();
         if cx.phase() != Phase::Joined {
             return;
@@ -122,7 +123,7 @@ impl Members {
     /// refute the claim. If the member has restarted, it ignores the ping, which is for its former instance, but it
     /// answers the hello.
     fn retry_down_member(&mut self, cx: &mut Context) -> bool {
-        let is_dead = |slot: &u32| self.table.get(*slot).state == State::Dead;
+        let is_dead = |slot: &MemberSlot| self.table.get(*slot).state == State::Dead;
         let down = self.roster.down_len();
         let Some(slot) = (0..down).find_map(|_| self.roster.next_down().filter(is_dead)) else { return false };
         self.probe(cx, slot);
@@ -181,7 +182,7 @@ impl Members {
         let Some(target) = self.join.targets.next_seed(now) else { return false };
         let addr = target.addr;
         let (table, roster) = (&self.table, &self.roster);
-        let has_addr = |slot: &u32| roster.is_up(*slot) && table.addr(*slot) == addr;
+        let has_addr = |slot: &MemberSlot| roster.is_up(*slot) && table.addr(*slot) == addr;
         // Try the cached slot first. All members are searched only if the seed is new or has moved.
         target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
         let is_known = target.member.is_some();

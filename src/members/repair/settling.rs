@@ -1,5 +1,6 @@
 //! Keeps the [`Fingerprint`](crate::members::table::Fingerprint) up to date: adds each change after the settle time.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::types::Instant;
@@ -7,7 +8,7 @@ use crate::types::Instant;
 impl Members {
     /// Updates the fingerprint after a change of the member at a slot. The caller must have called
     /// `remove_from_fingerprint` before the change.
-    pub(in crate::members) fn update_fingerprint(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn update_fingerprint(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         let settles_at = now + self.settle_time();
         let member = self.table.get_mut(slot);
@@ -21,7 +22,7 @@ impl Members {
     }
 
     /// Removes the member at a slot from the fingerprint, before the member changes.
-    pub(in crate::members) fn remove_from_fingerprint(&mut self, now: Instant, slot: u32) {
+    pub(in crate::members) fn remove_from_fingerprint(&mut self, now: Instant, slot: MemberSlot) {
         let member = self.table.get_mut(slot);
         self.fingerprint.remove(member.id, member.incarnation, &mut member.inclusion, now);
     }

@@ -8,7 +8,7 @@ mod key_choice;
 mod open;
 
 use super::Members;
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::Params;
 use crate::context::{Context, Message};
 use crate::events::Notice;
@@ -85,7 +85,7 @@ impl Members {
 
     /// Tells the replay windows that the instance `boot` was removed from `slot`, or replaced there by a newer
     /// instance.
-    pub(super) fn note_departure(&mut self, slot: u32, boot: BootId) {
+    pub(super) fn note_departure(&mut self, slot: MemberSlot, boot: BootId) {
         if let Some(sealer) = &mut self.sealer {
             sealer.windows.on_departure(slot, boot);
         }

@@ -5,6 +5,7 @@
 //! no evidence. The members of that family watch each other. Only when all of them are silent does this node accuse
 //! them, since nobody else may be left to do it.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -16,14 +17,14 @@ const SILENT_INTERVALS: u32 = 30;
 impl Members {
     /// Whether a failed probe of `target` is no evidence: it has the other IP address family, it has never acked a ping
     /// of this node, and members of that family were heard recently.
-    pub(in crate::members) fn is_beyond_family(&self, cx: &Context, target: u32) -> bool {
-        let is_v4 = |slot: u32| self.table.addr(slot).ip().to_canonical().is_ipv4();
+    pub(in crate::members) fn is_beyond_family(&self, cx: &Context, target: MemberSlot) -> bool {
+        let is_v4 = |slot: MemberSlot| self.table.addr(slot).ip().to_canonical().is_ipv4();
         let member = self.table.get(target);
         if member.has_acked || member.state != State::Alive || is_v4(target) == is_v4(LOCAL_SLOT) {
             return false;
         }
         let patience = cx.params.probe_interval * SILENT_INTERVALS;
-        let is_heard = |slot: u32| cx.now().since(self.table.get(slot).heard_at) < patience;
+        let is_heard = |slot: MemberSlot| cx.now().since(self.table.get(slot).heard_at) < patience;
         self.table.slots().any(|slot| is_heard(slot) && is_v4(slot) == is_v4(target))
     }
 }

@@ -1,5 +1,6 @@
 //! Keeps a node whose process was paused from accusing others: their answers may still wait in its socket.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -30,7 +31,7 @@ impl Members {
     /// Probes a few members after a long pause, to learn whether they suspect this node.
     pub(crate) fn probe_after_pause(&mut self, cx: &mut Context, lag: Span) {
         if lag >= cx.params.pause_to_forgive / 2 && cx.phase() == Phase::Joined {
-            let mut drawn = [0; 3];
+            let mut drawn = [MemberSlot::NONE; 3];
             let found = self.roster.sample(&mut cx.rng, &mut drawn, |_| true);
             drawn[..found].iter().for_each(|slot| self.probe(cx, *slot));
         }

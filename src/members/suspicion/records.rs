@@ -7,7 +7,7 @@
 
 use core::num::NonZeroU16;
 
-use crate::bounded::{NONE, SlotSet, boxed_slice};
+use crate::bounded::{MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::config::ACCUSERS_MAX;
 use crate::members::table::Member;
 use crate::types::{Instant, Span};
@@ -59,7 +59,7 @@ pub enum Evidence {
 #[derive(Clone, Copy, Debug)]
 pub struct Suspicion {
     /// The slot of the suspect. In a free record, this is the index of the next free record.
-    slot: u32,
+    slot: MemberSlot,
     /// The time from which the timeout counts. If this node's own failed probe began the suspicion, this is the time at
     /// which that probe began.
     pub since: Instant,
@@ -75,7 +75,7 @@ pub struct Suspicion {
 impl Suspicion {
     /// A record without any accuser.
     const BLANK: Self = Self {
-        slot: NONE,
+        slot: MemberSlot::NONE,
         since: Instant::ZERO,
         evidence: Evidence::Hearsay,
         closed_port_reports: 0,
@@ -85,7 +85,7 @@ impl Suspicion {
 
     /// Returns the slot of the suspect.
     #[must_use]
-    pub const fn slot(&self) -> u32 {
+    pub const fn slot(&self) -> MemberSlot {
         self.slot
     }
 
@@ -142,7 +142,7 @@ pub struct Suspicions {
     free: u32,
     in_use: u32,
     /// The suspects that wait for a free record.
-    waiting: SlotSet,
+    waiting: SlotSet<MemberSlot>,
 }
 
 impl Suspicions {
@@ -152,7 +152,7 @@ impl Suspicions {
         assert!(0 < records && records <= usize::from(u16::MAX), "records are numbered from 1 with 16 bits");
         let mut pool = boxed_slice(records, Suspicion::BLANK);
         for (next, record) in (1..records as u32).zip(&mut pool) {
-            record.slot = next;
+            record.slot = MemberSlot::new(next);
         }
         Self { records: pool, free: 0, in_use: 0, waiting: SlotSet::new(members) }
     }
@@ -170,14 +170,14 @@ impl Suspicions {
     }
 
     /// Takes a record for the suspect at a slot. Returns `None` if none is free; the suspect then waits for one.
-    pub fn open(&mut self, slot: u32) -> Option<NonZeroU16> {
+    pub fn open(&mut self, slot: MemberSlot) -> Option<NonZeroU16> {
         if self.free == NONE {
             self.waiting.insert(slot);
             return None;
         }
         let index = self.free;
         let record = &mut self.records[index as usize];
-        self.free = record.slot;
+        self.free = record.slot.number();
         *record = Suspicion { slot, ..Suspicion::BLANK };
         self.in_use += 1;
         debug_assert_eq!(self.free == NONE, self.in_use as usize == self.records.len());
@@ -185,12 +185,12 @@ impl Suspicions {
     }
 
     /// Ends the suspicion of a slot: frees its record, or removes it from the suspects that wait for one.
-    pub fn close(&mut self, slot: u32, record: Option<NonZeroU16>) {
+    pub fn close(&mut self, slot: MemberSlot, record: Option<NonZeroU16>) {
         match record {
             Some(record) => {
                 let index = u32::from(record.get()) - 1;
                 debug_assert_eq!(self.records[index as usize].slot, slot, "a record belongs to one suspect");
-                self.records[index as usize].slot = self.free;
+                self.records[index as usize].slot = MemberSlot::new(self.free);
                 self.free = index;
                 self.in_use -= 1;
             }
@@ -205,7 +205,7 @@ impl Suspicions {
     }
 
     /// Removes and returns the next suspect that waits, if a record is free for it.
-    pub fn next_waiting(&mut self) -> Option<u32> {
+    pub fn next_waiting(&mut self) -> Option<MemberSlot> {
         if self.free == NONE { None } else { self.waiting.pop() }
     }
 
@@ -224,7 +224,7 @@ impl Suspicions {
     /// Checks that each record is either free or in use.
     #[cfg(feature = "sim")]
     pub fn check_invariants(&self) {
-        let next = |record: &u32| Some(self.records[*record as usize].slot).filter(|next| *next != NONE);
+        let next = |record: &u32| Some(self.records[*record as usize].slot.number()).filter(|next| *next != NONE);
         let free = core::iter::successors(Some(self.free).filter(|first| *first != NONE), next);
         assert_eq!(free.take(self.records.len() + 1).count() + self.in_use as usize, self.records.len());
         self.waiting.check_invariants();
@@ -273,18 +273,21 @@ mod tests {
     #[test]
     fn suspects_wait_for_free_records() {
         let mut all = Suspicions::new(2, 9);
-        let first: Vec<_> = (0..2).map(|slot| all.open(slot)).collect();
+        let first: Vec<_> = (0..2).map(|slot| all.open(MemberSlot::new(slot))).collect();
         assert!(first.iter().all(Option::is_some));
-        assert_eq!((5..9).filter_map(|slot| all.open(slot)).count(), 0);
+        assert_eq!((5..9).filter_map(|slot| all.open(MemberSlot::new(slot))).count(), 0);
         assert_eq!((all.len(), all.next_waiting()), (2, None), "nothing is free");
-        all.close(6, None);
-        all.close(1, first[1]);
-        assert_eq!((all.next_waiting(), all.len()), (Some(5), 1));
-        let again = all.open(5);
-        assert_eq!((all.get(again).slot(), all.get(again).accusers()), (5, &[][..]));
+        all.close(MemberSlot::new(6), None);
+        all.close(MemberSlot::new(1), first[1]);
+        assert_eq!((all.next_waiting(), all.len()), (Some(MemberSlot::new(5)), 1));
+        let again = all.open(MemberSlot::new(5));
+        assert_eq!((all.get(again).slot(), all.get(again).accusers()), (MemberSlot::new(5), &[][..]));
         assert_eq!((again, all.next_waiting()), (first[1], None));
-        all.close(5, again);
-        assert_eq!([all.next_waiting(), all.next_waiting(), all.next_waiting()], [Some(7), Some(8), None]);
+        all.close(MemberSlot::new(5), again);
+        assert_eq!(
+            [all.next_waiting(), all.next_waiting(), all.next_waiting()],
+            [Some(MemberSlot::new(7)), Some(MemberSlot::new(8)), None]
+        );
         all.check_invariants();
     }
 }

@@ -3,6 +3,7 @@
 //! An indirect probe has one intermediate hop. If two routes fail at once, no helper may reach a live member, although
 //! the cluster is connected. For far zones, [`crate::members::zones::contacts`] detects that, but needs time.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::probes::in_flight::Probe;
@@ -14,14 +15,14 @@ use crate::wire::State;
 impl Members {
     /// Returns the suspect's zone if it is not this node's, and has sent nothing since the suspicion began. Returns
     /// `None` for a far zone whose route is already known to be bad.
-    pub(in crate::members) fn silent_zone_of(&self, suspect: u32) -> Option<&Zone> {
+    pub(in crate::members) fn silent_zone_of(&self, suspect: MemberSlot) -> Option<&Zone> {
         let is_elsewhere = self.zones.position(suspect) != self.zones.position(LOCAL_SLOT);
         let is_open = is_elsewhere && (!self.is_far(suspect) || self.zones.route(suspect) == Route::Direct);
         self.zones.get(suspect).filter(|zone| is_open && zone.received_at < self.suspicion(suspect).since)
     }
 
     /// If the suspect's zone is silent, probes two other members of it, to learn whether helpers reach the zone.
-    pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: u32) {
+    pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: MemberSlot) {
         if self.silent_zone_of(suspect).is_some() {
             self.probe_two_beside(cx, suspect);
         }
@@ -29,8 +30,8 @@ impl Members {
 
     /// Whether the suspect's own zone should declare it dead instead: only helpers reach that zone, and it has another
     /// member that is up and that this node does not accuse.
-    pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: u32) -> bool {
-        let is_witness = |slot: u32| {
+    pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: MemberSlot) -> bool {
+        let is_witness = |slot: MemberSlot| {
             let (state, is_there) =
                 (self.table.get(slot).state, self.zones.position(slot) == self.zones.position(suspect));
             let is_trusted = state == State::Alive || state == State::Suspect && !self.accuses(cx, slot);
@@ -42,12 +43,12 @@ impl Members {
 
     /// Returns a silent helper in a third zone, neither this node's nor the target's. Applies only if the target's zone
     /// is silent and all nacks came from this node's zone, whose members may share the bad route.
-    fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<u32> {
+    fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<MemberSlot> {
         self.silent_zone_of(probe.target)?;
         let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));
         let is_confirmed = probe.nack_senders().any(|helper| self.zones.position(helper) != own);
-        let is_third = |helper: &u32| ![own, theirs].contains(&self.zones.position(*helper));
-        let is_up = |helper: &u32| self.table.at(*helper).is_some_and(|member| member.state.is_up());
+        let is_third = |helper: &MemberSlot| ![own, theirs].contains(&self.zones.position(*helper));
+        let is_up = |helper: &MemberSlot| self.table.at(*helper).is_some_and(|member| member.state.is_up());
         probe.silent_helpers().filter(is_up).find(is_third).filter(|_| !is_confirmed)
     }
 

@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 use core::num::NonZeroU16;
 
 use super::records::{Evidence, Suspicion, timeout as suspicion_timeout};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::Event;
 use crate::members::Members;
@@ -35,7 +36,7 @@ fn refutation_of(claimed: Incarnation, own: Incarnation) -> Option<Incarnation> 
 
 impl Members {
     /// Returns the suspicion against the member at a slot, or an empty one if the member has no suspicion record.
-    pub(crate) fn suspicion(&self, slot: u32) -> &Suspicion {
+    pub(crate) fn suspicion(&self, slot: MemberSlot) -> &Suspicion {
         self.suspicions.get(self.table.get(slot).suspicion)
     }
 
@@ -85,16 +86,22 @@ impl Members {
     }
 
     /// Whether this node is one of the accusers of a member.
-    pub(in crate::members) fn accuses(&self, cx: &Context, slot: u32) -> bool {
+    pub(in crate::members) fn accuses(&self, cx: &Context, slot: MemberSlot) -> bool {
         self.suspicion(slot).accusers().contains(&cx.me.id.tag())
     }
 
-    fn suspicion_mut(&mut self, slot: u32) -> Option<&mut Suspicion> {
+    fn suspicion_mut(&mut self, slot: MemberSlot) -> Option<&mut Suspicion> {
         self.suspicions.get_mut(self.table.get(slot).suspicion)
     }
 
     /// Begins a suspicion, or begins it again for a higher incarnation. The timeout counts from `since`.
-    pub(in crate::members) fn begin_suspicion(&mut self, cx: &mut Context, slot: u32, accuser: u32, since: Instant) {
+    pub(in crate::members) fn begin_suspicion(
+        &mut self,
+        cx: &mut Context,
+        slot: MemberSlot,
+        accuser: u32,
+        since: Instant,
+    ) {
         debug_assert_eq!(self.table.get(slot).state, State::Suspect);
         cx.counters.suspicions += 1;
         let record = self.table.get(slot).suspicion.or_else(|| self.suspicions.open(slot));
@@ -117,7 +124,7 @@ impl Members {
     ///
     /// The timeout of that next suspect begins now, and earlier accusations against it do not count. This node probes
     /// it, because the ping contains the accusation, which other members may have stopped sending.
-    pub(in crate::members) fn end_suspicion(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn end_suspicion(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         let record = self.table.get_mut(slot).suspicion.take();
         self.suspicions.close(slot, record);
@@ -134,7 +141,7 @@ impl Members {
 
     /// Adds an accuser to a suspicion, unless there are enough. A new accuser shortens the timeout. If
     /// `loud_suspicions` is set, this node also sends the new accusation to other members.
-    pub(in crate::members) fn add_accuser(&mut self, cx: &mut Context, slot: u32, accuser: u32) {
+    pub(in crate::members) fn add_accuser(&mut self, cx: &mut Context, slot: MemberSlot, accuser: u32) {
         let enough = self.suspicion(slot).confirmations() >= cx.params.confirmations;
         if !enough && self.suspicion_mut(slot).is_some_and(|suspicion| suspicion.add(accuser)) {
             cx.counters.confirmations += 1;
@@ -158,7 +165,7 @@ impl Members {
 
     /// Whether enough members have confirmed a suspicion, so that more helpers would add nothing. The last probe before
     /// the verdict needs helpers anyway, so this is `false` once that probe has begun.
-    pub(in crate::members) fn has_enough_accusers(&self, cx: &Context, slot: u32) -> bool {
+    pub(in crate::members) fn has_enough_accusers(&self, cx: &Context, slot: MemberSlot) -> bool {
         let suspicion = self.suspicion(slot);
         let before_last_probe = match suspicion.evidence {
             Evidence::Hearsay | Evidence::ProbeFailed => true,
@@ -169,7 +176,7 @@ impl Members {
     }
 
     /// Arms the timer of a suspicion. With more accusers or stronger evidence, it fires earlier.
-    fn arm_suspicion(&mut self, cx: &mut Context, slot: u32) {
+    fn arm_suspicion(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         let Some(record) = self.table.get(slot).suspicion else { return };
         let min = self.shortest_suspicion(cx);
@@ -199,7 +206,7 @@ impl Members {
     }
 
     /// Returns the number of accusers that are alive. Others do not count (rule R19 in `docs/rules.md`).
-    fn live_accuser_count(&self, cx: &Context, slot: u32) -> u32 {
+    fn live_accuser_count(&self, cx: &Context, slot: MemberSlot) -> u32 {
         let is_alive = |tag: &&u32| {
             **tag == cx.me.id.tag()
                 || self.table.by_tag(**tag).is_some_and(|a| a != slot && self.table.get(a).state == State::Alive)
@@ -292,14 +299,14 @@ impl Members {
 
     /// Whether the verdict still needs a failed last probe. It needs none after ICMP port unreachables at two hosts, or
     /// if the configuration requires no accusers.
-    fn needs_last_probe(&self, cx: &Context, slot: u32) -> bool {
+    fn needs_last_probe(&self, cx: &Context, slot: MemberSlot) -> bool {
         let suspicion = self.suspicion(slot);
         cx.params.accusers > 0 && suspicion.closed_port_reports < 2 && suspicion.evidence != Evidence::LastProbeFailed
     }
 
     /// Begins the last probe of a suspect. If the probe fails, `accuse` arms the suspicion timer for the end of the
     /// timeout.
-    fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: u32) {
+    fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: MemberSlot) {
         let now = cx.now();
         cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
         // The last probe repeats while no helper responds, so keep one of the `limits.probes` entries free for regular
@@ -315,7 +322,7 @@ impl Members {
     }
 
     /// Declares a member dead. Announces this to the others, unless this node cannot reach the member's zone itself.
-    fn declare_dead(&mut self, cx: &mut Context, slot: u32) {
+    fn declare_dead(&mut self, cx: &mut Context, slot: MemberSlot) {
         debug_assert!(self.table.get(slot).state.is_up(), "a member dies once");
         let now = cx.now();
         cx.counters.deaths_declared += 1;
@@ -333,7 +340,7 @@ impl Members {
     /// If other suspects wait for a suspicion record, this suspect hands its record to the first of them, and waits
     /// itself. Otherwise a live suspect that never hears the accusation could hold a record for ever, and block
     /// verdicts on dead members.
-    fn postpone_for_life(&mut self, cx: &mut Context, slot: u32) {
+    fn postpone_for_life(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         cx.counters.verdicts_put_off_by_life += 1;
         if self.suspicions.is_any_waiting() {

@@ -2,6 +2,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, NodeId};
 
 /// The maximum number of changes that one call into `Members` may note. An update changes one member, and may remove
@@ -14,7 +15,7 @@ pub(crate) enum MembershipChange {
     /// A member has come up, or has begun another generation, for example after a restart.
     Up {
         /// The slot of the member.
-        slot: u32,
+        slot: MemberSlot,
         /// Whether the member was up before.
         was_up: bool,
     },

@@ -3,6 +3,7 @@
 use super::LOCAL_SLOT;
 use super::member::Rtt;
 use super::view::MemberView;
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::NodeId;
@@ -47,7 +48,7 @@ impl Members {
 
     /// Returns the slot of `member` in this loop's table, and inserts this instance if it is new. Returns `None` if the
     /// table is full, which the first event loop reports.
-    fn slot_for_copy(&mut self, cx: &mut Context, member: &MemberView<'_>) -> Option<u32> {
+    fn slot_for_copy(&mut self, cx: &mut Context, member: &MemberView<'_>) -> Option<MemberSlot> {
         if let Some(slot) = self.table.find(member.id) {
             let held = self.table.get(slot);
             let is_same = held.boot == member.boot && held.incarnation.life() == member.incarnation.life();

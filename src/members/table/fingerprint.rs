@@ -15,7 +15,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bounded::SetQueue;
+use crate::bounded::{MemberSlot, SetQueue};
 use crate::types::{Incarnation, Instant, NodeId};
 use crate::wire::{BUCKETS, bucket_of};
 
@@ -36,7 +36,7 @@ pub struct Fingerprint {
     /// For each bucket, the sum of the hashes of its members that are up.
     sums: [u64; BUCKETS],
     /// The slots of the members whose last change has not settled yet.
-    settling: SetQueue,
+    settling: SetQueue<MemberSlot>,
     /// The time at which the root last changed.
     changed_at: Instant,
     root: u64,
@@ -89,7 +89,7 @@ impl Fingerprint {
     }
 
     /// Adds a member that is up, and in no sum, to its bucket. [`Fingerprint::settle`] later adds it to the root.
-    pub fn add(&mut self, slot: u32, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion) {
+    pub fn add(&mut self, slot: MemberSlot, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion) {
         debug_assert_eq!(*inclusion, Inclusion::No, "the member was removed with its former incarnation");
         let sum = &mut self.sums[bucket_of(id)];
         *sum = sum.wrapping_add(entry_hash(id, incarnation));
@@ -99,14 +99,14 @@ impl Fingerprint {
 
     /// Queues a member that has gone down, after [`Fingerprint::remove`]. The root then does not count as
     /// [stable](Fingerprint::stable_since) until this change has settled.
-    pub fn queue_removal(&mut self, slot: u32) {
+    pub fn queue_removal(&mut self, slot: MemberSlot) {
         self.settling.push(slot);
     }
 
     /// Returns the slot at position `nth` in the queue of unsettled changes. The queue is only roughly in order of
     /// time, because a member that changes again keeps its position.
     #[must_use]
-    pub fn settling_slot(&self, nth: usize) -> Option<u32> {
+    pub fn settling_slot(&self, nth: usize) -> Option<MemberSlot> {
         self.settling.nth(nth)
     }
 
@@ -171,9 +171,9 @@ mod tests {
             Self(Fingerprint::new(10), [(Incarnation::default(), Inclusion::No); 10])
         }
 
-        fn enter(&mut self, slot: u32, id: NodeId, up: Option<Incarnation>) {
+        fn enter(&mut self, slot: MemberSlot, id: NodeId, up: Option<Incarnation>) {
             self.forget(slot, id);
-            let (incarnation, inclusion) = &mut self.1[slot as usize];
+            let (incarnation, inclusion) = &mut self.1[slot.index()];
             match up {
                 Some(now) => {
                     *incarnation = now;
@@ -184,8 +184,8 @@ mod tests {
             self.0.settle(id, *incarnation, inclusion, LATER);
         }
 
-        fn forget(&mut self, slot: u32, id: NodeId) {
-            let (incarnation, inclusion) = &mut self.1[slot as usize];
+        fn forget(&mut self, slot: MemberSlot, id: NodeId) {
+            let (incarnation, inclusion) = &mut self.1[slot.index()];
             self.0.remove(id, *incarnation, inclusion, AT);
         }
 
@@ -199,16 +199,16 @@ mod tests {
         let ids: Vec<NodeId> = (0..10).map(|i| NodeId::from_name(&format!("node-{i}"))).collect();
         let (mut a, mut b) = (Sums::new(), Sums::new());
         for i in 0..10 {
-            a.enter(i, ids[i as usize], Some(Incarnation::FIRST));
-            b.enter(9 - i, ids[9 - i as usize], Some(Incarnation::FIRST));
+            a.enter(MemberSlot::new(i), ids[i as usize], Some(Incarnation::FIRST));
+            b.enter(MemberSlot::new(9 - i), ids[9 - i as usize], Some(Incarnation::FIRST));
         }
         assert_eq!(a.state(), b.state());
-        a.enter(3, ids[3], Some(Incarnation::new(1, 1)));
+        a.enter(MemberSlot::new(3), ids[3], Some(Incarnation::new(1, 1)));
         assert_ne!(a.0.root(), b.0.root(), "a higher incarnation is another membership");
-        a.enter(3, ids[3], None);
-        b.forget(3, ids[3]);
-        b.forget(6, ids[6]);
-        b.enter(6, ids[6], Some(Incarnation::FIRST));
+        a.enter(MemberSlot::new(3), ids[3], None);
+        b.forget(MemberSlot::new(3), ids[3]);
+        b.forget(MemberSlot::new(6), ids[6]);
+        b.enter(MemberSlot::new(6), ids[6], Some(Incarnation::FIRST));
         assert_eq!(a.state(), b.state(), "a member that is down counts like an unknown one");
     }
 
@@ -217,13 +217,13 @@ mod tests {
         let (mut f, mut inclusion) = (Fingerprint::new(2), Inclusion::No);
         let (id, number) = (NodeId::from_name("a"), Incarnation::FIRST);
         let entry = entry_hash(id, number);
-        f.add(0, id, number, &mut inclusion);
-        assert_eq!((f.root(), f.stable_since(), f.settling_slot(0)), (0, None, Some(0)));
+        f.add(MemberSlot::new(0), id, number, &mut inclusion);
+        assert_eq!((f.root(), f.stable_since(), f.settling_slot(0)), (0, None, Some(MemberSlot::new(0))));
         assert_eq!((f.bucket(bucket_of(id)), inclusion), (entry, Inclusion::Settling));
         f.settle(id, number, &mut inclusion, LATER);
         assert_eq!((f.root(), f.stable_since()), (entry, Some(LATER)));
         f.remove(id, number, &mut inclusion, LATER);
-        f.queue_removal(0);
+        f.queue_removal(MemberSlot::new(0));
         assert_eq!((f.root(), f.bucket(bucket_of(id)), f.stable_since()), (0, 0, None));
     }
 }

@@ -32,7 +32,7 @@ pub use view::MemberView;
 
 use core::net::SocketAddr;
 
-use crate::bounded::{Arena, Index, NONE, boxed_slice};
+use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
 use crate::config::Limits;
 use crate::events::Capacity;
 use crate::types::{BootId, Incarnation, Instant, NodeId};
@@ -42,7 +42,7 @@ use fingerprint::Inclusion;
 use member::Contact;
 
 /// The slot of this node itself in the member table.
-pub const LOCAL_SLOT: u32 = 0;
+pub const LOCAL_SLOT: MemberSlot = MemberSlot::new(0);
 
 /// One in this many bytes for texts is reserved for existing members, which may restart with longer texts. This node
 /// does not admit a joiner into the reserve, but members that have joined through other nodes may use it.
@@ -62,7 +62,7 @@ const TEXT_PACE: usize = 64;
 pub struct Table {
     members: Box<[Member]>,
     contacts: Box<[Contact]>,
-    index: Index,
+    index: Index<MemberSlot>,
     /// The address of this node itself. It includes the IPv6 scope, which other hosts cannot use.
     own_addr: Option<SocketAddr>,
     /// The first free slot. Each free slot holds the index of the next free one.
@@ -178,62 +178,67 @@ impl Table {
 
     /// Returns the slot of the member with this id.
     #[must_use]
-    pub fn find(&self, id: NodeId) -> Option<u32> {
-        self.index.find(id, |slot| self.members[slot as usize].id == id)
+    pub fn find(&self, id: NodeId) -> Option<MemberSlot> {
+        self.index.find(id, |slot| self.members[slot.index()].id == id)
     }
 
     /// Returns the member at a slot that is taken.
     #[must_use]
-    pub fn get(&self, slot: u32) -> &Member {
-        &self.members[slot as usize]
+    pub fn get(&self, slot: MemberSlot) -> &Member {
+        &self.members[slot.index()]
     }
 
     /// Returns a mutable reference to the member at a slot. The caller must not change the id of the member.
-    pub fn get_mut(&mut self, slot: u32) -> &mut Member {
-        &mut self.members[slot as usize]
+    pub fn get_mut(&mut self, slot: MemberSlot) -> &mut Member {
+        &mut self.members[slot.index()]
     }
 
     /// Returns the address at which the member at a taken slot listens.
     #[must_use]
-    pub fn addr(&self, slot: u32) -> SocketAddr {
+    pub fn addr(&self, slot: MemberSlot) -> SocketAddr {
         if slot == LOCAL_SLOT {
             if let Some(addr) = self.own_addr {
                 return addr;
             }
         }
-        self.contacts[slot as usize].addr.into()
+        self.contacts[slot.index()].addr.into()
     }
 
     /// Returns the address and the round-trip time of the member at a taken slot.
     #[must_use]
-    pub fn contact(&self, slot: u32) -> &Contact {
-        &self.contacts[slot as usize]
+    pub fn contact(&self, slot: MemberSlot) -> &Contact {
+        &self.contacts[slot.index()]
     }
 
     /// Returns a mutable reference to the address and the round-trip time of the member at a taken slot.
-    pub fn contact_mut(&mut self, slot: u32) -> &mut Contact {
-        &mut self.contacts[slot as usize]
+    pub fn contact_mut(&mut self, slot: MemberSlot) -> &mut Contact {
+        &mut self.contacts[slot.index()]
     }
 
     /// Returns the member at a slot, if the slot is taken.
     #[must_use]
-    pub fn at(&self, slot: u32) -> Option<&Member> {
-        self.members.get(slot as usize).filter(|member| member.taken)
+    pub fn at(&self, slot: MemberSlot) -> Option<&Member> {
+        self.members.get(slot.index()).filter(|member| member.taken)
     }
 
     /// Returns the slots that are taken.
-    pub fn slots(&self) -> impl Iterator<Item = u32> + '_ {
-        (0..self.end).filter(|slot| self.members[*slot as usize].taken)
+    pub fn slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.used_slots(MemberSlot::FIRST).filter(|slot| self.members[slot.index()].taken)
+    }
+
+    /// Returns the slots from `first` on that have ever held a member. The table may change during the walk.
+    pub fn used_slots(&self, first: MemberSlot) -> impl Iterator<Item = MemberSlot> + Clone + use<> {
+        (first.number()..self.end).map(MemberSlot::new)
     }
 
     /// Returns the slots of the members with ids in `first..=last`, in no particular order.
-    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
-        self.index.near(first, last).filter(move |slot| (first..=last).contains(&self.members[*slot as usize].id))
+    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.index.near(first, last).filter(move |slot| (first..=last).contains(&self.members[slot.index()].id))
     }
 
     /// Returns the slot of a member whose id has the upper half `tag`. Claims name an accuser by this half of its id.
     #[must_use]
-    pub fn by_tag(&self, tag: u32) -> Option<u32> {
+    pub fn by_tag(&self, tag: u32) -> Option<MemberSlot> {
         let first = NodeId::from_u64(u64::from(tag) << 32);
         let last = NodeId::from_u64(u64::from(tag) << 32 | u64::from(u32::MAX));
         self.range(first, last).next()
@@ -264,8 +269,8 @@ impl Table {
 
     /// Returns how many bytes the name, zone and tags of a member may take if it restarts with other ones.
     #[must_use]
-    pub fn room_for_next_profile(&self, slot: u32) -> usize {
-        let mine = self.texts.get(self.members[slot as usize].texts_or_next_free).len() - TEXT_HEADER;
+    pub fn room_for_next_profile(&self, slot: MemberSlot) -> usize {
+        let mine = self.texts.get(self.members[slot.index()].texts_or_next_free).len() - TEXT_HEADER;
         self.text_capacity - self.text_used() + mine
     }
 
@@ -273,17 +278,17 @@ impl Table {
     ///
     /// # Errors
     /// When there is no room for the member. The error names the resource that is missing.
-    pub fn insert(&mut self, profile: &Profile<'_>) -> Result<u32, Capacity> {
+    pub fn insert(&mut self, profile: &Profile<'_>) -> Result<MemberSlot, Capacity> {
         if let Some(capacity) = self.missing_capacity_with(0, profile.text_len()) {
             return Err(capacity);
         }
         debug_assert_eq!(self.find(profile.claim.subject), None, "a member has one slot");
-        let slot = self.free;
-        debug_assert!(!self.members[slot as usize].taken, "a free slot holds no member");
-        self.free = self.members[slot as usize].texts_or_next_free;
+        let slot = MemberSlot::new(self.free);
+        debug_assert!(!self.members[slot.index()].taken, "a free slot holds no member");
+        self.free = self.members[slot.index()].texts_or_next_free;
         self.len += 1;
-        self.end = self.end.max(slot + 1);
-        self.members[slot as usize] = BLANK;
+        self.end = self.end.max(slot.number() + 1);
+        self.members[slot.index()] = BLANK;
         self.index.insert(profile.claim.subject, slot);
         self.write(slot, profile);
         debug_assert_eq!(self.find(profile.claim.subject), Some(slot));
@@ -293,17 +298,17 @@ impl Table {
 
     /// Replaces the profile of a member by that of a later generation, for example after a restart. Everything else
     /// that was known about the member is reset. The caller must have checked [`Table::room_for_next_profile`].
-    pub fn set_profile(&mut self, slot: u32, profile: &Profile<'_>) {
-        let before = &self.members[slot as usize];
+    pub fn set_profile(&mut self, slot: MemberSlot, profile: &Profile<'_>) {
+        let before = &self.members[slot.index()];
         debug_assert!(before.taken && before.id == profile.claim.subject, "a slot changes its member only when free");
         debug_assert!(before.incarnation.life() < profile.claim.incarnation.life(), "generations never decrease");
         self.texts.remove(before.texts_or_next_free);
         self.write(slot, profile);
     }
 
-    fn write(&mut self, slot: u32, profile: &Profile<'_>) {
+    fn write(&mut self, slot: MemberSlot, profile: &Profile<'_>) {
         debug_assert!(Self::fits(profile), "the caller has checked the length");
-        let member = &mut self.members[slot as usize];
+        let member = &mut self.members[slot.index()];
         debug_assert_eq!(
             member.inclusion,
             Inclusion::No,
@@ -319,7 +324,7 @@ impl Table {
             probe: member.probe,
             ..BLANK
         };
-        self.contacts[slot as usize] = Contact { addr: profile.addr.into(), ..NO_CONTACT };
+        self.contacts[slot.index()] = Contact { addr: profile.addr.into(), ..NO_CONTACT };
         debug_assert!(profile.name.len().max(profile.zone.len()) <= usize::from(u8::MAX), "a length has one byte");
         let lengths = [profile.name.len() as u8, profile.zone.len() as u8];
         self.write_texts(slot, &[&lengths, profile.name.as_bytes(), profile.zone.as_bytes(), profile.tags]);
@@ -328,7 +333,7 @@ impl Table {
     /// Replaces the tags of this node. `tags` contains the new tags in the wire format. The caller must have checked
     /// [`Table::room_for_next_profile`].
     pub fn set_own_tags(&mut self, tags: &[u8]) {
-        let before = self.members[LOCAL_SLOT as usize].texts_or_next_free;
+        let before = self.members[LOCAL_SLOT.index()].texts_or_next_free;
         let (name, zone, _) = self.text_parts(LOCAL_SLOT);
         // Copy the name and the zone, since the arena reuses the memory of a removed value.
         let kept = TEXT_HEADER + name.len() + zone.len();
@@ -339,10 +344,11 @@ impl Table {
     }
 
     /// Stores the texts of a member: the lengths of its name and its zone, and then the name, the zone and the tags.
-    fn write_texts(&mut self, slot: u32, texts: &[&[u8]]) {
+    fn write_texts(&mut self, slot: MemberSlot, texts: &[&[u8]]) {
         let members = &mut self.members;
-        let offset = self.texts.insert(slot, texts, |moved, to| members[moved as usize].texts_or_next_free = to);
-        self.members[slot as usize].texts_or_next_free = offset.expect("the caller has asked whether there is room");
+        let offset =
+            self.texts.insert(slot.number(), texts, |moved, to| members[moved as usize].texts_or_next_free = to);
+        self.members[slot.index()].texts_or_next_free = offset.expect("the caller has asked whether there is room");
     }
 
     /// Sets the address at which this node itself listens. Unlike the address in a profile, it includes the IPv6 scope.
@@ -351,22 +357,22 @@ impl Table {
     }
 
     /// Removes the member at a slot.
-    pub fn remove(&mut self, slot: u32) {
-        let Member { id, texts_or_next_free, taken, .. } = self.members[slot as usize];
+    pub fn remove(&mut self, slot: MemberSlot) {
+        let Member { id, texts_or_next_free, taken, .. } = self.members[slot.index()];
         debug_assert!(taken && slot != LOCAL_SLOT, "only other members are removed, and each once");
-        self.index.remove(id, |s| self.members[s as usize].id);
+        self.index.remove(id, |s| self.members[s.index()].id);
         self.texts.remove(texts_or_next_free);
-        let member = &mut self.members[slot as usize];
+        let member = &mut self.members[slot.index()];
         member.taken = false;
         member.texts_or_next_free = self.free;
-        self.free = slot;
+        self.free = slot.number();
         self.len -= 1;
         debug_assert_eq!(self.find(id), None, "a member has one slot");
     }
 
     /// Returns the profile of a member in the form in which it is sent to others, with the given claim.
     #[must_use]
-    pub fn profile(&self, slot: u32, claim: Claim) -> Profile<'_> {
+    pub fn profile(&self, slot: MemberSlot, claim: Claim) -> Profile<'_> {
         let member = self.get(slot);
         let (name, zone, tags) = self.texts(slot);
         Profile { claim, boot: member.boot, addr: self.addr(slot), protocol: member.protocol, name, zone, tags }
@@ -374,18 +380,18 @@ impl Table {
 
     /// Returns the name of a member.
     #[must_use]
-    pub fn name(&self, slot: u32) -> &str {
+    pub fn name(&self, slot: MemberSlot) -> &str {
         text(self.text_parts(slot).0)
     }
 
     /// Returns the name, zone and tags of a member.
     #[must_use]
-    pub fn texts(&self, slot: u32) -> (&str, &str, &[u8]) {
+    pub fn texts(&self, slot: MemberSlot) -> (&str, &str, &[u8]) {
         let (name, zone, tags) = self.text_parts(slot);
         (text(name), text(zone), tags)
     }
 
-    fn text_parts(&self, slot: u32) -> (&[u8], &[u8], &[u8]) {
+    fn text_parts(&self, slot: MemberSlot) -> (&[u8], &[u8], &[u8]) {
         debug_assert!(self.at(slot).is_some(), "a free slot has no texts");
         let bytes = self.texts.get(self.get(slot).texts_or_next_free);
         let ([name_len, zone_len], rest) = bytes.split_first_chunk().expect("lengths stand before the texts");

@@ -3,6 +3,7 @@
 
 use super::changes::MembershipChange;
 use super::forgotten::ForgottenMember;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::{Capacity, Event};
 use crate::members::Members;
@@ -12,7 +13,11 @@ use crate::wire::Profile;
 impl Members {
     /// Adds a newcomer to the table. If there is no room, evicts members that are down, in the order in which they went
     /// down.
-    pub(in crate::members) fn insert(&mut self, cx: &mut Context, profile: &Profile<'_>) -> Result<u32, Capacity> {
+    pub(in crate::members) fn insert(
+        &mut self,
+        cx: &mut Context,
+        profile: &Profile<'_>,
+    ) -> Result<MemberSlot, Capacity> {
         loop {
             let inserted = self.table.insert(profile);
             let may_evict = inserted.is_err() && self.changes.has_room();
@@ -24,7 +29,7 @@ impl Members {
 
     /// Makes room for the name, zone and tags of a member's next generation, which take `text_len` bytes. If necessary,
     /// evicts other members that are down, in the order in which they went down. Returns whether there is room.
-    pub(crate) fn make_room_for_next_profile(&mut self, cx: &mut Context, slot: u32, text_len: usize) -> bool {
+    pub(crate) fn make_room_for_next_profile(&mut self, cx: &mut Context, slot: MemberSlot, text_len: usize) -> bool {
         loop {
             let enough = text_len <= self.table.room_for_next_profile(slot);
             let may_evict = !enough && self.changes.has_room();
@@ -88,14 +93,14 @@ impl Members {
     }
 
     /// Forgets a member that is down, earlier than usual, to make room for a live member.
-    fn evict(&mut self, cx: &mut Context, slot: u32) {
+    fn evict(&mut self, cx: &mut Context, slot: MemberSlot) {
         cx.counters.down_evicted += 1;
         self.note_displaced(cx, slot);
         self.forget(cx, slot);
     }
 
     /// Removes a member that is down from the table. Its incarnation and address are kept in `forgotten`.
-    pub(crate) fn forget(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn forget(&mut self, cx: &mut Context, slot: MemberSlot) {
         let member = *self.table.get(slot);
         debug_assert!(!member.state.is_up(), "only members that are down are forgotten");
         let forgotten = self.member_ref(cx, slot);
@@ -111,7 +116,7 @@ impl Members {
     }
 
     /// Removes the member at a slot from the table, with its probe, its suspicion and all other state about it.
-    pub(crate) fn free_slot(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn free_slot(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         self.end_probe_of(cx, slot);
         self.end_suspicion(cx, slot);

@@ -8,13 +8,13 @@
 //! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
-use crate::bounded::{NONE, boxed_slice};
+use crate::bounded::{MemberSlot, NONE, boxed_slice};
 use crate::types::{Instant, Rng};
 
 /// The slots of members that are up and of those that are down.
 #[derive(Debug)]
 pub struct Roster {
-    listed: Box<[u32]>,
+    listed: Box<[MemberSlot]>,
     up_len: u32,
     /// The members at `up()[..near_len]` are near. The others are far.
     near_len: u32,
@@ -32,7 +32,7 @@ impl Roster {
     #[must_use]
     pub fn new(members: usize) -> Self {
         Self {
-            listed: boxed_slice(members, NONE),
+            listed: boxed_slice(members, MemberSlot::NONE),
             up_len: 0,
             near_len: 0,
             probed_len: 0,
@@ -62,37 +62,37 @@ impl Roster {
 
     /// Whether the member at a slot is listed as up.
     #[must_use]
-    pub fn is_up(&self, slot: u32) -> bool {
-        self.index_of[slot as usize] < self.up_len
+    pub fn is_up(&self, slot: MemberSlot) -> bool {
+        self.index_of[slot.index()] < self.up_len
     }
 
     /// Returns the slots of the near members. Their order has no meaning.
     #[must_use]
-    pub fn near(&self) -> &[u32] {
+    pub fn near(&self) -> &[MemberSlot] {
         &self.listed[..self.near_len as usize]
     }
 
     /// Returns the slots of all members that are up. Their order has no meaning.
     #[must_use]
-    pub fn up(&self) -> &[u32] {
+    pub fn up(&self) -> &[MemberSlot] {
         &self.listed[..self.up_len as usize]
     }
 
     /// Returns the slots of all members that are down. Their order has no meaning.
     #[must_use]
-    pub fn down(&self) -> &[u32] {
+    pub fn down(&self) -> &[MemberSlot] {
         &self.listed[self.listed.len() - self.down_len as usize..]
     }
 
     /// Returns the slot of the member that went down first. Ties go to the lowest slot.
     #[must_use]
-    pub fn first_down(&self) -> Option<u32> {
+    pub fn first_down(&self) -> Option<MemberSlot> {
         (self.down_len > 0).then(|| self.heap_slot(0))
     }
 
     /// Lists the member at a slot as up and near, and removes it from the members that are down. The present round of
     /// probes will include the member. `down_since` returns the time at which the member at a slot went down.
-    pub fn set_up(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
+    pub fn set_up(&mut self, slot: MemberSlot, down_since: impl Fn(MemberSlot) -> Instant) {
         self.remove(slot, down_since);
         self.put(self.up_len, slot);
         self.up_len += 1;
@@ -101,8 +101,8 @@ impl Roster {
     }
 
     /// Sets whether a member that is up counts as near or as far.
-    pub fn set_near(&mut self, slot: u32, near: bool) {
-        let index = self.index_of[slot as usize];
+    pub fn set_near(&mut self, slot: MemberSlot, near: bool) {
+        let index = self.index_of[slot.index()];
         debug_assert!(index < self.up_len, "only members that are up are near or far");
         match (index < self.near_len, near) {
             (true, false) => {
@@ -118,7 +118,7 @@ impl Roster {
 
     /// Lists the member at a slot as down, and removes it from the members that are up. `down_since` returns the time
     /// at which the member at a slot went down.
-    pub fn set_down(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
+    pub fn set_down(&mut self, slot: MemberSlot, down_since: impl Fn(MemberSlot) -> Instant) {
         self.remove(slot, &down_since);
         self.down_len += 1;
         self.put_down(self.down_len - 1, slot);
@@ -129,8 +129,8 @@ impl Roster {
     }
 
     /// Removes a slot from the list of members that are up or from that of members that are down.
-    pub fn remove(&mut self, slot: u32, down_since: impl Fn(u32) -> Instant) {
-        let index = self.index_of[slot as usize];
+    pub fn remove(&mut self, slot: MemberSlot, down_since: impl Fn(MemberSlot) -> Instant) {
+        let index = self.index_of[slot.index()];
         if index == NONE {
             return;
         }
@@ -141,16 +141,16 @@ impl Roster {
             debug_assert!(node < self.down_len, "each listed slot is up or down");
             self.remove_down(node, down_since);
         }
-        self.index_of[slot as usize] = NONE;
+        self.index_of[slot.index()] = NONE;
         debug_assert!(
             self.probed_len <= self.near_len && self.near_len <= self.up_len,
             "each round probes the near members"
         );
     }
 
-    fn put(&mut self, index: u32, slot: u32) {
+    fn put(&mut self, index: u32, slot: MemberSlot) {
         self.listed[index as usize] = slot;
-        self.index_of[slot as usize] = index;
+        self.index_of[slot.index()] = index;
     }
 
     fn remove_up(&mut self, mut index: u32) {
@@ -180,15 +180,15 @@ impl Roster {
     }
 
     /// Returns the slot at an index of the heap of down members. Index 0 is the top.
-    fn heap_slot(&self, node: u32) -> u32 {
+    fn heap_slot(&self, node: u32) -> MemberSlot {
         self.listed[self.listed.len() - 1 - node as usize]
     }
 
-    fn put_down(&mut self, node: u32, slot: u32) {
+    fn put_down(&mut self, node: u32, slot: MemberSlot) {
         self.put(self.listed.len() as u32 - 1 - node, slot);
     }
 
-    fn remove_down(&mut self, node: u32, down_since: impl Fn(u32) -> Instant) {
+    fn remove_down(&mut self, node: u32, down_since: impl Fn(MemberSlot) -> Instant) {
         self.down_len -= 1;
         if node < self.down_len {
             self.put_down(node, self.heap_slot(self.down_len));
@@ -197,7 +197,7 @@ impl Roster {
         }
     }
 
-    fn sift_up(&mut self, mut node: u32, down_since: impl Fn(u32) -> Instant) {
+    fn sift_up(&mut self, mut node: u32, down_since: impl Fn(MemberSlot) -> Instant) {
         while node > 0 {
             let parent = (node - 1) / 2;
             let (above, here) = (self.heap_slot(parent), self.heap_slot(node));
@@ -210,7 +210,7 @@ impl Roster {
         }
     }
 
-    fn sift_down(&mut self, mut node: u32, down_since: impl Fn(u32) -> Instant) {
+    fn sift_down(&mut self, mut node: u32, down_since: impl Fn(MemberSlot) -> Instant) {
         loop {
             let below = (2 * node + 1..2 * node + 3).filter(|child| *child < self.down_len);
             let Some(child) = below.min_by_key(|child| {
@@ -231,7 +231,7 @@ impl Roster {
 
     /// Returns the next slot to probe. Each round visits every near member once, in a new random order (SWIM §4.3).
     /// Each call makes one step of a Fisher-Yates shuffle, so all calls cost the same.
-    pub fn next_to_probe(&mut self, rng: &mut Rng) -> Option<u32> {
+    pub fn next_to_probe(&mut self, rng: &mut Rng) -> Option<MemberSlot> {
         if self.near_len == 0 {
             return None;
         }
@@ -250,7 +250,7 @@ impl Roster {
 
     /// Returns the slot of the next member that is down. As long as no member comes up or goes down, successive calls
     /// return all of them in turn.
-    pub fn next_down(&mut self) -> Option<u32> {
+    pub fn next_down(&mut self) -> Option<MemberSlot> {
         if self.down_len == 0 {
             return None;
         }
@@ -260,23 +260,29 @@ impl Roster {
 
     /// Fills `chosen` with distinct random near members for which `wanted` holds, and returns their number. With more
     /// than 32 near members the number of draws is bounded, so some matching members may be missed.
-    pub fn sample(&self, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+    pub fn sample(&self, rng: &mut Rng, chosen: &mut [MemberSlot], wanted: impl Fn(MemberSlot) -> bool) -> usize {
         self.sample_from(self.near_len, rng, chosen, wanted)
     }
 
     /// Does the same as [`Roster::sample`] with all members that are up, near or far.
-    pub fn sample_all(&self, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+    pub fn sample_all(&self, rng: &mut Rng, chosen: &mut [MemberSlot], wanted: impl Fn(MemberSlot) -> bool) -> usize {
         self.sample_from(self.up_len, rng, chosen, wanted)
     }
 
     /// Does the same as [`Roster::sample`] with the members at `up()[..len]`.
-    fn sample_from(&self, len: u32, rng: &mut Rng, chosen: &mut [u32], wanted: impl Fn(u32) -> bool) -> usize {
+    fn sample_from(
+        &self,
+        len: u32,
+        rng: &mut Rng,
+        chosen: &mut [MemberSlot],
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> usize {
         const FEW: usize = 32;
         let mut found = 0;
         let candidates = &self.listed[..len as usize];
         if candidates.len() <= FEW {
             // With so few members, draws with replacement would mostly repeat. So draw from a copy without replacement.
-            let mut rest = [NONE; FEW];
+            let mut rest = [MemberSlot::NONE; FEW];
             rest[..candidates.len()].copy_from_slice(candidates);
             let mut left = len;
             while left > 0 && found < chosen.len() {
@@ -306,9 +312,9 @@ impl Roster {
 
     /// Checks that `index_of` agrees with `listed`, and that no member went down before its parent in the heap.
     #[cfg(feature = "sim")]
-    pub fn check_invariants(&self, down_since: impl Fn(u32) -> Instant) {
+    pub fn check_invariants(&self, down_since: impl Fn(MemberSlot) -> Instant) {
         for slot in self.up().iter().chain(self.down()) {
-            assert_eq!(self.listed[self.index_of[*slot as usize] as usize], *slot);
+            assert_eq!(self.listed[self.index_of[slot.index()] as usize], *slot);
         }
         let listed = self.index_of.iter().filter(|index| **index != NONE).count();
         assert_eq!(listed, self.up().len() + self.down().len());
@@ -323,7 +329,7 @@ impl Roster {
 mod tests {
     use super::*;
 
-    fn same_time(_: u32) -> Instant {
+    fn same_time(_: MemberSlot) -> Instant {
         Instant::ZERO
     }
 
@@ -331,13 +337,13 @@ mod tests {
     fn each_round_probes_every_member_once() {
         let mut rng = Rng::from_seed(1);
         let mut roster = Roster::new(50);
-        (0..50).for_each(|slot| roster.set_up(slot, same_time));
+        (0..50).for_each(|slot| roster.set_up(MemberSlot::new(slot), same_time));
         let mut orders = Vec::new();
         for _ in 0..3 {
-            let order: Vec<u32> = (0..50).filter_map(|_| roster.next_to_probe(&mut rng)).collect();
+            let order: Vec<MemberSlot> = (0..50).filter_map(|_| roster.next_to_probe(&mut rng)).collect();
             let mut sorted = order.clone();
             sorted.sort_unstable();
-            assert_eq!(sorted, (0..50).collect::<Vec<_>>());
+            assert_eq!(sorted, (0..50).map(MemberSlot::new).collect::<Vec<_>>());
             orders.push(order);
         }
         assert!(orders[0] != orders[1] && orders[1] != orders[2]);
@@ -347,19 +353,19 @@ mod tests {
     fn membership_changes_skip_no_probe() {
         let mut rng = Rng::from_seed(2);
         let mut roster = Roster::new(100);
-        (0..40).for_each(|slot| roster.set_up(slot, same_time));
+        (0..40).for_each(|slot| roster.set_up(MemberSlot::new(slot), same_time));
         let mut seen = Vec::new();
         for _ in 0..20 {
             seen.extend(roster.next_to_probe(&mut rng));
         }
         let (gone, stays) = (seen[3], seen[4]);
         roster.set_down(gone, same_time);
-        roster.set_up(77, same_time);
+        roster.set_up(MemberSlot::new(77), same_time);
         for _ in 0..20 {
             seen.extend(roster.next_to_probe(&mut rng));
         }
         assert!(!seen[20..].contains(&stays), "probed in this round already");
-        assert!(seen[20..].contains(&77), "a newcomer is probed in this round");
+        assert!(seen[20..].contains(&MemberSlot::new(77)), "a newcomer is probed in this round");
         assert_eq!((roster.up_len(), roster.next_down()), (40, Some(gone)));
     }
 
@@ -368,12 +374,12 @@ mod tests {
         let mut rng = Rng::from_seed(3);
         for n in [0, 1, 3, 10, 17, 80] {
             let mut roster = Roster::new(100);
-            (0..n).for_each(|slot| roster.set_up(slot, same_time));
-            let mut chosen = [0; 4];
-            let found = roster.sample(&mut rng, &mut chosen, |slot| slot != 2);
-            let expected = (n.saturating_sub(u32::from(n > 2)) as usize).min(4);
+            (0..n).for_each(|slot| roster.set_up(MemberSlot::new(slot), same_time));
+            let mut chosen = [MemberSlot::NONE; 4];
+            let found = roster.sample(&mut rng, &mut chosen, |slot| slot != MemberSlot::new(2));
+            let expected = (u32::saturating_sub(n, u32::from(n > 2)) as usize).min(4);
             assert_eq!(found, expected, "of {n}");
-            assert!(!chosen[..found].contains(&2));
+            assert!(!chosen[..found].contains(&MemberSlot::new(2)));
             let mut sorted = chosen[..found].to_vec();
             sorted.sort_unstable();
             sorted.dedup();
@@ -388,29 +394,30 @@ mod tests {
         let mut went = [None; 60];
         for time in 0..20_000_u64 {
             let (slot, at) =
-                (rng.below(60), |times: &[Option<Instant>; 60], s: u32| times[s as usize].unwrap_or_default());
+                (rng.below(60), |times: &[Option<Instant>; 60], s: MemberSlot| times[s.index()].unwrap_or_default());
             match rng.below(4) {
                 0 => {
                     went[slot as usize] = None;
-                    roster.set_up(slot, |s| at(&went, s));
+                    roster.set_up(MemberSlot::new(slot), |s| at(&went, s));
                 }
                 1 => {
                     went[slot as usize] = None;
-                    roster.remove(slot, |s| at(&went, s));
+                    roster.remove(MemberSlot::new(slot), |s| at(&went, s));
                 }
                 2.. => {
                     // Several members go down at the same time, and some are down already.
                     went[slot as usize] = Some(Instant::from_nanos(1 + time / 3));
-                    roster.set_down(slot, |s| at(&went, s));
+                    roster.set_down(MemberSlot::new(slot), |s| at(&went, s));
                 }
             }
-            let mut down: Vec<u32> = (0..60).filter(|s| went[*s as usize].is_some()).collect();
-            assert_eq!(roster.first_down(), down.iter().copied().min_by_key(|s| (went[*s as usize], *s)));
+            let mut down: Vec<MemberSlot> =
+                (0..60).filter(|s| went[*s as usize].is_some()).map(MemberSlot::new).collect();
+            assert_eq!(roster.first_down(), down.iter().copied().min_by_key(|s| (went[s.index()], *s)));
             let mut listed = roster.down().to_vec();
             listed.sort_unstable();
             assert_eq!(listed, down);
             down.extend(roster.up());
-            let distinct: std::collections::BTreeSet<u32> = down.iter().copied().collect();
+            let distinct: std::collections::BTreeSet<MemberSlot> = down.iter().copied().collect();
             assert_eq!(distinct.len(), down.len(), "up or down, and never both");
         }
     }

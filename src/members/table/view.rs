@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 
 use super::LOCAL_SLOT;
 use super::tags::Tags;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Named};
 use crate::events::MemberRef;
 use crate::members::Members;
@@ -17,12 +18,12 @@ impl Members {
     }
 
     /// Returns the member at a slot, in the form for the embedder.
-    pub(crate) fn view(&self, slot: u32) -> MemberView<'_> {
+    pub(crate) fn view(&self, slot: MemberSlot) -> MemberView<'_> {
         MemberView { state: self.shown_state(slot), ..self.entry(slot) }
     }
 
     /// Like [`Self::view`], but with the state in the table: a member of an unreachable zone is not shown as dead.
-    pub(crate) fn entry(&self, slot: u32) -> MemberView<'_> {
+    pub(crate) fn entry(&self, slot: MemberSlot) -> MemberView<'_> {
         let m = self.table.get(slot);
         let (name, zone, raw_tags) = self.table.texts(slot);
         MemberView {
@@ -41,7 +42,7 @@ impl Members {
     }
 
     /// Returns the member at a slot, in the form that events contain.
-    pub(crate) fn member_ref(&self, cx: &Context, slot: u32) -> MemberRef {
+    pub(crate) fn member_ref(&self, cx: &Context, slot: MemberSlot) -> MemberRef {
         let m = self.table.get(slot);
         let name = Name::accepted(self.table.name(slot));
         MemberRef {

@@ -2,6 +2,7 @@
 
 use super::apply::UpdateSource;
 use super::queue::{Form, UpdatePriority};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::{Members, UnpushedUpdates};
 use crate::types::Phase;
@@ -13,7 +14,7 @@ impl Members {
     pub(super) fn announce_received(
         &mut self,
         cx: &mut Context,
-        slot: u32,
+        slot: MemberSlot,
         form: Form,
         priority: UpdatePriority,
         source: UpdateSource,
@@ -36,14 +37,19 @@ impl Members {
 
     /// Queues an update about a suspect, or about this node after it has refuted a suspicion. `from` is the slot of the
     /// member that has sent the update, if any.
-    pub(in crate::members) fn announce_suspicion(&mut self, cx: &mut Context, slot: u32, from: Option<u32>) {
+    pub(in crate::members) fn announce_suspicion(
+        &mut self,
+        cx: &mut Context,
+        slot: MemberSlot,
+        from: Option<MemberSlot>,
+    ) {
         self.announce(cx, slot, self.suspicion_form(cx), from);
     }
 
     /// Queues an update about a member. It is sent in gossip rounds, and piggybacked on pings and acks. Unless it is a
     /// refutation, it is also pushed to a few members at once. If `form` is `Piggyback`, it is only piggybacked. `from`
     /// is the slot of the member that has sent the update, if any.
-    pub(crate) fn announce(&mut self, cx: &mut Context, slot: u32, form: Form, from: Option<u32>) {
+    pub(crate) fn announce(&mut self, cx: &mut Context, slot: MemberSlot, form: Form, from: Option<MemberSlot>) {
         let member = self.table.get(slot);
         self.announce_with_priority(cx, slot, form, UpdatePriority::of(member.state, member.incarnation), from);
     }
@@ -52,10 +58,10 @@ impl Members {
     fn announce_with_priority(
         &mut self,
         cx: &mut Context,
-        slot: u32,
+        slot: MemberSlot,
         form: Form,
         priority: UpdatePriority,
-        from: Option<u32>,
+        from: Option<MemberSlot>,
     ) {
         let now = cx.now();
         if !matches!(cx.phase(), Phase::Joined | Phase::Leaving) || cx.division.only_rumors {

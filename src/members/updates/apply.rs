@@ -5,6 +5,7 @@
 use super::precedence::supersedes;
 use super::queue::{Form, UpdatePriority};
 use super::spread::Spread;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::{Capacity, Event, MemberRef};
 use crate::members::Members;
@@ -19,7 +20,7 @@ pub(crate) enum UpdateSource {
     /// The claim or the profile has arrived as an update, which members forward to each other.
     Gossip {
         /// The slot of the sender, if the sender is a member.
-        from: Option<u32>,
+        from: Option<MemberSlot>,
     },
     /// The claim is from a page or listing of another member's table, and may be stale. So a claim of death counts only
     /// as a suspicion, which the subject can refute.
@@ -152,7 +153,7 @@ impl Members {
     }
 
     /// Applies a claim about a member in the table.
-    fn apply_known(&mut self, cx: &mut Context, slot: u32, claim: &Claim, source: UpdateSource) {
+    fn apply_known(&mut self, cx: &mut Context, slot: MemberSlot, claim: &Claim, source: UpdateSource) {
         let now = cx.now();
         let member = self.table.get(slot);
         let (held, boot) = ((member.state, member.incarnation), member.boot);
@@ -224,7 +225,7 @@ impl Members {
 
     /// Whether a claim of death comes from another zone than the subject's, and from a member below protocol version 4.
     /// Such a sender declares a whole zone dead if only its own route there fails.
-    fn may_rest_on_one_route(&self, slot: u32, source: UpdateSource) -> bool {
+    fn may_rest_on_one_route(&self, slot: MemberSlot, source: UpdateSource) -> bool {
         let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
         let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
         let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
@@ -264,7 +265,7 @@ impl Members {
     }
 
     /// Applies the profile of a new generation of a member in the table. Only this can change the member's address.
-    fn begin_generation(&mut self, cx: &mut Context, slot: u32, profile: &Profile<'_>, source: UpdateSource) {
+    fn begin_generation(&mut self, cx: &mut Context, slot: MemberSlot, profile: &Profile<'_>, source: UpdateSource) {
         let now = cx.now();
         let before = *self.table.get(slot);
         let rtt = self.table.contact(slot).rtt;
@@ -382,7 +383,7 @@ impl Members {
 
     /// Completes the entry of a member whose profile was just written to the table: lists the member as up or down, and
     /// emits its events.
-    fn complete_entry(&mut self, cx: &mut Context, slot: u32, profile: &Profile<'_>) {
+    fn complete_entry(&mut self, cx: &mut Context, slot: MemberSlot, profile: &Profile<'_>) {
         let now = cx.now();
         let state = profile.claim.state;
         if state.is_up() {
@@ -403,7 +404,7 @@ impl Members {
     pub(in crate::members) fn apply_member_state(
         &mut self,
         cx: &mut Context,
-        slot: u32,
+        slot: MemberSlot,
         claim: &Claim,
         since: Instant,
     ) {
@@ -455,7 +456,7 @@ impl Members {
     }
 
     /// Lists a member as up, and updates everything that depends on this.
-    pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
         let was_up = self.roster.is_up(slot);
         let table = &self.table;
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
@@ -470,7 +471,7 @@ impl Members {
     }
 
     /// Lists a member as down, and updates everything that depends on this.
-    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         self.table.get_mut(slot).settles_or_down_at = now;
         let was_up = self.roster.is_up(slot);
@@ -485,13 +486,13 @@ impl Members {
     }
 
     /// Emits an event about the member at a slot.
-    fn emit_about(&mut self, cx: &mut Context, slot: u32, event: fn(MemberRef) -> Event) {
+    fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
         let member = self.member_ref(cx, slot);
         cx.emit(event(member));
     }
 
     /// Notes that the embedder should read the member at a slot again.
-    pub(crate) fn note_changed(&mut self, slot: u32) {
+    pub(crate) fn note_changed(&mut self, slot: MemberSlot) {
         self.changed.insert(slot);
     }
 }

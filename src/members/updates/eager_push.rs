@@ -8,6 +8,7 @@ use arrayvec::ArrayVec;
 
 use super::push_graph::Ranks;
 use super::queue::Form;
+use crate::bounded::MemberSlot;
 use crate::config::{DEGREE_MAX, FANOUT_MAX};
 use crate::context::{Context, EagerPeers, Message};
 use crate::members::table::LOCAL_SLOT;
@@ -50,9 +51,9 @@ impl PushGraph {
 
 impl Members {
     /// Returns the slots of the peers for eager push. Computes them again if the membership has changed.
-    pub(crate) fn eager_peers(&self, cx: &mut Context) -> ArrayVec<u32, DEGREE_MAX> {
+    pub(crate) fn eager_peers(&self, cx: &mut Context) -> ArrayVec<MemberSlot, DEGREE_MAX> {
         if cx.eager.version != self.graph.version {
-            let mut targets = [0; DEGREE_MAX];
+            let mut targets = [MemberSlot::NONE; DEGREE_MAX];
             let (table, roster) = (&self.table, &self.roster);
             let up = |first, last| {
                 let up = table.range(first, last).filter(|slot| *slot == LOCAL_SLOT || roster.is_up(*slot));
@@ -112,12 +113,12 @@ impl Members {
     /// A single death or departure follows the [push graph](super::push_graph), which reaches all members. Four random
     /// peers would miss 2 % of them until the next gossip round. All other pushes go to random peers, because the
     /// tables of joining members differ too much to agree on a graph.
-    fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<u32, FANOUT_MAX> {
-        let is_not_sender = |slot: u32| Some(slot) != updates.from;
+    fn peers_for_push(&mut self, cx: &mut Context, updates: UnpushedUpdates) -> ArrayVec<MemberSlot, FANOUT_MAX> {
+        let is_not_sender = |slot: MemberSlot| Some(slot) != updates.from;
         if updates.has_down_member && self.can_use_graph(cx) {
             return self.eager_peers(cx).into_iter().filter(|slot| is_not_sender(*slot)).collect();
         }
-        let mut peers = ArrayVec::from([0; FANOUT_MAX]);
+        let mut peers = ArrayVec::from([MemberSlot::NONE; FANOUT_MAX]);
         let found = self.roster.sample(&mut cx.rng, &mut peers[..cx.params.fanout], is_not_sender);
         peers.truncate(found);
         peers

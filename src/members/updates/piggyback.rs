@@ -1,6 +1,7 @@
 //! Adds waiting updates to a datagram. Each class of updates has a guaranteed share of the room.
 
 use super::queue::{ENDLESS, Form, UpdatePriority};
+use crate::bounded::MemberSlot;
 use crate::config::Sends;
 use crate::context::Context;
 use crate::members::Members;
@@ -29,7 +30,7 @@ impl UpdateClass {
 
 impl Members {
     /// Returns the claim to send about the member at a slot.
-    pub(in crate::members) fn claim_to_send(&self, slot: u32, sends: u32) -> Claim {
+    pub(in crate::members) fn claim_to_send(&self, slot: MemberSlot, sends: u32) -> Claim {
         self.suspicions.claim_about(self.table.get(slot), sends)
     }
 
@@ -52,7 +53,7 @@ impl Members {
         cx: &mut Context,
         writer: &mut Writer<'_>,
         class: UpdateClass,
-        receiver: u32,
+        receiver: MemberSlot,
         room: usize,
         limits: [u32; 2],
     ) {
@@ -66,7 +67,7 @@ impl Members {
 
     /// Whether datagrams to a member must carry the claim about that member, so that it can refute. For a suspect, the
     /// setting `buddy` decides. A member that is down always gets the claim, because it receives few datagrams.
-    pub(crate) fn needs_own_claim(&self, cx: &Context, receiver: u32) -> bool {
+    pub(crate) fn needs_own_claim(&self, cx: &Context, receiver: MemberSlot) -> bool {
         match self.table.get(receiver).state {
             State::Alive => false,
             State::Suspect => cx.params.buddy,
@@ -75,7 +76,7 @@ impl Members {
     }
 
     /// Adds the claim about the receiver if the receiver must get it, and then this node's own refutation.
-    fn fill_refutations(&mut self, cx: &mut Context, writer: &mut Writer<'_>, receiver: u32, limits: [u32; 2]) {
+    fn fill_refutations(&mut self, cx: &mut Context, writer: &mut Writer<'_>, receiver: MemberSlot, limits: [u32; 2]) {
         if self.needs_own_claim(cx, receiver) && !self.gossip.is_in_burst(receiver) {
             let claim = self.claim_to_send(receiver, 0);
             if writer.push(Kind::Claims, &RawClaim::new(&claim)) {
@@ -140,7 +141,7 @@ impl Members {
         &mut self,
         cx: &mut Context,
         writer: &mut Writer<'_>,
-        slot: u32,
+        slot: MemberSlot,
         form: Form,
         sends: u32,
         limits: [u32; 2],

@@ -14,7 +14,7 @@
 //! each bucket. Only few members share a bucket, so their ranks within it are computed from their ids. When a member
 //! comes up or goes down, only one count changes.
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::DEGREE_MAX;
 use crate::types::NodeId;
 
@@ -73,10 +73,10 @@ impl Ranks {
 
     /// Does the same as [`Ranks::forward_targets`] for a graph of only some members, for example those of one zone.
     /// `up` returns only these members. The function must count them first, so it takes longer.
-    pub fn forward_targets_among<I: Iterator<Item = (NodeId, u32)>>(
-        me: (NodeId, u32),
+    pub fn forward_targets_among<I: Iterator<Item = (NodeId, MemberSlot)>>(
+        me: (NodeId, MemberSlot),
         degree: usize,
-        targets: &mut [u32; DEGREE_MAX],
+        targets: &mut [MemberSlot; DEGREE_MAX],
         up: impl Fn(NodeId, NodeId) -> I,
     ) -> usize {
         let (mut counts, mut len) = ([0; BUCKETS], 0);
@@ -90,11 +90,11 @@ impl Ranks {
     /// Finds the peers to which the member `me` forwards a rumor. Writes their slots to `targets`, at most `degree`,
     /// and returns their number. `me` is the id and slot of the member. `up` returns the ids and slots of the members
     /// that are up in a range of ids, in any order.
-    pub fn forward_targets<I: Iterator<Item = (NodeId, u32)>>(
+    pub fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
         &self,
-        me: (NodeId, u32),
+        me: (NodeId, MemberSlot),
         degree: usize,
-        targets: &mut [u32; DEGREE_MAX],
+        targets: &mut [MemberSlot; DEGREE_MAX],
         up: impl Fn(NodeId, NodeId) -> I,
     ) -> usize {
         BucketCounts { counts: &self.counts, len: self.len }.forward_targets(me, degree, targets, up)
@@ -114,14 +114,18 @@ impl BucketCounts<'_> {
     }
 
     /// Returns the rank of an id: the number of members with lower ids that are up.
-    fn rank_of<I: Iterator<Item = (NodeId, u32)>>(&self, id: NodeId, up: impl Fn(NodeId, NodeId) -> I) -> usize {
+    fn rank_of<I: Iterator<Item = (NodeId, MemberSlot)>>(&self, id: NodeId, up: impl Fn(NodeId, NodeId) -> I) -> usize {
         let bucket = bucket_of(id);
         let (first, last) = range_of(bucket);
         self.members_before(bucket) + up(first, last).filter(|(other, _)| *other < id).count()
     }
 
     /// Returns the slot of the member with this rank in the order of ids.
-    fn slot_at<I: Iterator<Item = (NodeId, u32)>>(&self, rank: usize, up: impl Fn(NodeId, NodeId) -> I) -> Option<u32> {
+    fn slot_at<I: Iterator<Item = (NodeId, MemberSlot)>>(
+        &self,
+        rank: usize,
+        up: impl Fn(NodeId, NodeId) -> I,
+    ) -> Option<MemberSlot> {
         let mut before = 0;
         let bucket = self.counts.iter().position(|n| {
             before += *n as usize;
@@ -135,11 +139,11 @@ impl BucketCounts<'_> {
         Some(lowest.1)
     }
 
-    fn forward_targets<I: Iterator<Item = (NodeId, u32)>>(
+    fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
         &self,
-        me: (NodeId, u32),
+        me: (NodeId, MemberSlot),
         degree: usize,
-        targets: &mut [u32; DEGREE_MAX],
+        targets: &mut [MemberSlot; DEGREE_MAX],
         up: impl Fn(NodeId, NodeId) -> I,
     ) -> usize {
         let (n, degree) = (self.len, degree.min(DEGREE_MAX));
@@ -167,18 +171,18 @@ mod tests {
     /// The slots of the members that are up, by id.
     #[derive(Default)]
     struct Up {
-        ids: BTreeMap<NodeId, u32>,
+        ids: BTreeMap<NodeId, MemberSlot>,
         ranks: Option<Ranks>,
     }
 
     impl Up {
         fn all(n: u32) -> Self {
             let mut up = Self { ranks: Some(Ranks::new()), ..Self::default() };
-            (0..n).for_each(|slot| up.set(slot, true));
+            (0..n).for_each(|slot| up.set(MemberSlot::new(slot), true));
             up
         }
 
-        fn set(&mut self, slot: u32, is_up: bool) {
+        fn set(&mut self, slot: MemberSlot, is_up: bool) {
             let ranks = self.ranks.as_mut().expect("made with it");
             if is_up {
                 self.ids.insert(id_of(slot), slot);
@@ -189,8 +193,8 @@ mod tests {
             }
         }
 
-        fn forward_targets(&self, me: u32, degree: usize) -> Vec<u32> {
-            let mut targets = [0; DEGREE_MAX];
+        fn forward_targets(&self, me: MemberSlot, degree: usize) -> Vec<MemberSlot> {
+            let mut targets = [MemberSlot::NONE; DEGREE_MAX];
             let up = |first, last| self.ids.range(first..=last).rev().map(|(id, slot)| (*id, *slot));
             let ranks = self.ranks.as_ref().expect("made with it");
             let found = ranks.forward_targets((id_of(me), me), degree, &mut targets, up);
@@ -198,14 +202,14 @@ mod tests {
         }
 
         /// Computes the expected result of `Ranks::forward_targets` from a sorted list of all members.
-        fn expected(&self, me: u32, degree: usize) -> Vec<u32> {
-            let sorted: Vec<u32> = self.ids.values().copied().collect();
+        fn expected(&self, me: MemberSlot, degree: usize) -> Vec<MemberSlot> {
+            let sorted: Vec<MemberSlot> = self.ids.values().copied().collect();
             let n = sorted.len();
             if n <= degree + 1 {
                 return sorted.into_iter().filter(|slot| *slot != me).collect();
             }
             let rank = sorted.iter().position(|slot| *slot == me).expect("it is up");
-            let mut targets: Vec<u32> = Vec::new();
+            let mut targets: Vec<MemberSlot> = Vec::new();
             for k in 1..=degree {
                 let slot = sorted[(n - (degree * rank + k) % n) % n];
                 if slot != me && !targets.contains(&slot) {
@@ -218,9 +222,9 @@ mod tests {
 
     /// Returns a test id for a slot. The ids are spread over the whole id space, but some are adjacent. Their order
     /// differs from that of the slots.
-    fn id_of(slot: u32) -> NodeId {
-        let spread = u64::from(slot / 3).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        NodeId::from_u64(spread & !0xff | u64::from(slot % 3))
+    fn id_of(slot: MemberSlot) -> NodeId {
+        let spread = u64::from(slot.number() / 3).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        NodeId::from_u64(spread & !0xff | u64::from(slot.number() % 3))
     }
 
     #[test]
@@ -228,10 +232,16 @@ mod tests {
         for n in [1, 2, 5, 6, 30, 700, 5_000] {
             let mut up = Up::all(n);
             for round in 0..3 {
-                for me in (0..n).filter(|me| up.ids.contains_key(&id_of(*me))).step_by(n as usize / 40 + 1) {
-                    assert_eq!(up.forward_targets(me, 4), up.expected(me, 4), "{me} of {n}, round {round}");
+                for me in
+                    (0..n).filter(|me| up.ids.contains_key(&id_of(MemberSlot::new(*me)))).step_by(n as usize / 40 + 1)
+                {
+                    assert_eq!(
+                        up.forward_targets(MemberSlot::new(me), 4),
+                        up.expected(MemberSlot::new(me), 4),
+                        "{me} of {n}, round {round}"
+                    );
                 }
-                (1..n).filter(|slot| slot % 4 == round).for_each(|slot| up.set(slot, false));
+                (1..n).filter(|slot| slot % 4 == round).for_each(|slot| up.set(MemberSlot::new(slot), false));
             }
         }
     }
@@ -244,8 +254,13 @@ mod tests {
             reached[0] = true;
             let (mut newest, mut hops) = (vec![0], 0);
             while !newest.is_empty() {
-                let next: Vec<u32> = newest.iter().flat_map(|me| up.forward_targets(*me, degree)).collect();
-                newest = next.into_iter().filter(|s| !std::mem::replace(&mut reached[*s as usize], true)).collect();
+                let next: Vec<MemberSlot> =
+                    newest.iter().flat_map(|me| up.forward_targets(MemberSlot::new(*me), degree)).collect();
+                newest = next
+                    .into_iter()
+                    .filter(|s| !std::mem::replace(&mut reached[s.index()], true))
+                    .map(MemberSlot::number)
+                    .collect();
                 hops += u32::from(!newest.is_empty());
             }
             assert!(reached.iter().all(|r| *r), "{n} nodes, degree {degree}");
@@ -258,7 +273,8 @@ mod tests {
     fn almost_all_members_have_four_senders() {
         let up = Up::all(1_000);
         let mut senders = vec![0; 1_000];
-        (0..1_000).for_each(|me| up.forward_targets(me, 4).iter().for_each(|to| senders[*to as usize] += 1));
+        (0..1_000)
+            .for_each(|me| up.forward_targets(MemberSlot::new(me), 4).iter().for_each(|to| senders[to.index()] += 1));
         // By the formula of the graph, a few members would forward to themselves. They do not, so each of them gets the
         // rumor from three peers instead of four.
         assert!(senders.iter().all(|n| (3..=4).contains(n)));
@@ -268,9 +284,9 @@ mod tests {
     #[test]
     fn departed_members_get_no_rumors() {
         let mut up = Up::all(10);
-        (3..10).for_each(|slot| up.set(slot, false));
-        let mut targets = up.forward_targets(1, 4);
+        (3..10).for_each(|slot| up.set(MemberSlot::new(slot), false));
+        let mut targets = up.forward_targets(MemberSlot::new(1), 4);
         targets.sort_unstable();
-        assert_eq!(targets, [0, 2]);
+        assert_eq!(targets, [0, 2].map(MemberSlot::new));
     }
 }

@@ -3,7 +3,7 @@
 //! The queue holds slots of the member table, not bytes. The content of an update is read from the table when it is
 //! sent. So a newer claim replaces an older one without any change of the queue.
 
-use crate::bounded::TransmitQueue;
+use crate::bounded::{MemberSlot, TransmitQueue};
 use crate::config::SENDS_MAX;
 use crate::types::Incarnation;
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, RawClaim, State};
@@ -77,7 +77,7 @@ pub struct UpdateQueue {
     /// The initial transmission count of a refutation that is queued as [`Form::Piggyback`], so that it is sent less
     /// often.
     piggyback_start: u32,
-    waiting: TransmitQueue<{ Form::COUNT }>,
+    waiting: TransmitQueue<{ Form::COUNT }, MemberSlot>,
     /// The peak number of queued claims since the last time that none was queued.
     claims_together: u32,
 }
@@ -144,7 +144,7 @@ impl UpdateQueue {
     /// Returns the form of the update about the member at a slot, and how often it was sent already. Returns `None` if
     /// no update about this member waits.
     #[must_use]
-    pub fn get(&self, slot: u32) -> Option<(Form, u32)> {
+    pub fn get(&self, slot: MemberSlot) -> Option<(Form, u32)> {
         self.waiting.status(slot).map(|(form, sends)| (Form::ALL[form], sends))
     }
 
@@ -152,7 +152,7 @@ impl UpdateQueue {
     ///
     /// Some members may have missed the earlier update, so the form is never downgraded: a queued profile stays a
     /// profile, and a queued claim does not become [`Form::Piggyback`].
-    pub fn announce(&mut self, slot: u32, form: Form, priority: UpdatePriority) {
+    pub fn announce(&mut self, slot: MemberSlot, form: Form, priority: UpdatePriority) {
         let form = match self.get(slot) {
             Some((Form::Profile, _)) => Form::Profile,
             Some((Form::Claim, _)) if form == Form::Piggyback => Form::Claim,
@@ -168,7 +168,7 @@ impl UpdateQueue {
     }
 
     /// Removes the update about the member at a slot from the queue.
-    pub fn forget(&mut self, slot: u32) {
+    pub fn forget(&mut self, slot: MemberSlot) {
         self.waiting.remove(slot);
     }
 
@@ -185,20 +185,20 @@ impl UpdateQueue {
 
     /// Whether the datagrams of the present burst contain the update about the member at a slot.
     #[must_use]
-    pub fn is_in_burst(&self, slot: u32) -> bool {
+    pub fn is_in_burst(&self, slot: MemberSlot) -> bool {
         self.waiting.is_in_burst(slot)
     }
 
     /// Finds the update that was sent least often, among those that wait to be sent as `form`. Returns the slot of its
     /// member, and how often it was sent. Skips updates that the present burst contains already.
     #[must_use]
-    pub fn least_sent(&self, form: Form) -> Option<(u32, u32)> {
+    pub fn least_sent(&self, form: Form) -> Option<(MemberSlot, u32)> {
         self.waiting.least_sent(form as usize)
     }
 
     /// Notes that the update about the member at a slot was written into the present datagram. `limits` are the maximum
     /// numbers of transmissions of a claim and of a profile. At its limit, the update leaves the queue.
-    pub fn note_sent(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+    pub fn note_sent(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
         self.waiting.add_to_burst(slot);
         self.count(slot, limits, priority);
     }
@@ -213,8 +213,8 @@ impl UpdateQueue {
         &mut self,
         form: Form,
         limits: [u32; 2],
-        priority_of: impl Fn(u32) -> UpdatePriority,
-        mut write: impl FnMut(u32, u32) -> bool,
+        priority_of: impl Fn(MemberSlot) -> UpdatePriority,
+        mut write: impl FnMut(MemberSlot, u32) -> bool,
     ) {
         let Some((first, sends)) = self.least_sent(form) else { return };
         let (priority, after) = (priority_of(first), |priority| self.after_count((form, sends), limits, priority));
@@ -232,7 +232,7 @@ impl UpdateQueue {
     /// For the refutation of a death, duplicates count only until the total reaches `piggyback_start`. In a large
     /// cluster, many duplicates come from the same few senders. If all counted, this node would stop too early, and
     /// gossip would miss some members.
-    pub fn note_received(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+    pub fn note_received(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
         let Some((form, times)) = self.get(slot).filter(|_| self.quiet_after > 0) else { return };
         match (form, priority) {
             (Form::Claim, UpdatePriority::Refutation)
@@ -252,7 +252,7 @@ impl UpdateQueue {
 
     /// Counts a transmission or a receipt of an update. Depending on the new count, the update then changes its form or
     /// leaves the queue.
-    fn count(&mut self, slot: u32, limits: [u32; 2], priority: UpdatePriority) {
+    fn count(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
         let Some(status) = self.get(slot) else { return };
         match self.after_count(status, limits, priority) {
             Some((form, times)) => self.waiting.put(slot, form as usize, times),
@@ -300,7 +300,7 @@ impl UpdateQueue {
 mod tests {
     use super::*;
 
-    fn datagram(queue: &mut UpdateQueue, form: Form, room: usize, limit: u32) -> Vec<u32> {
+    fn datagram(queue: &mut UpdateQueue, form: Form, room: usize, limit: u32) -> Vec<MemberSlot> {
         queue.begin_burst();
         let mut sent = Vec::new();
         while let Some((slot, _)) = queue.least_sent(form).filter(|_| sent.len() < room) {
@@ -313,11 +313,15 @@ mod tests {
     #[test]
     fn the_least_sent_updates_go_first() {
         let mut queue = UpdateQueue::new(8, 3);
-        (0..3).for_each(|slot| queue.announce(slot, Form::Claim, UpdatePriority::Refutation));
-        assert_eq!(datagram(&mut queue, Form::Claim, 2, 3), [0, 1]);
-        assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [2, 0, 1], "each once, the new one first");
-        queue.announce(3, Form::Claim, UpdatePriority::Refutation);
-        assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [3, 2, 0, 1]);
+        (0..3).for_each(|slot| queue.announce(MemberSlot::new(slot), Form::Claim, UpdatePriority::Refutation));
+        assert_eq!(datagram(&mut queue, Form::Claim, 2, 3), [0, 1].map(MemberSlot::new));
+        assert_eq!(
+            datagram(&mut queue, Form::Claim, 9, 3),
+            [2, 0, 1].map(MemberSlot::new),
+            "each once, the new one first"
+        );
+        queue.announce(MemberSlot::new(3), Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(datagram(&mut queue, Form::Claim, 9, 3), [3, 2, 0, 1].map(MemberSlot::new));
         assert_eq!(queue.waiting(Form::Claim), 2, "0 and 1 were sent three times");
     }
 
@@ -325,7 +329,7 @@ mod tests {
     fn sending_groups_equals_sending_one_by_one() {
         const SLOTS: u32 = 40;
         let priorities = [UpdatePriority::Urgent, UpdatePriority::Refutation, UpdatePriority::SuspicionRefutation];
-        let priority_of = |slot: u32| priorities[slot as usize % priorities.len()];
+        let priority_of = |slot: MemberSlot| priorities[slot.index() % priorities.len()];
         let mut rng = crate::types::Rng::from_seed(1);
         for (limits, quiet_after) in [([8, 8], 0), ([8, 8], 4), ([200, 200], 4), ([ENDLESS, 8], 4)] {
             let mut queues = [(); 2].map(|()| UpdateQueue::new(SLOTS as usize, 3));
@@ -334,7 +338,9 @@ mod tests {
                 // The long pauses between new updates let the counts reach their maximum.
                 for _ in 0..if step % 1_000 < 300 { rng.below(5) } else { 0 } {
                     let (slot, form) = (rng.below(SLOTS), Form::ALL[rng.below(3) as usize]);
-                    queues.iter_mut().for_each(|queue| queue.announce(slot, form, priority_of(slot)));
+                    queues.iter_mut().for_each(|queue| {
+                        queue.announce(MemberSlot::new(slot), form, priority_of(MemberSlot::new(slot)))
+                    });
                 }
                 if rng.below(3) > 0 {
                     queues.iter_mut().for_each(UpdateQueue::begin_burst);
@@ -354,7 +360,10 @@ mod tests {
                     }
                 }
                 assert_eq!(sent, expected, "{limits:?}, step {step}");
-                assert!((0..SLOTS).all(|slot| grouped.get(slot) == single.get(slot)), "{limits:?}, step {step}");
+                assert!(
+                    (0..SLOTS).all(|slot| grouped.get(MemberSlot::new(slot)) == single.get(MemberSlot::new(slot))),
+                    "{limits:?}, step {step}"
+                );
                 grouped.check_invariants();
             }
         }
@@ -363,20 +372,23 @@ mod tests {
     #[test]
     fn consecutive_datagrams_repeat_no_update() {
         let mut queue = UpdateQueue::new(8, 3);
-        (0..5).for_each(|slot| queue.announce(slot, Form::Claim, UpdatePriority::Refutation));
-        assert_eq!(datagram(&mut queue, Form::Claim, 3, 9), [0, 1, 2]);
+        (0..5).for_each(|slot| queue.announce(MemberSlot::new(slot), Form::Claim, UpdatePriority::Refutation));
+        assert_eq!(datagram(&mut queue, Form::Claim, 3, 9), [0, 1, 2].map(MemberSlot::new));
         assert!(queue.has_more());
         while let Some((slot, _)) = queue.least_sent(Form::Claim) {
             queue.note_sent(slot, [9; 2], UpdatePriority::Refutation);
         }
         assert!(!queue.has_more(), "those of the first datagram are not sent again");
-        assert_eq!((0..5).map(|slot| queue.get(slot)).collect::<Vec<_>>(), [Some((Form::Claim, 1)); 5]);
+        assert_eq!(
+            (0..5).map(|slot| queue.get(MemberSlot::new(slot))).collect::<Vec<_>>(),
+            [Some((Form::Claim, 1)); 5]
+        );
     }
 
     #[test]
     fn updates_stop_at_the_limit() {
         let mut queue = UpdateQueue::new(4, 3);
-        queue.announce(1, Form::Profile, UpdatePriority::Refutation);
+        queue.announce(MemberSlot::new(1), Form::Profile, UpdatePriority::Refutation);
         let mut sends = |form| (0..100).filter(|_| !datagram(&mut queue, form, 1, 200).is_empty()).count() as u32;
         // After three transmissions as a profile, the rest are claims.
         assert_eq!((sends(Form::Profile), sends(Form::Claim)), (3, SENDS_MAX - 3));
@@ -390,12 +402,12 @@ mod tests {
         let sent = |quiet_after: u32, priority: UpdatePriority| {
             let mut queue = UpdateQueue::new(4, 3);
             queue.set_quiet_after(quiet_after, 9);
-            queue.announce(1, Form::Claim, priority);
+            queue.announce(MemberSlot::new(1), Form::Claim, priority);
             let mut sent = 0;
-            while queue.get(1).is_some_and(|(form, _)| form == Form::Claim) {
-                queue.note_sent(1, [SENDS_MAX; 2], priority);
+            while queue.get(MemberSlot::new(1)).is_some_and(|(form, _)| form == Form::Claim) {
+                queue.note_sent(MemberSlot::new(1), [SENDS_MAX; 2], priority);
                 sent += 1;
-                queue.note_received(1, [SENDS_MAX; 2], priority);
+                queue.note_received(MemberSlot::new(1), [SENDS_MAX; 2], priority);
             }
             sent
         };
@@ -411,22 +423,22 @@ mod tests {
     #[test]
     fn new_updates_precede_endless_ones() {
         let mut queue = UpdateQueue::new(4, 3);
-        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
+        queue.announce(MemberSlot::new(1), Form::Claim, UpdatePriority::Refutation);
         for _ in 0..200 {
-            assert_eq!(datagram(&mut queue, Form::Claim, 1, ENDLESS), [1]);
+            assert_eq!(datagram(&mut queue, Form::Claim, 1, ENDLESS), [1].map(MemberSlot::new));
         }
-        queue.announce(2, Form::Claim, UpdatePriority::Refutation);
-        assert_eq!(datagram(&mut queue, Form::Claim, 9, ENDLESS), [2, 1]);
+        queue.announce(MemberSlot::new(2), Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(datagram(&mut queue, Form::Claim, 9, ENDLESS), [2, 1].map(MemberSlot::new));
     }
 
     #[test]
     fn an_unsent_profile_stays_a_profile() {
         let mut queue = UpdateQueue::new(4, 3);
-        queue.announce(1, Form::Profile, UpdatePriority::Refutation);
-        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
-        assert_eq!(queue.get(1), Some((Form::Profile, 0)));
-        queue.forget(1);
-        queue.announce(1, Form::Claim, UpdatePriority::Refutation);
-        assert_eq!(queue.get(1), Some((Form::Claim, 0)));
+        queue.announce(MemberSlot::new(1), Form::Profile, UpdatePriority::Refutation);
+        queue.announce(MemberSlot::new(1), Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(queue.get(MemberSlot::new(1)), Some((Form::Profile, 0)));
+        queue.forget(MemberSlot::new(1));
+        queue.announce(MemberSlot::new(1), Form::Claim, UpdatePriority::Refutation);
+        assert_eq!(queue.get(MemberSlot::new(1)), Some((Form::Claim, 0)));
     }
 }

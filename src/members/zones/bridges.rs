@@ -8,6 +8,7 @@ use arrayvec::ArrayVec;
 use super::reach::{Reach, Route};
 use super::table::{Regrouped, ZONES_MAX, Zones};
 use super::zone::{BRIDGES, Zone, ZoneLink};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, Roster, Table, first_from};
@@ -15,7 +16,7 @@ use crate::types::{NodeId, Rng, Span};
 use crate::wire::State;
 
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
-pub(crate) type Bridges = ArrayVec<u32, { BRIDGES * ZONES_MAX }>;
+pub(crate) type Bridges = ArrayVec<MemberSlot, { BRIDGES * ZONES_MAX }>;
 
 /// Returns the id from which the node `id` searches the ring for its `nth` bridge to `zone`.
 fn bridge_point(id: NodeId, zone: NodeId, nth: u64) -> NodeId {
@@ -29,18 +30,19 @@ fn choose_bridges(
     cx: &Context,
     (zones, table, roster): (&Zones, &Table, &Roster),
     at: usize,
-) -> ArrayVec<u32, BRIDGES> {
+) -> ArrayVec<MemberSlot, BRIDGES> {
     let name = zones.all()[at].name;
-    let is_candidate =
-        |slot: u32| roster.is_up(slot) && zones.is_far(slot) && zones.get(slot).is_some_and(|zone| zone.name == name);
-    let answers = |slot: u32| {
+    let is_candidate = |slot: MemberSlot| {
+        roster.is_up(slot) && zones.is_far(slot) && zones.get(slot).is_some_and(|zone| zone.name == name)
+    };
+    let answers = |slot: MemberSlot| {
         let member = table.get(slot);
         member.state == State::Alive && zones.is_responsive(cx.now(), slot, member.heard_at)
     };
-    let mut chosen = ArrayVec::<u32, BRIDGES>::new();
+    let mut chosen = ArrayVec::<MemberSlot, BRIDGES>::new();
     for nth in 0..BRIDGES as u64 {
         let from = bridge_point(cx.me.id, name.id(), nth);
-        let is_free = |slot: u32| is_candidate(slot) && !chosen.contains(&slot);
+        let is_free = |slot: MemberSlot| is_candidate(slot) && !chosen.contains(&slot);
         let best = first_from(table, from, |slot| is_free(slot) && answers(slot));
         let any = best.or_else(|| first_from(table, from, is_free));
         chosen.extend(any);
@@ -50,7 +52,7 @@ fn choose_bridges(
 
 impl Members {
     /// Returns this node's bridges to the zone at index `at` of [`Zones::all`]. There are none unless the zone is far.
-    pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<u32, BRIDGES> {
+    pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<MemberSlot, BRIDGES> {
         if !self.zones.is_far_zone(at) {
             return ArrayVec::new_const();
         }
@@ -59,11 +61,11 @@ impl Members {
     }
 
     /// Adds a member to its zone, or removes it if it is not up. Then updates which members are near.
-    pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: u32, is_up: bool) {
+    pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
         if self.zones.take_new_room() {
             // The zone table has room again, so retry the members whose zone was refused.
-            for slot in 1..self.table.end() {
+            for slot in self.table.used_slots(LOCAL_SLOT.next()) {
                 if self.zones.is_entered(slot) && self.zones.get(slot).is_none() {
                     self.enter_or_leave_zone(cx, slot, true);
                 }
@@ -71,7 +73,7 @@ impl Members {
         }
     }
 
-    fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: u32, is_up: bool) {
+    fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         let supports_zones = self.table.get(slot).supports_zones();
         let mut regrouped = self.zones.leave(slot);
         let zone = self.table.texts(slot).1;
@@ -125,7 +127,7 @@ impl Members {
     }
 
     /// Whether a member is far: it is in another large zone, and this node's zone is large too.
-    pub(crate) fn is_far(&self, slot: u32) -> bool {
+    pub(crate) fn is_far(&self, slot: MemberSlot) -> bool {
         self.zones.is_far(slot)
     }
 
@@ -155,29 +157,35 @@ impl Members {
 
     /// Whether this node forwards updates about the near member at `slot` to other zones. See
     /// [`Self::is_in_charge_of`].
-    pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: u32) -> bool {
+    pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
         self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
     }
 
     /// Whether this node is one of the two members of its zone that are responsible for the member at `slot`. They are
     /// chosen by a hash of that member's id, so the whole zone agrees on them.
-    pub(super) fn is_in_charge_of(&self, cx: &Context, slot: u32) -> bool {
+    pub(super) fn is_in_charge_of(&self, cx: &Context, slot: MemberSlot) -> bool {
         let subject = self.table.get(slot).id;
-        let is_candidate =
-            |slot: u32| self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot));
+        let is_candidate = |slot: MemberSlot| {
+            self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot))
+        };
         (0..BRIDGES as u64)
             .any(|nth| first_from(&self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
     }
 
     /// Returns a random up member of the zone at index `at` of [`Zones::all`] that supports zones and matches `wanted`.
-    pub(in crate::members) fn random_in(&self, rng: &mut Rng, at: usize, wanted: impl Fn(u32) -> bool) -> Option<u32> {
-        let is_candidate = |slot: u32| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
+    pub(in crate::members) fn random_in(
+        &self,
+        rng: &mut Rng,
+        at: usize,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
+        let is_candidate = |slot: MemberSlot| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
         first_from(&self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
     }
 
     /// Returns a member to ask for data from the zone of the member at `slot`: a random member of that zone, or the
     /// helper that reaches the zone if this node cannot.
-    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: u32) -> Option<u32> {
+    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
         if self.zones.route(slot) == Route::Detour {
             return self.proven_helper(slot);
         }

@@ -9,6 +9,7 @@
 use arrayvec::ArrayVec;
 
 use super::reach::{Route, Silence};
+use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Timer};
 use crate::events::Notice;
@@ -52,13 +53,13 @@ impl Members {
     /// so that a few dead members do not make their zone seem lost.
     fn contact_zone(&mut self, cx: &mut Context, at: usize) {
         let now = cx.now();
-        let is_responsive = |slot: u32| self.zones.is_responsive(now, slot, self.table.get(slot).heard_at);
+        let is_responsive = |slot: MemberSlot| self.zones.is_responsive(now, slot, self.table.get(slot).heard_at);
         let zone = &self.zones.all()[at];
-        let is_there = |slot: &u32| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
+        let is_there = |slot: &MemberSlot| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
         let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
         if preferred.is_none() && zone.reach.unreachable_since().is_some() {
             // A restarted seed may found a cluster, and must be found before it reports ready. Two members ping it.
-            let is_seed = |slot: &u32| self.join.targets.is_seed(self.table.addr(*slot));
+            let is_seed = |slot: &MemberSlot| self.join.targets.is_seed(self.table.addr(*slot));
             let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
             preferred = seeds.next().filter(|slot| self.is_in_charge_of(cx, *slot));
         }
@@ -74,7 +75,7 @@ impl Members {
     }
 
     /// Pings a member of another zone, and accepts only an ack as the answer.
-    fn contact(&mut self, cx: &mut Context, at: usize, slot: u32) {
+    fn contact(&mut self, cx: &mut Context, at: usize, slot: MemberSlot) {
         // A probe of a suspect that is in flight already must still be able to accuse it.
         let is_accusing = self.table.get(slot).probe.is_some() && self.table.get(slot).state == State::Suspect;
         self.probe(cx, slot);
@@ -94,7 +95,7 @@ impl Members {
     }
 
     /// Pings a random member of the zone of the member at a slot.
-    pub(in crate::members) fn contact_zone_of(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn contact_zone_of(&mut self, cx: &mut Context, slot: MemberSlot) {
         if let Some(at) = self.zones.position(slot) {
             self.contact_zone(cx, at);
         }
@@ -102,7 +103,7 @@ impl Members {
 
     /// Pings a member that has come up in a zone which does not answer. The zone is probably being restarted, so the
     /// member gets time for two pings before it counts as unreachable.
-    pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: u32) {
+    pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: MemberSlot) {
         let Some(at) = self.zones.position(slot).filter(|_| self.zones.takes_part(slot)) else { return };
         let until = cx.now() + self.retry_interval(at) + cx.params.probe_interval;
         let zone = &mut self.zones.all_mut()[at];
@@ -113,7 +114,7 @@ impl Members {
     }
 
     /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
-    pub(in crate::members) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: MemberSlot) {
         let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
         if answers && cx.phase() == Phase::Joined && self.is_far(slot) && !self.zones.is_limited(slot) {
             self.contact_zone_of(cx, slot);
@@ -123,25 +124,25 @@ impl Members {
     }
 
     /// Whether a member is in another large zone, but counts as near because this node is in no large zone.
-    fn is_near_in_large_zone(&self, slot: u32) -> bool {
+    fn is_near_in_large_zone(&self, slot: MemberSlot) -> bool {
         let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
         self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
     }
 
     /// Probes two more members of the zone of `accused`, if it is another large zone and near. No member of a large
     /// zone reports the loss of a whole zone, so nodes outside the large zones must detect it themselves.
-    pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: u32) {
+    pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: MemberSlot) {
         if self.is_near_in_large_zone(accused) {
             self.probe_two_beside(cx, accused);
         }
     }
 
     /// Probes two other members of the zone of a member.
-    pub(in crate::members) fn probe_two_beside(&mut self, cx: &mut Context, accused: u32) {
+    pub(in crate::members) fn probe_two_beside(&mut self, cx: &mut Context, accused: MemberSlot) {
         let Some(at) = self.zones.position(accused) else { return };
         for _ in 0..2 {
             let is_untried =
-                |slot: u32| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
+                |slot: MemberSlot| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
             if let Some(slot) = self.random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
                 self.probe(cx, slot);
             }
@@ -151,7 +152,7 @@ impl Members {
     /// Probes a member, and accuses it on failure even if it is far. Usually only its own zone accuses it. But that
     /// zone may have forgotten the death while this node was paused, or the claim came through a member below protocol
     /// version 4, and counts only as a suspicion.
-    pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.is_unreachable(slot) {
             return;
         }
@@ -163,7 +164,7 @@ impl Members {
     }
 
     /// Probes a bridge to which this node has just sent data, unless it was heard recently or its zone does not answer.
-    pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: MemberSlot) {
         let is_silent = cx.now().since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
         if cx.phase() == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
             self.probe(cx, slot);
@@ -180,9 +181,9 @@ impl Members {
         let mut helpers = Helpers::new();
         helpers.extend(self.proven_helper(probe.target));
         if helpers.is_empty() || zone.reach.route() != Route::Detour || !zone.reach.is_settled() {
-            let mut near = [0; NEAR_HELPERS];
+            let mut near = [MemberSlot::NONE; NEAR_HELPERS];
             let wanted = if self.zones.is_limited(probe.target) { 1 } else { NEAR_HELPERS };
-            let is_new = |slot: u32| self.can_help(slot, probe.target) && !helpers.contains(&slot);
+            let is_new = |slot: MemberSlot| self.can_help(slot, probe.target) && !helpers.contains(&slot);
             let found = self.roster.sample(&mut cx.rng, &mut near[..wanted], is_new);
             helpers.extend(near[..found].iter().copied());
             self.add_helper_in_third_zone(cx, probe.target, &mut helpers);
@@ -239,13 +240,13 @@ impl Members {
 
     /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the
     /// sender, which is known to be alive.
-    pub(in crate::members) fn note_received_from(&mut self, cx: &mut Context, slot: u32, len: usize) {
+    pub(in crate::members) fn note_received_from(&mut self, cx: &mut Context, slot: MemberSlot, len: usize) {
         if self.zones.note_received(cx.now(), slot, len) {
             self.contact_sender(cx, slot);
         }
     }
 
-    fn contact_sender(&mut self, cx: &mut Context, slot: u32) {
+    fn contact_sender(&mut self, cx: &mut Context, slot: MemberSlot) {
         let may_ping = cx.phase() == Phase::Joined && self.zones.takes_part(slot);
         let Some(at) = self.zones.position(slot).filter(|_| may_ping) else { return };
         let pause = self.zones.pause_between_pings(at).max(cx.params.probe_interval);
@@ -257,14 +258,14 @@ impl Members {
     }
 
     /// Notes an ack from a member. It proves that datagrams travel to the member's zone and back.
-    pub(in crate::members) fn note_answer_from(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn note_answer_from(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.zones.is_any_known() && self.zones.takes_part(slot) {
             self.reset_route(cx, slot);
         }
     }
 
     /// Notes that the target of a probe has answered a helper.
-    pub(in crate::members) fn note_answer_through(&mut self, cx: &mut Context, target: u32, helper: u32) {
+    pub(in crate::members) fn note_answer_through(&mut self, cx: &mut Context, target: MemberSlot, helper: MemberSlot) {
         let Some(zone) = self.zones.get_mut(target) else { return };
         (zone.helper, zone.heard_by_helper_at) = (Some(helper), cx.now());
         if self.zones.takes_part(target) && !self.is_far(target) {
@@ -273,7 +274,7 @@ impl Members {
     }
 
     /// Resets the route to a member's zone to [`Route::Direct`], and reports it if that is a change.
-    fn reset_route(&mut self, cx: &mut Context, slot: u32) {
+    fn reset_route(&mut self, cx: &mut Context, slot: MemberSlot) {
         let Some(at) = self.zones.position(slot) else { return };
         let zone = &mut self.zones.all_mut()[at];
         zone.newcomer = None;
@@ -310,7 +311,7 @@ impl Members {
     }
 
     /// Whether this node or a helper has heard from a member's zone since `since`. True if the member has no zone.
-    pub(in crate::members) fn is_zone_heard_since(&self, slot: u32, since: Instant) -> bool {
+    pub(in crate::members) fn is_zone_heard_since(&self, slot: MemberSlot, since: Instant) -> bool {
         self.zones.get(slot).is_none_or(|zone| match zone.reach.route() {
             Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
             Route::Detour => zone.heard_by_helper_at >= since,
@@ -320,4 +321,4 @@ impl Members {
 }
 
 /// The slots of the helpers that a probe asks together.
-pub(in crate::members) type Helpers = ArrayVec<u32, HELPERS_MAX>;
+pub(in crate::members) type Helpers = ArrayVec<MemberSlot, HELPERS_MAX>;

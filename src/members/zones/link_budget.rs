@@ -2,6 +2,7 @@
 
 use super::table::Zones;
 use super::zone::{Zone, ZoneTraffic};
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
 impl Zones {
@@ -15,20 +16,20 @@ impl Zones {
 
     /// Whether a member is far, and the link to its zone has a limited bandwidth.
     #[must_use]
-    pub fn is_limited(&self, slot: u32) -> bool {
+    pub fn is_limited(&self, slot: MemberSlot) -> bool {
         self.is_far(slot) && self.get(slot).is_some_and(|zone| zone.link.bytes_per_second > 0)
     }
 
     /// Whether the budget of the link to a member's zone permits another datagram.
     #[must_use]
-    pub fn has_budget(&self, now: Instant, slot: u32) -> bool {
+    pub fn has_budget(&self, now: Instant, slot: MemberSlot) -> bool {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now + ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES)))
     }
 
     /// Whether this node is within its share of the link to a member's zone. Anti-entropy begins only then, which
     /// leaves budget for new data and answers.
     #[must_use]
-    pub fn is_idle(&self, now: Instant, slot: u32) -> bool {
+    pub fn is_idle(&self, now: Instant, slot: MemberSlot) -> bool {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now)
     }
 
@@ -50,7 +51,7 @@ impl Zones {
     }
 
     /// Counts a datagram to a member. `uses_budget` says whether it counts against this node's share of the link.
-    pub fn note_sent(&mut self, now: Instant, slot: u32, len: usize, uses_budget: bool) {
+    pub fn note_sent(&mut self, now: Instant, slot: MemberSlot, len: usize, uses_budget: bool) {
         if uses_budget && self.is_far(slot) {
             self.note_time_on_link(now, slot, len);
         }
@@ -61,7 +62,7 @@ impl Zones {
     }
 
     /// Counts a datagram against this node's share of the link to a zone.
-    fn note_time_on_link(&mut self, now: Instant, slot: u32, len: usize) {
+    fn note_time_on_link(&mut self, now: Instant, slot: MemberSlot, len: usize) {
         let time = self.get(slot).map(|zone| self.time_on_link(zone, len as u64));
         let Some(time) = time.filter(|time| *time > Span::ZERO) else { return };
         if let Some(zone) = self.get_mut(slot) {
@@ -70,7 +71,7 @@ impl Zones {
     }
 
     /// Counts a datagram from a member. Returns whether the member's zone has left several pings unanswered.
-    pub fn note_received(&mut self, now: Instant, slot: u32, len: usize) -> bool {
+    pub fn note_received(&mut self, now: Instant, slot: MemberSlot, len: usize) -> bool {
         let Some(zone) = self.count_received(slot, len) else { return false };
         (zone.received_at, zone.heard_at) = (now, now);
         zone.reach.note_datagram();
@@ -78,7 +79,7 @@ impl Zones {
     }
 
     /// Adds a datagram from a member to the traffic of its zone, and returns this zone.
-    pub fn count_received(&mut self, slot: u32, len: usize) -> Option<&mut Zone> {
+    pub fn count_received(&mut self, slot: MemberSlot, len: usize) -> Option<&mut Zone> {
         let zone = self.get_mut(slot)?;
         zone.traffic.received_datagrams += 1;
         zone.traffic.received_bytes += len as u64;

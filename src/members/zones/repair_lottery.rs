@@ -11,6 +11,7 @@
 
 use super::link_budget::BURST_BYTES;
 use super::table::{ZONES_MAX, Zones};
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, Rng, Span};
 use crate::wire::MIN_MAX_DATAGRAM;
 
@@ -46,7 +47,7 @@ impl RepairLottery {
 
     /// Returns whether this node may begin a repair with the member at `slot` now. It always may if the link to the
     /// member has no limit. It may not begin a comparison or a walk while it exceeds its share of the link.
-    pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: u32, kind: RepairKind) -> bool {
+    pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: MemberSlot, kind: RepairKind) -> bool {
         let Some(at) = zones.position(slot).filter(|_| zones.is_limited(slot)) else { return true };
         let zone = &zones.all()[at];
         // The maximum credit for a comparison is the average time between two of this node's contacts with the zone.
@@ -82,13 +83,18 @@ mod tests {
         let link = ZoneLink { interval: Span::secs(10), fanout: 1, bytes_per_second };
         let mut zones = Zones::new(2 * EACH as usize);
         for slot in 0..2 * EACH {
-            zones.enter(Instant::ZERO, slot, (if slot < EACH { "own" } else { "other" }, true), |_, _| link);
+            zones.enter(
+                Instant::ZERO,
+                MemberSlot::new(slot),
+                (if slot < EACH { "own" } else { "other" }, true),
+                |_, _| link,
+            );
         }
         zones
     }
 
     /// Returns how many repairs all nodes of a zone begin in 1,000 s, if each of them tries after every `pause`.
-    fn repairs(zones: &Zones, slot: u32, kind: RepairKind, pause: Span) -> usize {
+    fn repairs(zones: &Zones, slot: MemberSlot, kind: RepairKind, pause: Span) -> usize {
         let mut rng = Rng::from_seed(5);
         let tries = (1_000_000 / pause.as_millis()) as u32;
         let repairs_of_one = |_| {
@@ -108,7 +114,7 @@ mod tests {
             (RepairKind::RumorRequest(u64::MAX), BURST_BYTES),
         ] {
             for pause in [Span::millis(100), Span::secs(1)] {
-                let percent = repairs(&zones, FAR, kind, pause) as u64 * bytes / 60_000;
+                let percent = repairs(&zones, MemberSlot::new(FAR), kind, pause) as u64 * bytes / 60_000;
                 assert!((90..=110).contains(&percent), "{kind:?} every {pause:?} takes {percent} % of the link");
             }
         }
@@ -118,7 +124,7 @@ mod tests {
     fn only_slow_links_hold_repairs_back() {
         for (bytes_per_second, slot) in [(8_000, NEAR), (0, FAR), (1_000_000, FAR)] {
             for kind in [RepairKind::Members, RepairKind::RumorWalk, RepairKind::RumorRequest(100)] {
-                let begun = repairs(&two_zones(bytes_per_second), slot, kind, Span::secs(10));
+                let begun = repairs(&two_zones(bytes_per_second), MemberSlot::new(slot), kind, Span::secs(10));
                 assert_eq!(begun, 100 * EACH as usize, "{kind:?} with slot {slot} at {bytes_per_second}");
             }
         }

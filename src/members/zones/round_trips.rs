@@ -4,6 +4,7 @@
 //! configuration are meant for the node's own zone, and can be shorter than a round trip to another one. So all members
 //! of a zone share one estimate, which also learns from acks that have come too late.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::Span;
@@ -14,11 +15,11 @@ const WAIT_MAX: Span = Span::secs(4);
 impl Members {
     /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
     /// round trip to its zone has been measured.
-    pub(crate) fn far_timeout(&self, slot: u32) -> Span {
+    pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
         if self.is_far(slot) { self.timeout_of_zone(slot) } else { Span::ZERO }
     }
 
-    fn timeout_of_zone(&self, slot: u32) -> Span {
+    fn timeout_of_zone(&self, slot: MemberSlot) -> Span {
         let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
         // A ping to a far member is not repeated, so wait a quarter longer even if the round-trip time hardly varies.
         let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
@@ -26,7 +27,7 @@ impl Members {
     }
 
     /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
-    pub(in crate::members) fn note_far_round_trip(&mut self, slot: u32, rtt: Span) {
+    pub(in crate::members) fn note_far_round_trip(&mut self, slot: MemberSlot, rtt: Span) {
         if !self.is_far(slot) {
             return;
         }
@@ -37,7 +38,7 @@ impl Members {
 
     /// Handles an ack that belongs to no probe in flight. If it answers a ping to a far member that has timed out, it
     /// raises the round-trip estimate of the zone.
-    pub(in crate::members) fn on_late_ack(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::members) fn on_late_ack(&mut self, cx: &mut Context, slot: MemberSlot) {
         cx.counters.late_answers += 1;
         let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now().since(pinged_at));
         if let Some(rtt) = rtt.filter(|rtt| *rtt <= WAIT_MAX) {

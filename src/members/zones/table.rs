@@ -15,7 +15,7 @@ use arrayvec::ArrayVec;
 
 use super::reach::{Reach, Route};
 use super::zone::{BRIDGES, LARGE_MIN, Zone, ZoneLink, ZoneTraffic};
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::members::table::{LOCAL_SLOT, Rtt};
 use crate::types::{Instant, Name, Span};
 
@@ -60,7 +60,7 @@ pub struct Zones {
     /// Whether this node's own zone is large, so that the node reaches other large zones only through bridges.
     uses_bridges: bool,
     /// The members that did not answer this node, each with the time of the ping.
-    silent: ArrayVec<(u32, Instant), SILENT_MAX>,
+    silent: ArrayVec<(MemberSlot, Instant), SILENT_MAX>,
     /// Incremented whenever the cached bridges may be out of date.
     version: u32,
     /// The number of members for which [`Zones::is_unreachable`] holds.
@@ -107,23 +107,23 @@ impl Zones {
     }
 
     /// Returns the index of a member's zone plus 1, or 0 if the member is in no zone.
-    fn index(&self, slot: u32) -> u8 {
-        self.by_slot[slot as usize] & ZONE_MASK
+    fn index(&self, slot: MemberSlot) -> u8 {
+        self.by_slot[slot.index()] & ZONE_MASK
     }
 
     /// Returns the zone of a member, or `None` if the member is in no zone.
     #[must_use]
-    pub fn get(&self, slot: u32) -> Option<&Zone> {
+    pub fn get(&self, slot: MemberSlot) -> Option<&Zone> {
         self.known.get(self.position(slot)?)
     }
 
     /// Returns the index of a member's zone in [`Zones::all`], or `None` if the member is in no zone.
-    pub fn position(&self, slot: u32) -> Option<usize> {
+    pub fn position(&self, slot: MemberSlot) -> Option<usize> {
         self.index(slot).checked_sub(1).map(usize::from)
     }
 
     /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
-    pub fn get_mut(&mut self, slot: u32) -> Option<&mut Zone> {
+    pub fn get_mut(&mut self, slot: MemberSlot) -> Option<&mut Zone> {
         let at = usize::from(self.index(slot).checked_sub(1)?);
         self.known.get_mut(at)
     }
@@ -147,23 +147,23 @@ impl Zones {
 
     /// Whether a member is far: it is in another large zone, and this node's own zone is large too.
     #[must_use]
-    pub fn is_far(&self, slot: u32) -> bool {
+    pub fn is_far(&self, slot: MemberSlot) -> bool {
         if !self.uses_bridges {
             return false;
         }
-        let (entry, index) = (self.by_slot[slot as usize], self.index(slot));
+        let (entry, index) = (self.by_slot[slot.index()], self.index(slot));
         index != 0 && entry & SUPPORTS_ZONES != 0 && self.is_far_zone(usize::from(index) - 1)
     }
 
     /// Whether a member is in this node's own zone and supports zones. True for this node itself, if it is in a zone.
     #[must_use]
-    pub fn is_own(&self, slot: u32) -> bool {
-        self.own != 0 && self.by_slot[slot as usize] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
+    pub fn is_own(&self, slot: MemberSlot) -> bool {
+        self.own != 0 && self.by_slot[slot.index()] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
     }
 
     /// Whether a member is near although it is not in this node's zone.
     #[must_use]
-    pub fn is_near_outsider(&self, slot: u32) -> bool {
+    pub fn is_near_outsider(&self, slot: MemberSlot) -> bool {
         !self.is_own(slot) && !self.is_far(slot)
     }
 
@@ -175,8 +175,8 @@ impl Zones {
 
     /// Whether the member at a slot is between [`Zones::enter`] and [`Zones::leave`], which means that it is up.
     #[must_use]
-    pub fn is_entered(&self, slot: u32) -> bool {
-        self.by_slot[slot as usize] & UP != 0
+    pub fn is_entered(&self, slot: MemberSlot) -> bool {
+        self.by_slot[slot.index()] & UP != 0
     }
 
     /// Adds a member that has come up, and returns which members may have become near or far because of this. `zone` is
@@ -184,7 +184,7 @@ impl Zones {
     pub fn enter(
         &mut self,
         now: Instant,
-        slot: u32,
+        slot: MemberSlot,
         (zone, supports_zones): (&str, bool),
         link: impl FnOnce(&str, &str) -> ZoneLink,
     ) -> Regrouped {
@@ -199,26 +199,26 @@ impl Zones {
         if self.index(slot) != index {
             self.known[usize::from(index) - 1].listed += 1;
         }
-        self.by_slot[slot as usize] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
+        self.by_slot[slot.index()] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
         self.change_count(slot, true)
     }
 
     /// Removes a member that has gone down, and returns which members may have become near or far because of this. Does
     /// nothing if the member was not added.
-    pub fn leave(&mut self, slot: u32) -> Regrouped {
+    pub fn leave(&mut self, slot: MemberSlot) -> Regrouped {
         if !self.is_entered(slot) {
             return Regrouped::OnlyMember;
         }
         self.set_unreachable(slot, false);
-        self.by_slot[slot as usize] &= !UP;
+        self.by_slot[slot.index()] &= !UP;
         self.change_count(slot, false)
     }
 
     /// Removes a member that is not up from its zone, and forgets the zone if this was its last member.
-    pub fn forget_member(&mut self, slot: u32) {
+    pub fn forget_member(&mut self, slot: MemberSlot) {
         debug_assert!(!self.is_entered(slot), "the member has left its zone");
         let at = self.position(slot);
-        self.by_slot[slot as usize] = 0;
+        self.by_slot[slot.index()] = 0;
         if let Some(at) = at {
             self.known[at].listed -= 1;
             if self.known[at].listed == 0 {
@@ -248,13 +248,13 @@ impl Zones {
 
     /// Whether a member is up, has a zone, and supports zones.
     #[must_use]
-    pub fn takes_part(&self, slot: u32) -> bool {
-        self.index(slot) != 0 && self.by_slot[slot as usize] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
+    pub fn takes_part(&self, slot: MemberSlot) -> bool {
+        self.index(slot) != 0 && self.by_slot[slot.index()] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
     }
 
     /// Returns how this node reaches the zone of a member.
     #[must_use]
-    pub fn route(&self, slot: u32) -> Route {
+    pub fn route(&self, slot: MemberSlot) -> Route {
         self.get(slot).map_or(Route::Direct, |zone| zone.reach.route())
     }
 
@@ -266,14 +266,14 @@ impl Zones {
 
     /// Whether a member [takes part](Self::takes_part) in an unreachable zone. A timer then marks it as unreachable.
     #[must_use]
-    pub fn is_in_unreachable_zone(&self, slot: u32) -> bool {
+    pub fn is_in_unreachable_zone(&self, slot: MemberSlot) -> bool {
         self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
     }
 
     /// Whether a member is up, and marked as unreachable.
     #[must_use]
-    pub fn is_unreachable(&self, slot: u32) -> bool {
-        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == UP | SILENT_ZONE
+    pub fn is_unreachable(&self, slot: MemberSlot) -> bool {
+        self.by_slot[slot.index()] & (UP | SILENT_ZONE) == UP | SILENT_ZONE
     }
 
     /// Returns the number of members that are marked as unreachable.
@@ -283,28 +283,28 @@ impl Zones {
     }
 
     /// Marks a member that is up as unreachable, or removes the mark.
-    pub fn set_unreachable(&mut self, slot: u32, is_unreachable: bool) {
+    pub fn set_unreachable(&mut self, slot: MemberSlot, is_unreachable: bool) {
         debug_assert!(self.is_entered(slot), "only members that are up can be unreachable");
         self.unreachable_len = self.unreachable_len + u32::from(is_unreachable) - u32::from(self.is_unreachable(slot));
-        let entry = &mut self.by_slot[slot as usize];
+        let entry = &mut self.by_slot[slot.index()];
         *entry = if is_unreachable { *entry | SILENT_ZONE } else { *entry & !SILENT_ZONE };
     }
 
     /// Notes that a member is dead only because its zone was silent.
-    pub fn note_given_up(&mut self, slot: u32) {
+    pub fn note_given_up(&mut self, slot: MemberSlot) {
         debug_assert!(!self.is_entered(slot), "the member is down");
-        self.by_slot[slot as usize] |= SILENT_ZONE;
+        self.by_slot[slot.index()] |= SILENT_ZONE;
     }
 
     /// Whether a member is dead only because its zone was silent.
     #[must_use]
-    pub fn is_given_up(&self, slot: u32) -> bool {
-        self.by_slot[slot as usize] & (UP | SILENT_ZONE) == SILENT_ZONE
+    pub fn is_given_up(&self, slot: MemberSlot) -> bool {
+        self.by_slot[slot.index()] & (UP | SILENT_ZONE) == SILENT_ZONE
     }
 
     /// Updates the number of members that are up in the zone of a member that has come up or gone down. Returns which
     /// members may have become near or far because of this.
-    fn change_count(&mut self, slot: u32, is_up: bool) -> Regrouped {
+    fn change_count(&mut self, slot: MemberSlot, is_up: bool) -> Regrouped {
         self.version = self.version.wrapping_add(1);
         let index = self.index(slot);
         if index == 0 {
@@ -314,7 +314,7 @@ impl Zones {
         let was_large = zone.is_large();
         let changed = |count: u32| if is_up { count + 1 } else { count - 1 };
         zone.entered = changed(zone.entered);
-        if self.by_slot[slot as usize] & SUPPORTS_ZONES != 0 {
+        if self.by_slot[slot.index()] & SUPPORTS_ZONES != 0 {
             zone.up_count = changed(zone.up_count);
         }
         if zone.up_count == 0 || !zone.is_large() {
@@ -373,7 +373,7 @@ impl Zones {
 
     /// Notes that a member did not answer a ping. Until a datagram from it arrives, at most for [`SILENT_FOR`], it is
     /// chosen as a bridge only if there is no other member.
-    pub fn note_silent(&mut self, slot: u32, pinged_at: Instant) {
+    pub fn note_silent(&mut self, slot: MemberSlot, pinged_at: Instant) {
         self.silent.retain(|(silent, at)| *silent != slot && *at + SILENT_FOR > pinged_at);
         if self.silent.is_full() {
             self.silent.remove(0);
@@ -383,7 +383,7 @@ impl Zones {
     }
 
     /// Removes and returns the time of a member's last unanswered ping. The member may then be a bridge again.
-    pub fn take_unanswered_ping(&mut self, slot: u32) -> Option<Instant> {
+    pub fn take_unanswered_ping(&mut self, slot: MemberSlot) -> Option<Instant> {
         let at = self.silent.iter().position(|(silent, _)| *silent == slot)?;
         Some(self.silent.remove(at).1)
     }
@@ -391,19 +391,19 @@ impl Zones {
     /// Whether a member has no recent unanswered ping, or was heard after it. `heard_at` is the time of its last
     /// datagram.
     #[must_use]
-    pub fn is_responsive(&self, now: Instant, slot: u32, heard_at: Instant) -> bool {
+    pub fn is_responsive(&self, now: Instant, slot: MemberSlot, heard_at: Instant) -> bool {
         !self.silent.iter().any(|(silent, at)| *silent == slot && heard_at <= *at && now < *at + SILENT_FOR)
     }
 
     /// Returns the cached bridges to the zone at index `at` of [`Zones::all`], or `None` if they are out of date.
     #[must_use]
-    pub fn current_bridges(&self, at: usize) -> Option<&ArrayVec<u32, BRIDGES>> {
+    pub fn current_bridges(&self, at: usize) -> Option<&ArrayVec<MemberSlot, BRIDGES>> {
         let (version, bridges) = &self.known[at].bridges;
         (*version == self.version).then_some(bridges)
     }
 
     /// Returns the bridges to the zone at index `at` of [`Zones::all`]. Calls `choose` if the cache is out of date.
-    pub fn bridges(&mut self, at: usize, choose: impl FnOnce(&Self) -> ArrayVec<u32, BRIDGES>) -> &[u32] {
+    pub fn bridges(&mut self, at: usize, choose: impl FnOnce(&Self) -> ArrayVec<MemberSlot, BRIDGES>) -> &[MemberSlot] {
         if self.known[at].bridges.0 != self.version {
             let chosen = choose(self);
             self.known[at].bridges = (self.version, chosen);
@@ -413,7 +413,7 @@ impl Zones {
 
     /// Whether the member at a slot is one of this node's bridges.
     #[must_use]
-    pub fn is_bridge(&self, slot: u32) -> bool {
+    pub fn is_bridge(&self, slot: MemberSlot) -> bool {
         self.get(slot).is_some_and(|zone| zone.bridges.1.contains(&slot))
     }
 }
@@ -429,13 +429,13 @@ mod tests {
     fn zones(names: &[&str]) -> Zones {
         let mut zones = Zones::new(names.len());
         for (slot, name) in names.iter().enumerate() {
-            zones.enter(NOW, slot as u32, (name, true), |_, _| LINK);
+            zones.enter(NOW, MemberSlot::new(slot as u32), (name, true), |_, _| LINK);
         }
         zones
     }
 
     fn far(zones: &Zones) -> Vec<usize> {
-        (0..zones.by_slot.len()).filter(|slot| zones.is_far(*slot as u32)).collect()
+        (0..zones.by_slot.len()).filter(|slot| zones.is_far(MemberSlot::new(*slot as u32))).collect()
     }
 
     #[test]
@@ -455,20 +455,24 @@ mod tests {
     #[test]
     fn zones_grow_and_shrink() {
         let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
-        assert_eq!((zones.leave(5), far(&zones)), (Regrouped::AllMembers, vec![]), "the other zone is small now");
-        assert_eq!(zones.leave(5), Regrouped::OnlyMember, "it has left already");
-        assert_eq!(zones.enter(NOW, 5, ("b", true), |_, _| LINK), Regrouped::AllMembers);
-        assert_eq!(zones.leave(1), Regrouped::AllMembers);
+        assert_eq!(
+            (zones.leave(MemberSlot::new(5)), far(&zones)),
+            (Regrouped::AllMembers, vec![]),
+            "the other zone is small now"
+        );
+        assert_eq!(zones.leave(MemberSlot::new(5)), Regrouped::OnlyMember, "it has left already");
+        assert_eq!(zones.enter(NOW, MemberSlot::new(5), ("b", true), |_, _| LINK), Regrouped::AllMembers);
+        assert_eq!(zones.leave(MemberSlot::new(1)), Regrouped::AllMembers);
         assert!(!zones.uses_bridges() && far(&zones).is_empty(), "this node's zone is small now");
     }
 
     #[test]
     fn members_that_know_no_zones_are_near() {
         let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
-        zones.leave(3);
-        zones.enter(NOW, 3, ("b", false), |_, _| LINK);
+        zones.leave(MemberSlot::new(3));
+        zones.enter(NOW, MemberSlot::new(3), ("b", false), |_, _| LINK);
         assert_eq!(far(&zones), [] as [usize; 0], "two are left that support zones");
-        assert!(!zones.is_own(3) && zones.is_own(0));
+        assert!(!zones.is_own(MemberSlot::new(3)) && zones.is_own(MemberSlot::new(0)));
     }
 
     #[test]
@@ -478,22 +482,22 @@ mod tests {
         let zones = zones(&names);
         assert_eq!(zones.all().len(), ZONES_MAX - 1);
         assert_eq!(far(&zones).len(), (ZONES_MAX - 2) * 3);
-        assert!(zones.get(names.len() as u32 - 1).is_none());
+        assert!(zones.get(MemberSlot::new(names.len() as u32 - 1)).is_none());
     }
 
     #[test]
     fn zones_are_forgotten_with_their_last_member() {
         let mut zones = zones(&["a", "b", "b", "c"]);
         let names = |zones: &Zones| zones.all().iter().map(|zone| zone.name.to_string()).collect::<Vec<_>>();
-        zones.note_sent(NOW, 1, 100, false);
+        zones.note_sent(NOW, MemberSlot::new(1), 100, false);
         for (slot, left) in [(1, &["a", "b", "c"][..]), (2, &["a", "c"])] {
-            zones.leave(slot);
-            zones.forget_member(slot);
+            zones.leave(MemberSlot::new(slot));
+            zones.forget_member(MemberSlot::new(slot));
             assert_eq!(names(&zones), left);
         }
-        assert_eq!((zones.position(3), zones.traffic().sent_bytes), (Some(1), 100));
-        zones.leave(3);
-        zones.enter(NOW, 3, ("d", true), |_, _| LINK);
+        assert_eq!((zones.position(MemberSlot::new(3)), zones.traffic().sent_bytes), (Some(1), 100));
+        zones.leave(MemberSlot::new(3));
+        zones.enter(NOW, MemberSlot::new(3), ("d", true), |_, _| LINK);
         assert_eq!(names(&zones), ["a", "d"], "the last member has moved");
     }
 
@@ -502,26 +506,28 @@ mod tests {
         let mut zones = zones(&["a", "a", "a", "a", "b", "b", "b"]);
         let (mut now, mut sent) = (NOW, 0);
         while now < NOW + Span::secs(1_000) {
-            if zones.has_budget(now, 4) {
-                zones.note_sent(now, 4, 1_000, true);
+            if zones.has_budget(now, MemberSlot::new(4)) {
+                zones.note_sent(now, MemberSlot::new(4), 1_000, true);
                 sent += 1_000;
             }
             now += Span::millis(10);
         }
         // The four nodes of the zone share three quarters of 8,000 bytes a second. So this node may send 1,500 of them.
         assert!((1_500_000..1_510_000).contains(&sent), "{sent}");
-        assert!(zones.has_budget(now, 1), "the own zone has no budget");
-        assert_eq!(zones.get(4).map(|zone| zone.traffic.sent_bytes), Some(sent));
+        assert!(zones.has_budget(now, MemberSlot::new(1)), "the own zone has no budget");
+        assert_eq!(zones.get(MemberSlot::new(4)).map(|zone| zone.traffic.sent_bytes), Some(sent));
     }
 
     #[test]
     fn silent_members_are_no_bridges() {
         let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
-        assert!(zones.is_responsive(NOW, 4, NOW));
-        zones.note_silent(4, NOW + Span::secs(1));
+        assert!(zones.is_responsive(NOW, MemberSlot::new(4), NOW));
+        zones.note_silent(MemberSlot::new(4), NOW + Span::secs(1));
         let later = NOW + Span::secs(2);
-        assert!(!zones.is_responsive(later, 4, NOW) && zones.is_responsive(later, 5, NOW));
-        assert!(zones.is_responsive(later, 4, later), "a datagram has arrived since");
-        assert!(zones.is_responsive(later + SILENT_FOR, 4, NOW), "it is tried again after a while");
+        assert!(
+            !zones.is_responsive(later, MemberSlot::new(4), NOW) && zones.is_responsive(later, MemberSlot::new(5), NOW)
+        );
+        assert!(zones.is_responsive(later, MemberSlot::new(4), later), "a datagram has arrived since");
+        assert!(zones.is_responsive(later + SILENT_FOR, MemberSlot::new(4), NOW), "it is tried again after a while");
     }
 }

@@ -2,6 +2,7 @@
 
 use super::reach::Route;
 use super::zone::{BRIDGES, ZoneTraffic};
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::{Instant, NodeId};
@@ -72,7 +73,7 @@ impl Members {
     /// Returns all zones, and at the end the members that are in no zone, if there are any.
     pub(crate) fn zone_views<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = ZoneView<'a>> {
         let zones = self.zones.all();
-        let id = |slot: u32| self.table.at(slot).map(|member| member.id);
+        let id = |slot: MemberSlot| self.table.at(slot).map(|member| member.id);
         let all = zones.iter().enumerate().map(move |(at, zone)| {
             let bridges = self.bridges_to(cx, at);
             ZoneView {

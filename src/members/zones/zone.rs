@@ -3,6 +3,7 @@
 use arrayvec::ArrayVec;
 
 use super::reach::Reach;
+use crate::bounded::MemberSlot;
 use crate::members::table::Rtt;
 use crate::types::{Instant, Name, Span};
 
@@ -73,14 +74,14 @@ pub struct Zone {
     /// Whether the zone answers this node, or only others.
     pub reach: Reach,
     /// The slot of the helper that has last reached a member of the zone for this node.
-    pub helper: Option<u32>,
+    pub helper: Option<MemberSlot>,
     /// The time of the last ack through `helper`.
     pub heard_by_helper_at: Instant,
     /// The earliest time at which a datagram from this zone, while it is unresponsive, may trigger another ping.
     pub sender_ping_from: Instant,
     /// The slot of a member that came up while the zone was unresponsive, and the deadline for its ack. Until then, no
     /// further member of the zone is marked as unreachable.
-    pub newcomer: Option<(u32, Instant)>,
+    pub newcomer: Option<(MemberSlot, Instant)>,
     /// On a slow link, the earliest time at which an unanswered ping may be retried without a pause.
     pub retry_from: Instant,
     /// The time at which this node contacts the zone next.
@@ -88,7 +89,7 @@ pub struct Zone {
     /// The time until which the datagrams sent so far occupy this node's share of the link.
     pub(super) busy_until: Instant,
     /// The cached bridges to the zone, with the value of `Zones::version` at which they were chosen.
-    pub(super) bridges: (u32, ArrayVec<u32, BRIDGES>),
+    pub(super) bridges: (u32, ArrayVec<MemberSlot, BRIDGES>),
     /// Whether a bridge has not answered and must be replaced.
     pub has_lost_bridge: bool,
 }
@@ -108,7 +109,7 @@ impl Zone {
 
     /// Returns [`Zone::newcomer`], unless its time is over.
     #[must_use]
-    pub fn awaited_newcomer(&self, now: Instant) -> Option<(u32, Instant)> {
+    pub fn awaited_newcomer(&self, now: Instant) -> Option<(MemberSlot, Instant)> {
         self.newcomer.filter(|(_, until)| now < *until)
     }
 

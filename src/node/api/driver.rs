@@ -2,6 +2,7 @@
 
 use core::net::{IpAddr, SocketAddr};
 
+use crate::bounded::MemberSlot;
 use crate::node::Node;
 use crate::types::{Instant, Span};
 
@@ -40,7 +41,8 @@ impl Node {
     /// address, or speeds up the probe that is in flight. If the member becomes suspected, the report also shortens the
     /// suspicion timeout.
     pub(in crate::node) fn on_unreachable(&mut self, to: SocketAddr) {
-        let has_addr = |slot: &u32| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot) == to;
+        let has_addr =
+            |slot: &MemberSlot| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot) == to;
         let Some(slot) = self.recent_receivers.slots().find(has_addr) else { return };
         self.members.on_port_closed(&mut self.cx, slot);
     }
@@ -52,7 +54,8 @@ impl Node {
     /// the node checks the value, and never makes datagrams shorter than 1,200 bytes because of it.
     pub fn set_path_limit(&mut self, now: Instant, to: IpAddr, bytes: usize) {
         self.set_now(now);
-        let has_ip = |slot: &u32| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot).ip() == to;
+        let has_ip =
+            |slot: &MemberSlot| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot).ip() == to;
         let Some(slot) = self.recent_receivers.slots().find(has_ip) else { return };
         let peer = self.members.path_peer(&self.cx, slot);
         let ping = self.members.paths.on_kernel_limit(now, slot, u16::try_from(bytes).unwrap_or(u16::MAX), &peer);

@@ -1,5 +1,6 @@
 //! Reads the members and the zones, and removes lost zones.
 
+use crate::bounded::MemberSlot;
 use crate::members::leave::removal::may_remove;
 #[cfg(any(feature = "net", feature = "sim"))]
 use crate::members::table::MemberEntry;
@@ -18,11 +19,11 @@ impl Node {
     pub fn remove_zone(&mut self, now: Instant, zone: &str) -> Result<u32, Refusal> {
         self.set_now(now);
         may_remove(self.cx.phase())?;
-        let state = |members: &Members, slot: u32| {
+        let state = |members: &Members, slot: MemberSlot| {
             let is_there = !zone.is_empty() && members.table.at(slot).is_some() && members.table.texts(slot).1 == zone;
             is_there.then(|| members.shown_state(slot))
         };
-        let slots = 0..self.members.table.end();
+        let slots = self.members.table.used_slots(MemberSlot::FIRST);
         match slots.clone().filter_map(|slot| state(&self.members, slot)).map(State::is_up).max() {
             None => return Err(Refusal::UnknownMember),
             Some(true) => return Err(Refusal::StillAlive),
@@ -86,7 +87,7 @@ impl Node {
     pub fn poll_changed_record(&mut self) -> Option<(u32, Option<(MemberView<'_>, u64)>)> {
         let slot = self.members.changed.pop()?;
         let member = self.members.table.at(slot);
-        Some((slot, member.map(|member| (self.members.view(slot), member.counter))))
+        Some((slot.number(), member.map(|member| (self.members.view(slot), member.counter))))
     }
 
     /// Like [`Node::poll_changed`], but returns the whole entry.
@@ -100,7 +101,7 @@ impl Node {
             is_unreachable: members.is_unreachable(slot),
             protocol: member.protocol.1,
         });
-        Some((slot, entry))
+        Some((slot.number(), entry))
     }
 
     /// Returns the fingerprint of the membership. It is equal at two nodes that have the same members up, in the same

@@ -1,5 +1,6 @@
 //! Changes single bits of the replicated state, as a memory error would. Only tests of the repair do this.
 
+use crate::bounded::EntrySlot;
 use crate::node::Node;
 use crate::state::store::PROTECTED_BITS;
 use crate::types::NodeId;
@@ -13,7 +14,7 @@ impl Node {
     /// [`Node::STATE_ENTRY_BITS`], it is in the fields of the entry itself. The bits of the key and the value follow.
     #[doc(hidden)]
     pub fn flip_state_bit(&mut self, slot: u32, bit: usize) {
-        self.states.store.flip(slot, bit);
+        self.states.store.flip(EntrySlot::new(slot), bit);
     }
 
     /// Flips one bit of the sums that make up the fingerprint of the state. There are four sums of 64 bits: the

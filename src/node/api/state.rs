@@ -1,5 +1,6 @@
 //! Reads keys and surveys, and writes shared keys with further options.
 
+use crate::bounded::EntrySlot;
 use crate::events::StateRef;
 use crate::node::Node;
 use crate::state::{Coverage, Folding, Inability, SharedContribution, SharedValue, SharedWrite, StateView};
@@ -47,13 +48,14 @@ impl Node {
     /// Returns the first key whose slot is `slot` or a later one, and its slot. To go through all keys, begin at 0, and
     /// continue with the slot after the returned one. Keys that are written meanwhile may be included or not.
     #[must_use]
-    pub fn next_state_from(&self, now: Instant, mut slot: u32) -> Option<(u32, StateView<'_>)> {
+    pub fn next_state_from(&self, now: Instant, slot: u32) -> Option<(u32, StateView<'_>)> {
+        let mut slot = EntrySlot::new(slot);
         loop {
             slot = self.states.store.first_held_from(slot)?;
             if let Some(view) = self.states.view_of(&self.cx, &self.members, now, slot) {
-                return Some((slot, view));
+                return Some((slot.number(), view));
             }
-            slot += 1;
+            slot = slot.next();
         }
     }
 

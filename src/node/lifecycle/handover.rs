@@ -5,6 +5,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::Timer;
 use crate::members::join::targets::TargetKind;
 use crate::node::Node;
@@ -46,7 +47,7 @@ pub(crate) struct Handing {
 #[derive(Default)]
 struct Answers {
     /// The slot of a member that has answered, but has not confirmed yet that it holds the state.
-    unchecked: Option<u32>,
+    unchecked: Option<MemberSlot>,
     /// Whether a node has answered as a member, although it is not up in this node's table yet.
     is_merging: bool,
     /// Whether a node has answered that it is still joining.
@@ -70,7 +71,8 @@ impl Node {
         self.set_now(now);
         // A joining node holds only copies of what members hold, and ephemeral entries end with their owners anyway.
         let store = &self.states.store;
-        let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
+        let mut slots =
+            core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
         let has_keys = self.cx.phase() == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
         let status = if has_keys { Handover::Running } else { Handover::Done };
         let (holders, written) = (ArrayVec::new(), self.cx.counters.state_written);
@@ -166,7 +168,7 @@ impl Node {
                 Some((_, _, SeedStatus::Joining)) => answers.is_joining = true,
                 Some(_) if target.wanted => answers.is_merging = true,
                 Some((id, ..)) => {
-                    let is_unchecked = |slot: &u32| {
+                    let is_unchecked = |slot: &MemberSlot| {
                         members.roster.is_up(*slot) && !handing.holders.contains(&members.table.get(*slot).boot)
                     };
                     answers.unchecked = answers.unchecked.or_else(|| members.table.find(id).filter(is_unchecked));

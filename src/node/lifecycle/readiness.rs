@@ -6,6 +6,7 @@
 //! already. So it first waits until former members would have contacted it (`members/repair/reconnect.rs`). A joiner
 //! whose seed is new and has no state waits too, since that seed may be such a founder. Every wait is bounded.
 
+use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::{Sender, Timer};
 use crate::events::Notice;
 use crate::node::Node;
@@ -93,7 +94,8 @@ impl Node {
     fn has_older_state(&self, until: Instant) -> bool {
         let (store, now) = (&self.states.store, self.cx.now());
         let uptime = self.founder_wait().saturating_sub(until.since(now));
-        let mut slots = core::iter::successors(store.first_held_from(0), |slot| store.first_held_from(slot + 1));
+        let mut slots =
+            core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
         slots.any(|slot| store.get(slot).born.age(now) > uptime + self.cx.params.gossip_interval)
     }
 
@@ -148,7 +150,7 @@ impl Node {
         }
     }
 
-    fn witness_slot(&self) -> Option<u32> {
+    fn witness_slot(&self) -> Option<MemberSlot> {
         let table = &self.members.table;
         let slot = table.find(self.readiness.witness.filter(|id| *id != self.cx.me.id)?)?;
         (table.get(slot).state == State::Alive).then_some(slot)
@@ -198,7 +200,7 @@ impl Node {
         }
         let silence = self.cx.params.ack_ceiling * 2;
         // Once the witness has been silent, other members are asked for as long as they answer.
-        let is_asked = |slot: &u32| self.states.checked_peer().is_none_or(|checked| checked == *slot);
+        let is_asked = |slot: &MemberSlot| self.states.checked_peer().is_none_or(|checked| checked == *slot);
         let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
         if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {
             self.states.check_peer(&mut self.cx, &self.members, slot, Scope::Settled);

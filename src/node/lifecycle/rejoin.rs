@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::context::Sender;
 use crate::events::{Event, JoinRefusal};
 use crate::members::join::progress::JoinStep;
@@ -78,7 +79,7 @@ impl Node {
     fn forget_all_members(&mut self) {
         let now = self.cx.now();
         self.states.on_owner_forgotten(now, self.cx.me.id);
-        for slot in 1..self.members.table.end() {
+        for slot in self.members.table.used_slots(MemberSlot::FIRST.next()) {
             if self.members.table.at(slot).is_some() {
                 self.members.free_slot(&mut self.cx, slot);
                 self.report_changes();

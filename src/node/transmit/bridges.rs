@@ -6,6 +6,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Message, Timer};
 use crate::node::Node;
 use crate::state::Stamp;
@@ -38,7 +39,7 @@ impl Node {
     }
 
     /// Sends the writes that `want` selects to the given bridges.
-    fn send_writes(&mut self, bridges: &[u32], want: StateWant) {
+    fn send_writes(&mut self, bridges: &[MemberSlot], want: StateWant) {
         for slot in bridges.iter().copied() {
             self.cx.push(self.members.outgoing(slot, Message::StateReply { want }));
             self.members.check_bridge(&mut self.cx, slot);

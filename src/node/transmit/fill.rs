@@ -3,6 +3,7 @@
 //! Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
 //! one of them does not need is available to the others.
 
+use crate::bounded::MemberSlot;
 use crate::context::Message;
 use crate::members::updates::piggyback::UpdateClass;
 use crate::members::updates::queue::Form;
@@ -25,7 +26,7 @@ const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for 
 impl Node {
     /// Piggybacks updates, rumors and state on a datagram. Updates of [`Form::Piggyback`] are added only to immediate
     /// messages, such as probes.
-    pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message) {
+    pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: MemberSlot, message: Message) {
         // Pushed rumors get only updates: they take many datagrams, and other content can wait for a gossip round. So
         // does feedback, whose receiver has just sent rumors, and has most of what this node could add.
         let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
@@ -43,7 +44,7 @@ impl Node {
 
     /// Adds the content of the given kinds. Each kind first fills its own share, and then the room that the others
     /// leave.
-    fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: u32, message: Message, content: Content) {
+    fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: MemberSlot, message: Message, content: Content) {
         let room = writer.remaining();
         let limits = if content.updates { self.members.sends(&self.cx) } else { [0; 2] };
         let share_if = |wanted: bool| if wanted { room / RESERVED_PART } else { 0 };

@@ -1,5 +1,6 @@
 //! Runs the gossip rounds, which send updates, rumors and state to a few random peers.
 
+use crate::bounded::MemberSlot;
 use crate::config::FANOUT_MAX;
 use crate::context::{Message, Timer};
 use crate::members::updates::queue::{DATAGRAMS_IN_A_BURST, Form};
@@ -27,7 +28,7 @@ impl Node {
         }
         self.cx.counters.rounds += 1;
         self.schedule_next_round();
-        let mut peers = [0; FANOUT_MAX];
+        let mut peers = [MemberSlot::NONE; FANOUT_MAX];
         let wanted = self.cx.params.fanout;
         let found = self.members.roster.sample(&mut self.cx.rng, &mut peers[..wanted], |_| true);
         if asks {
@@ -76,7 +77,7 @@ impl Node {
 
     /// Estimates how many datagrams a peer needs for all queued gossip, at most [`DATAGRAMS_IN_A_BURST`]. They are sent
     /// back to back, without repeating content, so that many updates spread as fast as few.
-    fn datagrams_needed(&self, receiver: u32) -> usize {
+    fn datagrams_needed(&self, receiver: MemberSlot) -> usize {
         let mean_texts = self.members.table.text_bytes().0.div_ceil(self.members.table.len()) as usize;
         let profile = size_of::<RawProfile>() + mean_texts;
         let profiles = self.members.gossip.waiting(Form::Profile) as usize * profile;

@@ -8,6 +8,7 @@ mod push_rumors;
 pub(crate) mod recent;
 
 use super::{Node, Transmit};
+use crate::bounded::MemberSlot;
 use crate::context::{Message, Outgoing};
 use crate::members::probes::nonce;
 use crate::members::probes::nonce::Nonce;
@@ -73,7 +74,7 @@ impl Node {
 
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their
     /// answers are always permitted.
-    fn is_permitted(&mut self, message: Message, slot: Option<u32>) -> bool {
+    fn is_permitted(&mut self, message: Message, slot: Option<MemberSlot>) -> bool {
         if message.is_immediate() {
             return true;
         }
@@ -110,7 +111,7 @@ impl Node {
 
     /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is
     /// the length that the path to the receiver permits.
-    fn note_sent(&mut self, message: Message, slot: Option<u32>, (len, room): (usize, usize)) {
+    fn note_sent(&mut self, message: Message, slot: Option<MemberSlot>, (len, room): (usize, usize)) {
         let (now, is_immediate) = (self.cx.now(), message.is_immediate());
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");

@@ -4,6 +4,7 @@ pub(crate) mod subscriptions;
 
 use super::Rumors;
 use super::store::NewRumor;
+use crate::bounded::OriginSlot;
 use crate::config::RumorStart;
 use crate::context::Context;
 use crate::events::{Event, RumorRef};
@@ -63,7 +64,7 @@ impl Rumors {
     }
 
     /// Delivers the rumors of an origin in `after + 1..=to` that were held back for in-order delivery.
-    pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: u32, after: u64, to: u64) {
+    pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: OriginSlot, after: u64, to: u64) {
         let now = cx.now();
         // Held rumors all lie within the receive window.
         let last = to.min(after + u64::from(cx.params.limits.rumor_window));

@@ -12,6 +12,7 @@
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
 
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{QueuedExtension, SendMode};
 use crate::types::{NodeId, Span};
 use crate::wire::{RawSequence, Record, Writer};
@@ -112,9 +113,9 @@ impl Record for RawRumorStart {
 #[repr(C)]
 pub(crate) struct StartRequest {
     /// The slot of the origin.
-    pub origin: u32,
+    pub origin: OriginSlot,
     /// The slot of the receiver.
-    pub receiver: u32,
+    pub receiver: MemberSlot,
     /// If set, the receiver retains the rumors after this sequence number, and the first of them is requested too.
     pub supplied_after: Option<core::num::NonZeroU64>,
 }

@@ -5,13 +5,13 @@
 //! sooner, and many rumors of one origin share this work.
 
 use super::{Origin, Origins};
-use crate::bounded::boxed_slice;
+use crate::bounded::{OriginSlot, boxed_slice};
 
 /// The slots of the origins that are [fresh](Origin::is_fresh), in the order in which they became so.
 #[derive(Debug)]
 pub struct FreshOrigins {
     /// The first `len` entries are in use. The capacity is that of the table of origins.
-    slots: Box<[u32]>,
+    slots: Box<[OriginSlot]>,
     len: usize,
 }
 
@@ -19,7 +19,7 @@ impl FreshOrigins {
     /// Creates an empty list for a table of `origins` origins.
     #[must_use]
     pub fn new(origins: usize) -> Self {
-        Self { slots: boxed_slice(origins, 0), len: 0 }
+        Self { slots: boxed_slice(origins, OriginSlot::FIRST), len: 0 }
     }
 
     /// Returns the number of bytes that [`FreshOrigins::new`] allocates.
@@ -36,14 +36,14 @@ impl FreshOrigins {
 
     /// Returns the slots of the fresh origins.
     #[must_use]
-    pub fn slots(&self) -> &[u32] {
+    pub fn slots(&self) -> &[OriginSlot] {
         &self.slots[..self.len]
     }
 
     /// Marks an origin as fresh, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value, which the
     /// caller must subtract from the fingerprint.
     #[must_use]
-    pub fn add(&mut self, slot: u32, origin: &mut Origin) -> u64 {
+    pub fn add(&mut self, slot: OriginSlot, origin: &mut Origin) -> u64 {
         if origin.is_fresh {
             debug_assert_eq!(origin.in_fingerprint, 0, "a fresh origin does not count in the fingerprint");
             return 0;
@@ -55,7 +55,7 @@ impl FreshOrigins {
     }
 
     /// Empties the list, and passes the slot of each origin to `schedule`.
-    pub fn clear(&mut self, origins: &mut Origins, mut schedule: impl FnMut(u32)) {
+    pub fn clear(&mut self, origins: &mut Origins, mut schedule: impl FnMut(OriginSlot)) {
         for &slot in &self.slots[..core::mem::take(&mut self.len)] {
             origins.get_mut(slot).is_fresh = false;
             schedule(slot);

@@ -1,5 +1,7 @@
 //! Decides when a node gives up missing rumors before the retention time is over.
 
+use crate::bounded::MemberSlot;
+
 /// To give up missing rumors before the retention time, this many members must report that they cannot supply them. A
 /// smaller cluster needs a report from every other member.
 const LOSS_REPORTS_ENOUGH: usize = 4;
@@ -13,7 +15,7 @@ pub const REFUSALS_ENOUGH: u8 = 32;
 pub struct LossReports {
     /// The slots of the members that have reported. Senders that are not in the member table have no slot. They all get
     /// the value `u32::MAX`, and count as one member.
-    senders: [u32; LOSS_REPORTS_ENOUGH],
+    senders: [MemberSlot; LOSS_REPORTS_ENOUGH],
     /// The number of `senders`.
     count: u8,
     /// Whether the origin itself cannot supply the missing rumors either: it has reported this, or it is down.
@@ -31,7 +33,7 @@ impl LossReports {
 
     /// Adds the report of the member at the slot `sender`, which cannot supply any rumor up to the sequence number
     /// `up_to`. `origin_lacks_them` says whether the origin cannot supply these rumors either.
-    pub fn add(&mut self, sender: u32, up_to: u64, origin_lacks_them: bool) {
+    pub fn add(&mut self, sender: MemberSlot, up_to: u64, origin_lacks_them: bool) {
         let count = usize::from(self.count);
         self.up_to = if count == 0 { up_to } else { self.up_to.min(up_to) };
         self.origin_lacks_them |= origin_lacks_them;
@@ -68,10 +70,10 @@ mod tests {
     fn the_lowest_report_counts_and_the_origin_may_report_last() {
         let mut reports = LossReports::default();
         for (sender, up_to) in [(1, 9), (2, 8), (3, 7), (4, 12), (5, 9)] {
-            reports.add(sender, up_to, false);
+            reports.add(MemberSlot::new(sender), up_to, false);
         }
         assert_eq!(reports.verdict(7, u8::MAX), None);
-        reports.add(6, 9, true);
+        reports.add(MemberSlot::new(6), 9, true);
         assert_eq!(reports.verdict(7, u8::MAX), Some(7));
     }
 
@@ -93,8 +95,8 @@ mod tests {
             let mut reports = LossReports::default();
             for sender in 0..reporting {
                 // Each member reports twice, which must count once.
-                reports.add(sender, 10 + u64::from(sender), has_origin && sender == 0);
-                reports.add(sender, 20, false);
+                reports.add(MemberSlot::new(sender), 10 + u64::from(sender), has_origin && sender == 0);
+                reports.add(MemberSlot::new(sender), 20, false);
             }
             assert_eq!(reports.verdict(others, refusals), expected, "{reason}");
         }

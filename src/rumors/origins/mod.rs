@@ -21,7 +21,7 @@ use core::num::NonZeroU64;
 
 use zerocopy::FromZeros;
 
-use crate::bounded::{Index, boxed_slice};
+use crate::bounded::{Index, MemberSlot, OriginSlot, boxed_slice};
 use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
 use stream_links::StreamLinks;
@@ -109,7 +109,13 @@ impl Origin {
 
     /// Counts a new, retained rumor. If the previous one arrived before `pause_cutoff`, resets the [`StreamLinks`]
     /// first. See [`StreamLinks::note_rumor`] for `from`.
-    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<(u32, u8)>) {
+    pub fn note_rumor(
+        &mut self,
+        now: Instant,
+        published_at: Instant,
+        pause_cutoff: Instant,
+        from: Option<(MemberSlot, u8)>,
+    ) {
         self.retained += 1;
         if self.last_arrival < pause_cutoff {
             self.links.end_stream();
@@ -149,7 +155,7 @@ pub struct Origins {
     /// The number of 64-bit words in the bitmap of one origin.
     words: usize,
     /// Finds the slot of an origin by its node id and boot id.
-    index: Index,
+    index: Index<OriginSlot>,
     len: u32,
 }
 
@@ -183,9 +189,9 @@ impl Origins {
 
     /// Returns the slot of the origin with this node id and this lower half of the boot id.
     #[must_use]
-    pub fn find(&self, id: NodeId, boot: u32) -> Option<u32> {
+    pub fn find(&self, id: NodeId, boot: u32) -> Option<OriginSlot> {
         let is_it = |origin: &Origin| origin.id == id && origin.boot == boot;
-        self.index.find_untagged(key(id, boot), |slot| self.list.get(slot as usize).is_some_and(is_it))
+        self.index.find_untagged(key(id, boot), |slot| self.list.get(slot.index()).is_some_and(is_it))
     }
 
     /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
@@ -196,48 +202,48 @@ impl Origins {
 
     /// Like [`Origins::find`], but also returns the origin.
     #[must_use]
-    pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(u32, &mut Origin)> {
+    pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(OriginSlot, &mut Origin)> {
         let slot = self.find(id, boot)?;
         Some((slot, self.get_mut(slot)))
     }
 
     /// Returns the origin at a slot, if there is one.
     #[must_use]
-    pub fn at(&self, slot: u32) -> Option<&Origin> {
-        self.list.get(slot as usize).filter(|origin| origin.is_used)
+    pub fn at(&self, slot: OriginSlot) -> Option<&Origin> {
+        self.list.get(slot.index()).filter(|origin| origin.is_used)
     }
 
     /// Returns the origin at a slot, which must not be free.
     #[must_use]
-    pub fn get(&self, slot: u32) -> &Origin {
+    pub fn get(&self, slot: OriginSlot) -> &Origin {
         debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
-        &self.list[slot as usize]
+        &self.list[slot.index()]
     }
 
     /// Returns a mutable reference to the origin at a slot, which must not be free.
-    pub fn get_mut(&mut self, slot: u32) -> &mut Origin {
+    pub fn get_mut(&mut self, slot: OriginSlot) -> &mut Origin {
         debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
-        let origin = &mut self.list[slot as usize];
+        let origin = &mut self.list[slot.index()];
         origin.digest_expires = Instant::EARLIEST;
         origin
     }
 
     /// Returns the digest that [`Origins::keep_digest`] has stored for an origin, if it is still valid.
     #[must_use]
-    pub fn kept_digest(&self, slot: u32, now: Instant) -> Option<&RawDigest> {
+    pub fn kept_digest(&self, slot: OriginSlot, now: Instant) -> Option<&RawDigest> {
         let origin = self.get(slot);
         (now < origin.digest_expires).then_some(&origin.digest)
     }
 
     /// Stores the digest of an origin. It is valid before the time `expires`, unless the origin changes.
-    pub fn keep_digest(&mut self, slot: u32, digest: RawDigest, expires: Instant) {
+    pub fn keep_digest(&mut self, slot: OriginSlot, digest: RawDigest, expires: Instant) {
         let origin = self.get_mut(slot);
         (origin.digest, origin.digest_expires) = (digest, expires);
     }
 
     /// Returns mutable references to the origin at a slot, which must not be free, and to its bitmap.
-    pub fn with_bits(&mut self, slot: u32) -> (&mut Origin, &mut [u64]) {
-        let at = slot as usize;
+    pub fn with_bits(&mut self, slot: OriginSlot) -> (&mut Origin, &mut [u64]) {
+        let at = slot.index();
         debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
         let origin = &mut self.list[at];
         origin.digest_expires = Instant::EARLIEST;
@@ -246,14 +252,14 @@ impl Origins {
 
     /// Returns the bitmap of the origin at a slot: which of its latest rumors have arrived.
     #[must_use]
-    pub fn bits(&self, slot: u32) -> &[u64] {
-        &self.bits[slot as usize * self.words..][..self.words]
+    pub fn bits(&self, slot: OriginSlot) -> &[u64] {
+        &self.bits[slot.index() * self.words..][..self.words]
     }
 
     /// Adds a new origin, with `last_arrival` as both the publication and the arrival time of its last rumor. Returns
     /// its slot, or `None` if the table is full.
     #[must_use]
-    pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<u32> {
+    pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<OriginSlot> {
         debug_assert!(self.find(id, boot).is_none(), "each instance has one entry");
         let free = if (self.len as usize) < self.list.len() {
             self.list.iter().position(|origin| !origin.is_used)?
@@ -287,28 +293,28 @@ impl Origins {
             None => return None,
         }
         SequenceWindow::clear(&mut self.bits[free * self.words..][..self.words]);
-        self.index.insert(key(id, boot), free as u32);
+        self.index.insert(key(id, boot), OriginSlot::new(free as u32));
         self.len += 1;
         debug_assert!(self.len as usize <= self.list.len() && self.list.len() <= self.capacity);
-        Some(free as u32)
+        Some(OriginSlot::new(free as u32))
     }
 
     /// Removes the origin at a slot. None of its rumors may be retained, and [`Origin::in_fingerprint`] must be 0.
-    pub fn remove(&mut self, slot: u32) {
+    pub fn remove(&mut self, slot: OriginSlot) {
         let Some(origin) = self.at(slot) else { return };
         debug_assert!(origin.retained == 0 && origin.held == 0, "retained rumors refer to their origin");
         debug_assert!(!origin.is_fresh, "no list refers to a forgotten origin");
         debug_assert_eq!(origin.in_fingerprint, 0, "a forgotten origin does not count in the fingerprint");
         let removed = key(origin.id, origin.boot);
         let list = &self.list;
-        let key_of = |slot: u32| key(list[slot as usize].id, list[slot as usize].boot);
+        let key_of = |slot: OriginSlot| key(list[slot.index()].id, list[slot.index()].boot);
         self.index.remove_slot(removed, slot, key_of);
-        self.list[slot as usize].is_used = false;
+        self.list[slot.index()].is_used = false;
         self.len -= 1;
     }
 
     /// Returns the slots of all origins with ids from `first` to `last`, in no particular order.
-    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
+    pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = OriginSlot> + '_ {
         self.index.near(first, last).filter(move |slot| self.at(*slot).is_some_and(|o| (first..=last).contains(&o.id)))
     }
 }
@@ -342,7 +348,7 @@ mod tests {
     fn matches_an_ordered_map() {
         let mut rng = Rng::from_seed(8);
         let mut origins = Origins::new(30, 128);
-        let mut model: BTreeMap<(NodeId, u32), u32> = BTreeMap::new();
+        let mut model: BTreeMap<(NodeId, u32), OriginSlot> = BTreeMap::new();
         for n in 0..20_000 {
             let (id, boot) = (NodeId::from_u64(u64::from(rng.below(15)) << 60), rng.below(4));
             match model.get(&(id, boot)) {
@@ -366,8 +372,8 @@ mod tests {
             assert_eq!(origins.find(id, boot), model.get(&(id, boot)).copied());
             assert_eq!(origins.len() as usize, model.len());
             let (a, b) = (NodeId::from_u64(3 << 60), NodeId::from_u64(9 << 60));
-            let mut found: Vec<u32> = origins.range(a, b).collect();
-            let mut expected: Vec<u32> = model.range((a, 0)..=(b, u32::MAX)).map(|(_, slot)| *slot).collect();
+            let mut found: Vec<OriginSlot> = origins.range(a, b).collect();
+            let mut expected: Vec<OriginSlot> = model.range((a, 0)..=(b, u32::MAX)).map(|(_, slot)| *slot).collect();
             found.sort_unstable();
             expected.sort_unstable();
             assert_eq!(found, expected);

@@ -7,6 +7,7 @@
 use core::num::NonZeroU32;
 
 use super::loss_reports::REFUSALS_ENOUGH;
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
 /// The wait doubles after this many refusals, as long as there are too few to give up the missing rumors.
@@ -76,8 +77,8 @@ impl RumorRequests {
 
     /// Whether a datagram that arrives now from the member at `slot` may be the answer to the last request.
     #[must_use]
-    pub fn expects_answer(&self, now: Instant, slot: Option<u32>) -> bool {
-        now < self.due && self.asked.is_some_and(|asked| Some(asked.get()) == slot)
+    pub fn expects_answer(&self, now: Instant, slot: Option<MemberSlot>) -> bool {
+        now < self.due && self.asked.is_some_and(|asked| Some(MemberSlot::new(asked.get())) == slot)
     }
 
     /// Whether an [offer](Cause::Offer) may trigger a request now: the next request is due, or the last one was
@@ -91,12 +92,12 @@ impl RumorRequests {
     }
 
     /// Notes a request to the member at `slot` for the missing rumors up to the sequence number `up_to`.
-    pub fn note_request(&mut self, now: Instant, slot: Option<u32>, up_to: u64, cause: Cause, waits: Waits) {
+    pub fn note_request(&mut self, now: Instant, slot: Option<MemberSlot>, up_to: u64, cause: Cause, waits: Waits) {
         // Refusals by nearby members keep the backoff short. Without this lower bound, many requests to distant members
         // would be in flight at once.
         let at_least = if self.refusals > 0 { waits.round_trip } else { Span::ZERO };
         (self.due, self.up_to) = (now + self.wait(waits).max(at_least), up_to);
-        self.asked = slot.and_then(NonZeroU32::new);
+        self.asked = slot.and_then(|slot| NonZeroU32::new(slot.number()));
         self.unanswered = self.unanswered.saturating_add(1);
         self.followed_offer = cause == Cause::Offer;
         self.turn = self.turn.wrapping_add(u8::from(cause == Cause::Timer));
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     const WAITS: Waits = Waits { first: Span::millis(25), round_trip: Span::ZERO, longest: Span::millis(1_000) };
-    const MEMBER: Option<u32> = Some(7);
+    const MEMBER: Option<MemberSlot> = Some(MemberSlot::new(7));
 
     /// Sends one request for each element as soon as it is due. The request is refused at once if the element is
     /// `true`. Returns the wait after each request, in milliseconds.
@@ -189,8 +190,8 @@ mod tests {
         requests.note_refusal(now, WAITS);
         assert!(requests.may_take_offer(now), "the request was refused");
         assert!(requests.expects_answer(now, MEMBER), "more datagrams of the answer may come");
-        assert!(!requests.expects_answer(now, Some(8)) && !requests.expects_answer(now, None));
-        requests.note_request(now, Some(8), 256, Cause::Offer, WAITS);
+        assert!(!requests.expects_answer(now, Some(MemberSlot::new(8))) && !requests.expects_answer(now, None));
+        requests.note_request(now, Some(MemberSlot::new(8)), 256, Cause::Offer, WAITS);
         requests.note_refusal(now, WAITS);
         assert!(!requests.may_take_offer(now), "offers that are out of date must not follow each other");
         assert_eq!((requests.turn(), requests.refusals()), (1, 2));

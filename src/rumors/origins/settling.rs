@@ -2,6 +2,7 @@
 //! [settled](crate::rumors#terms), and forgets them some time after they have died or left.
 
 use super::Origin;
+use crate::bounded::OriginSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -58,7 +59,7 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        origin: u32,
+        origin: OriginSlot,
     ) -> Option<Instant> {
         let now = cx.now();
         let settle = members.settle_time();
@@ -110,7 +111,7 @@ impl Rumors {
     }
 
     /// Sets the amount that an origin adds to the fingerprint of the rumors. 0 if it does not count.
-    pub(in crate::rumors) fn set_in_fingerprint(&mut self, now: Instant, origin: u32, sum: u64) {
+    pub(in crate::rumors) fn set_in_fingerprint(&mut self, now: Instant, origin: OriginSlot, sum: u64) {
         let record = self.origins.get_mut(origin);
         if record.in_fingerprint != sum {
             let change = sum.wrapping_sub(record.in_fingerprint);

@@ -7,7 +7,7 @@
 //! Digests travel to random members in gossip rounds. A node that is cut off from the tree sees from a digest that it
 //! misses a rumor, and requests it (graft). The member that it asks pushes the stream to it from then on.
 
-use crate::bounded::NONE;
+use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
 /// The maximum number of links that a node has for one stream.
@@ -26,16 +26,16 @@ impl StreamLink {
     /// Set if the link is pruned: the peer receives the rumors earlier from other nodes.
     const LAZY: u32 = 1 << 31;
 
-    const fn eager(slot: u32) -> Self {
-        Self(slot + 1)
+    const fn eager(slot: MemberSlot) -> Self {
+        Self(slot.number() + 1)
     }
 
-    const fn lazy(slot: u32) -> Self {
-        Self((slot + 1) | Self::LAZY)
+    const fn lazy(slot: MemberSlot) -> Self {
+        Self((slot.number() + 1) | Self::LAZY)
     }
 
-    const fn slot(self) -> u32 {
-        (self.0 & !Self::LAZY) - 1
+    const fn slot(self) -> MemberSlot {
+        MemberSlot::new((self.0 & !Self::LAZY) - 1)
     }
 
     const fn is_lazy(self) -> bool {
@@ -46,8 +46,8 @@ impl StreamLink {
 /// The peer from which the rumors of an origin usually arrive first.
 #[derive(Clone, Copy, Debug)]
 struct Parent {
-    /// [`NONE`] if no rumor has arrived from a member yet.
-    slot: u32,
+    /// [`MemberSlot::NONE`] if no rumor has arrived from a member yet.
+    slot: MemberSlot,
     /// The number of hops that the last rumor from this peer had travelled.
     hops: u8,
     /// The number of rumors in a row that arrived first from other peers.
@@ -59,7 +59,7 @@ struct Parent {
 impl Default for Parent {
     /// Returns no parent. The next rumor from a member replaces it.
     fn default() -> Self {
-        Self { slot: NONE, hops: 0, misses: PARENT_MISSES_MAX, since: Instant::ZERO }
+        Self { slot: MemberSlot::NONE, hops: 0, misses: PARENT_MISSES_MAX, since: Instant::ZERO }
     }
 }
 
@@ -98,7 +98,7 @@ impl StreamLinks {
 
     /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that
     /// the rumor took to this node.
-    pub fn note_rumor(&mut self, now: Instant, from: Option<(u32, u8)>) {
+    pub fn note_rumor(&mut self, now: Instant, from: Option<(MemberSlot, u8)>) {
         if !self.is_stream() {
             self.in_succession += 1;
         }
@@ -118,9 +118,9 @@ impl StreamLinks {
     /// is younger than `settled`, peers with a shorter path than the parent's are not pruned either. Otherwise two
     /// nodes that have just become each other's parents could prune all other links, and get no more rumors.
     #[must_use]
-    pub fn may_prune(&self, now: Instant, (from, hops): (u32, u8), settled: Span) -> bool {
+    pub fn may_prune(&self, now: Instant, (from, hops): (MemberSlot, u8), settled: Span) -> bool {
         let parent = self.parent;
-        if parent.slot == NONE || !self.is_stream() {
+        if parent.slot == MemberSlot::NONE || !self.is_stream() {
             return true;
         }
         parent.slot != from && (hops >= parent.hops || now.since(parent.since) >= settled)
@@ -147,7 +147,7 @@ impl StreamLinks {
     /// Updates the links when the membership has changed or the stream begins. Removes the links to peers that are
     /// down. Then adds eager links to `default_peers`, the usual peers for eager push, until there are as many links as
     /// those.
-    pub fn update(&mut self, version: u32, default_peers: &[u32], is_up: impl Fn(u32) -> bool) {
+    pub fn update(&mut self, version: u32, default_peers: &[MemberSlot], is_up: impl Fn(MemberSlot) -> bool) {
         self.version = version;
         let old = core::mem::take(&mut self.list);
         let len = usize::from(core::mem::take(&mut self.len));
@@ -171,7 +171,7 @@ impl StreamLinks {
         &self.list[..usize::from(self.len)]
     }
 
-    fn link_to(&mut self, slot: u32) -> Option<&mut StreamLink> {
+    fn link_to(&mut self, slot: MemberSlot) -> Option<&mut StreamLink> {
         self.list[..usize::from(self.len)].iter_mut().find(|link| link.slot() == slot)
     }
 
@@ -184,7 +184,7 @@ impl StreamLinks {
     }
 
     /// Makes the link to a peer lazy, because the peer has reported a duplicate.
-    pub fn prune(&mut self, slot: u32) {
+    pub fn prune(&mut self, slot: MemberSlot) {
         if let Some(link) = self.link_to(slot) {
             *link = StreamLink::lazy(slot);
         }
@@ -193,7 +193,7 @@ impl StreamLinks {
 
     /// Makes the link to a peer eager, adding it if necessary, because the peer has requested a missing rumor. Does
     /// nothing if the origin is not a stream.
-    pub fn graft(&mut self, slot: u32) {
+    pub fn graft(&mut self, slot: MemberSlot) {
         if !self.is_stream() {
             return;
         }
@@ -209,13 +209,13 @@ impl StreamLinks {
     }
 
     /// Returns the slots of the peers to which this node pushes the stream.
-    pub fn eager_peers(&self) -> impl Iterator<Item = u32> + '_ {
+    pub fn eager_peers(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
     }
 
     /// Whether this node is a leaf of the tree: its eager links lead only to `sender` and to the origin.
     #[must_use]
-    pub fn leads_only_back(&self, sender: Option<u32>, is_origin: impl Fn(u32) -> bool) -> bool {
+    pub fn leads_only_back(&self, sender: Option<MemberSlot>, is_origin: impl Fn(MemberSlot) -> bool) -> bool {
         let leads_back = |slot| sender == Some(slot) || is_origin(slot);
         if self.branches() {
             return false;
@@ -236,7 +236,7 @@ impl StreamLinks {
 
     /// Whether this node pushes the stream to a peer.
     #[must_use]
-    pub fn is_eager(&self, slot: u32) -> bool {
+    pub fn is_eager(&self, slot: MemberSlot) -> bool {
         // No early exit, so that the compiler can vectorize the search. It runs for each copy of a rumor.
         self.list.iter().fold(false, |found, link| found | (*link == StreamLink::eager(slot)))
     }
@@ -248,62 +248,65 @@ mod tests {
 
     const NOW: Instant = Instant::from_nanos(1_000_000_000);
 
-    fn stream(from: u32) -> StreamLinks {
+    fn stream(from: MemberSlot) -> StreamLinks {
         let mut links = StreamLinks::default();
         (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((from, 2))));
-        links.update(1, &[10, 11, 12], |_| true);
+        links.update(1, &[MemberSlot::new(10), MemberSlot::new(11), 12], |_| true);
         links
     }
 
     #[test]
     fn prune_and_graft_switch_links() {
-        let mut links = stream(5);
+        let mut links = stream(MemberSlot::new(5));
         assert!(
             links.is_stream()
-                && links.may_prune(NOW, (6, 2), Span::millis(50))
-                && !links.may_prune(NOW, (5, 2), Span::millis(50))
+                && links.may_prune(NOW, (MemberSlot::new(6), 2), Span::millis(50))
+                && !links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50))
         );
-        links.prune(11);
-        links.prune(77);
-        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 12]);
-        links.graft(11);
-        links.graft(40);
-        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12, 40]);
-        assert!(links.has_other_peers() && !stream(5).has_other_peers());
-        links.prune(12);
-        assert!((0..50).filter(|slot| links.is_eager(*slot)).eq([10, 11, 40]));
+        links.prune(MemberSlot::new(11));
+        links.prune(MemberSlot::new(77));
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 12].map(MemberSlot::new));
+        links.graft(MemberSlot::new(11));
+        links.graft(MemberSlot::new(40));
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12, 40].map(MemberSlot::new));
+        assert!(links.has_other_peers() && !stream(MemberSlot::new(5)).has_other_peers());
+        links.prune(MemberSlot::new(12));
+        assert!((0..50).filter(|slot| links.is_eager(MemberSlot::new(*slot))).eq([10, 11, 40]));
     }
 
     #[test]
     fn an_update_replaces_only_departed_peers() {
-        let mut links = stream(5);
-        links.prune(10);
-        links.update(2, &[10, 13, 14], |slot| slot != 11);
-        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [12, 13]);
+        let mut links = stream(MemberSlot::new(5));
+        links.prune(MemberSlot::new(10));
+        links.update(2, &[MemberSlot::new(10), MemberSlot::new(13), 14], |slot| slot != MemberSlot::new(11));
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [12, 13].map(MemberSlot::new));
         assert!(links.is_up_to_date(2) && !links.is_up_to_date(1));
     }
 
     #[test]
     fn ending_a_stream_forgets_its_links() {
-        let mut links = stream(5);
+        let mut links = stream(MemberSlot::new(5));
         links.end_stream();
-        links.note_rumor(NOW, Some((5, 2)));
+        links.note_rumor(NOW, Some((MemberSlot::new(5), 2)));
         assert!(!links.is_stream() && links.eager_peers().count() == 0);
     }
 
     #[test]
     fn a_faster_peer_replaces_the_parent() {
-        let mut links = stream(5);
-        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((6, 2))));
-        assert!(!links.may_prune(NOW, (5, 2), Span::millis(50)), "late a few times");
-        links.note_rumor(NOW, Some((6, 2)));
-        assert!(links.may_prune(NOW, (5, 2), Span::millis(50)) && !links.may_prune(NOW, (6, 2), Span::millis(50)));
+        let mut links = stream(MemberSlot::new(5));
+        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(6), 2))));
+        assert!(!links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50)), "late a few times");
+        links.note_rumor(NOW, Some((MemberSlot::new(6), 2)));
+        assert!(
+            links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50))
+                && !links.may_prune(NOW, (MemberSlot::new(6), 2), Span::millis(50))
+        );
     }
 
     #[test]
     fn shorter_paths_are_pruned_only_later() {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((5, 3))));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(5), 3))));
         let settled = Span::millis(50);
         let cases = [
             // A peer sends a duplicate of a rumor that came from the parent after 3 hops. Columns: the hops of the
@@ -314,8 +317,8 @@ mod tests {
             (4, Span::ZERO, true, "longer"),
         ];
         for (hops, after, prunes, because) in cases {
-            assert_eq!(links.may_prune(NOW + after, (6, hops), settled), prunes, "{because}");
+            assert_eq!(links.may_prune(NOW + after, (MemberSlot::new(6), hops), settled), prunes, "{because}");
         }
-        assert!(!links.may_prune(NOW + Span::secs(9), (5, 1), settled), "the parent never");
+        assert!(!links.may_prune(NOW + Span::secs(9), (MemberSlot::new(5), 1), settled), "the parent never");
     }
 }

@@ -6,6 +6,7 @@ use super::Rumors;
 use super::delivery::subscriptions::Order;
 use super::origins::SequenceWindow;
 use super::store::{NewRumor, Room};
+use crate::bounded::OriginSlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::RumorRef;
@@ -81,7 +82,7 @@ impl Rumors {
     }
 
     /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
-    fn add_own_origin(&mut self, cx: &Context) -> Result<u32, Refusal> {
+    fn add_own_origin(&mut self, cx: &Context) -> Result<OriginSlot, Refusal> {
         // After a lost name conflict, this node may have removed its own entry. Its sequence numbers must continue.
         let window = SequenceWindow::starting_after(self.published.map_or(0, |last| last.sequence));
         let slot = self.origins.add(cx.me.id, cx.me.boot.tag(), window, cx.now());

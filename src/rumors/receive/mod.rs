@@ -11,6 +11,7 @@ use super::repair::losses::report_lost;
 use super::repair::missing::START_LOOKS_BACK;
 use super::spread::routes::{has_fixed_links, stream_pause_max};
 use super::store::NewRumor;
+use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};
 use crate::members::Members;
 use crate::types::{Class, NodeId, RumorId, Span};
@@ -23,7 +24,7 @@ const PLAUSIBLE_AHEAD: u64 = 1 << 32;
 /// Up to 64 duplicates of one origin, to be reported to their sender.
 struct KnownRumors {
     /// The slot of the origin.
-    origin: u32,
+    origin: OriginSlot,
     /// The sequence number before the first one that `which` covers.
     base: u64,
     /// A bitmap: bit `i` is set if the rumor `base + 1 + i` was a duplicate.
@@ -162,7 +163,7 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        origin: u32,
+        origin: OriginSlot,
         rumor: &Rumor<'_>,
         age: Span,
     ) -> Option<Marked> {
@@ -195,7 +196,14 @@ impl Rumors {
 
     /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
     /// missing, so no member is asked for it.
-    fn report_too_long_rumor(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64, len: usize) {
+    fn report_too_long_rumor(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        sequence: u64,
+        len: usize,
+    ) {
         let now = cx.now();
         if self.mark_received(cx, members, origin, sequence) == Marked::Known {
             return;
@@ -229,7 +237,7 @@ impl Rumors {
 
     /// Returns the slot of a rumor's origin, and adds the origin if it is new. Returns `None` if the table is full, or
     /// if the rumor is a duplicate from a [forgotten origin](super::origins::ForgottenOrigins).
-    fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<u32> {
+    fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<OriginSlot> {
         match self.origins.find(id.origin, id.boot) {
             Some(slot) if !self.starting => Some(slot),
             known => self.add_or_start_origin(cx, members, known, id),
@@ -241,9 +249,9 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        known: Option<u32>,
+        known: Option<OriginSlot>,
         id: RumorId,
-    ) -> Option<u32> {
+    ) -> Option<OriginSlot> {
         let starting = self.starting;
         let slot = match known {
             Some(slot) => slot,
@@ -265,7 +273,7 @@ impl Rumors {
 
     /// Marks a sequence number as received. If the number lies beyond the window of tracked numbers, the window
     /// advances. Missing rumors that then lie before the window are reported as lost.
-    fn mark_received(&mut self, cx: &mut Context, members: &Members, origin: u32, sequence: u64) -> Marked {
+    fn mark_received(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, sequence: u64) -> Marked {
         let before = self.origins.get(origin).window.complete();
         let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
         if pushed_out > before {
@@ -289,7 +297,7 @@ impl Rumors {
         cx: &mut Context,
         members: &Members,
         sender: &Sender,
-        origin: u32,
+        origin: OriginSlot,
         rumor: &Rumor<'_>,
         age: Span,
     ) {
@@ -333,7 +341,7 @@ impl Rumors {
     ///
     /// If copies cross in flight, their senders could not have known, and get no feedback. Duplicates from eager push
     /// always deserve it, because they show a redundant link.
-    fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: u32, sequence: u64, class: Class) -> bool {
+    fn had_when_sent(&self, cx: &Context, travel_time: Span, origin: OriginSlot, sequence: u64, class: Class) -> bool {
         let arrived_later = |index| self.store.get(index).arrived_at + travel_time >= cx.now();
         has_fixed_links(cx, class, self.origins.get(origin).links.is_stream())
             || !self.store.find(origin, sequence).is_some_and(arrived_later)
@@ -345,7 +353,7 @@ impl Rumors {
         &self,
         cx: &Context,
         sender: &Sender,
-        origin: u32,
+        origin: OriginSlot,
         (sequence, hops): (u64, u8),
         feedback: &mut Feedback,
     ) {

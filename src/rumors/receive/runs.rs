@@ -8,7 +8,7 @@
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::NONE;
+use crate::bounded::{MemberSlot, NONE, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::Context;
 use crate::events::RumorRef;
@@ -51,7 +51,7 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Option<u32>,
+        sender: Option<MemberSlot>,
         rumors: &mut RumorSection<'_>,
         travel_time: Span,
     ) -> bool {
@@ -227,7 +227,7 @@ pub(in crate::rumors) struct Accepted<'a> {
     /// The estimated time of its publication.
     pub published_at: Instant,
     /// The slot of its origin.
-    pub origin: u32,
+    pub origin: OriginSlot,
 }
 
 impl Accepted<'_> {
@@ -269,7 +269,7 @@ impl Conditions {
     fn mark_if_usual<'a>(
         &self,
         rumor: &'a RumorView,
-        origin: u32,
+        origin: OriginSlot,
         window: &mut SequenceWindow,
     ) -> Option<Accepted<'a>> {
         let is_usual = rumor.is_of(self.class)
@@ -290,7 +290,7 @@ pub(in crate::rumors) struct Run<'a> {
     pub rumors: ArrayVec<Accepted<'a>, RUN_MAX>,
     pub class: Class,
     /// The slot of the member that has sent the datagram.
-    pub sender: u32,
+    pub sender: MemberSlot,
     /// The estimated time that the datagram took to this node.
     pub travel_time: Span,
     /// If this is set, all rumors have the same origin.
@@ -299,7 +299,7 @@ pub(in crate::rumors) struct Run<'a> {
 
 impl<'a> Run<'a> {
     /// Creates an empty run for rumors from the member at the slot `sender`.
-    pub(in crate::rumors) const fn new(class: Class, sender: u32, travel_time: Span) -> Self {
+    pub(in crate::rumors) const fn new(class: Class, sender: MemberSlot, travel_time: Span) -> Self {
         Self { rumors: ArrayVec::new_const(), class, sender, travel_time, has_one_origin: false }
     }
 

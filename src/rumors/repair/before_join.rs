@@ -11,6 +11,7 @@
 use core::num::NonZeroU64;
 
 use super::missing::waits_for;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::Rumors;
@@ -38,7 +39,7 @@ fn clock_error(cx: &Context, joined_at: Instant) -> Span {
 impl Rumors {
     /// Sets [`Start::Known`] without a request if the origin has no gap, and its last rumor was published after this
     /// node joined. Must be called before a gap opens.
-    pub(super) fn note_if_start_is_past(&mut self, origin: u32) {
+    pub(super) fn note_if_start_is_past(&mut self, origin: OriginSlot) {
         let record = self.origins.get(origin);
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
         let is_past = || record.retained > 0 && self.joined_at.is_some_and(|at| at < record.last_published);
@@ -49,7 +50,7 @@ impl Rumors {
 
     /// Whether the missing rumors of an origin must not be given up yet, because they may be from before the join, and
     /// an answer may still come.
-    pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+    pub(super) fn awaits_start(&self, cx: &Context, members: &Members, origin: OriginSlot) -> bool {
         let record = self.origins.get(origin);
         if record.start != Start::Awaited {
             return false;
@@ -62,8 +63,8 @@ impl Rumors {
     }
 
     /// Returns the member slot of an origin, if it is up and speaks at least [`ANSWERS_VERSION`].
-    pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<u32> {
-        let answers = |slot: &u32| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
+    pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<MemberSlot> {
+        let answers = |slot: &MemberSlot| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
         members.table.find(record.id).filter(|slot| answers(slot) && self.is_up(cx, members, record))
     }
 
@@ -73,7 +74,7 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        origin: u32,
+        origin: OriginSlot,
         (sequence, published_at): (u64, Instant),
     ) -> bool {
         self.note_if_start_is_past(origin);
@@ -96,7 +97,7 @@ impl Rumors {
     pub(in crate::rumors) fn note_if_published_before_join(
         &mut self,
         cx: &Context,
-        origin: u32,
+        origin: OriginSlot,
         sequence: u64,
         at: Instant,
     ) {
@@ -114,7 +115,14 @@ impl Rumors {
 
     /// Sends a [`StartRequest`] to the member at `slot`, whose digest shows that it lacks the first missing rumor of an
     /// origin. Sends one to the origin too, if it is up.
-    pub(super) fn ask_for_start(&self, cx: &mut Context, members: &Members, origin: u32, slot: u32, digest: &Digest) {
+    pub(super) fn ask_for_start(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        slot: MemberSlot,
+        digest: &Digest,
+    ) {
         let record = self.origins.get(origin);
         let supplied_after = digest.complete.checked_sub(u64::from(digest.kept)).filter(|_| digest.kept > 0);
         let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
@@ -173,7 +181,7 @@ impl Rumors {
 
     /// Returns the sequence number of the last rumor of an origin in the store that was published before the time `at`,
     /// or 0. The search may end at an earlier rumor if some in between are lost.
-    fn last_stored_before(&self, origin: u32, at: Instant) -> u64 {
+    fn last_stored_before(&self, origin: OriginSlot, at: Instant) -> u64 {
         let (mut low, mut high, mut found) = (1, self.origins.get(origin).window.complete(), 0);
         while low <= high {
             let middle = low + (high - low) / 2;
@@ -218,7 +226,7 @@ impl Rumors {
     /// An origin that is up and has not answered may speak a protocol version below 4. If there are too few later
     /// rumors to have caused evictions, the rumors that it lacks must have expired. If this node joined less than the
     /// retention time ago, these expired rumors predate the join.
-    pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: u32) {
+    pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: OriginSlot) {
         let (record, limits) = (self.origins.get(origin), &cx.params.limits);
         if record.start != Start::Awaited {
             return;
@@ -239,14 +247,14 @@ impl Rumors {
     }
 
     /// Excludes the rumors up to `up_to` from loss reports if [`Self::may_predate_join`] holds for their origin.
-    pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+    pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: OriginSlot, up_to: u64) {
         if self.may_predate_join(cx, members, origin) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
     }
 
     /// Excludes the rumors up to `up_to` from loss reports if their origin [was replaced](was_replaced) by this node.
-    pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: u32, up_to: u64) {
+    pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: OriginSlot, up_to: u64) {
         if was_replaced(cx, members, self.origins.get(origin)) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
@@ -254,7 +262,7 @@ impl Rumors {
 
     /// Excludes the rumors up to `end` from loss reports if their origin is another instance with this node's name, and
     /// no rumor of it from after the join has arrived. The age in a rumor-ends record is ignored: it may be a guess.
-    pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: u32, end: u64) {
+    pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: OriginSlot, end: u64) {
         let record = self.origins.get_mut(origin);
         let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;
         if is_predecessor(cx, record) && (has_none || self.joined_at.is_some_and(|at| record.last_published < at)) {
@@ -274,7 +282,7 @@ impl Rumors {
     /// - The gap is recent. The origin may be a new member that this node has not heard of yet.
     /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
     ///   digests of origins that left before the join.
-    fn may_predate_join(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+    fn may_predate_join(&self, cx: &Context, members: &Members, origin: OriginSlot) -> bool {
         let now = cx.now();
         let settle = members.settle_time();
         let digests_end = cx.params.rumor_retention + settle;

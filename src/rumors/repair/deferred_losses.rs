@@ -2,6 +2,8 @@
 
 use core::ops::RangeInclusive;
 
+use crate::bounded::OriginSlot;
+
 /// The maximum number of origins whose reports are deferred at the same time.
 const ORIGINS_MAX: usize = 256;
 /// The capacity for [`Run`]s is one for each origin, plus this number.
@@ -11,7 +13,7 @@ const SPARE_RUNS: usize = 64;
 #[derive(Clone, Copy, Debug)]
 struct Run {
     /// The slot of the origin.
-    origin: u32,
+    origin: OriginSlot,
     from: u64,
     to: u64,
 }
@@ -20,7 +22,7 @@ struct Run {
 #[derive(Clone, Copy, Debug)]
 pub struct Inquiry {
     /// The slot of the origin.
-    pub origin: u32,
+    pub origin: OriginSlot,
     /// The number of start requests sent to the origin.
     pub questions: u8,
     /// The number of successive retries at which the origin was down or could not answer start requests.
@@ -63,13 +65,13 @@ impl DeferredLosses {
 
     /// Whether a report about the origin at this slot is deferred.
     #[must_use]
-    pub fn has(&self, origin: u32) -> bool {
+    pub fn has(&self, origin: OriginSlot) -> bool {
         self.inquiries.iter().any(|inquiry| inquiry.origin == origin)
     }
 
     /// Adds the rumors `from..=to` of an origin. Returns `false` if there is no room.
     #[must_use]
-    pub fn add(&mut self, origin: u32, from: u64, to: u64) -> bool {
+    pub fn add(&mut self, origin: OriginSlot, from: u64, to: u64) -> bool {
         let last = self.runs.iter_mut().rev().find(|run| run.origin == origin);
         let is_first = last.is_none();
         if let Some(run) = last.filter(|run| run.to + 1 == from) {
@@ -92,7 +94,7 @@ impl DeferredLosses {
     }
 
     /// Removes the inquiry and the runs of an origin, and passes the sequence numbers of each run to `report`.
-    pub fn take(&mut self, origin: u32, mut report: impl FnMut(RangeInclusive<u64>)) {
+    pub fn take(&mut self, origin: OriginSlot, mut report: impl FnMut(RangeInclusive<u64>)) {
         self.inquiries.retain(|inquiry| inquiry.origin != origin);
         self.runs.retain(|run| {
             if run.origin == origin {
@@ -110,13 +112,18 @@ mod tests {
     #[test]
     fn adjacent_runs_merge_and_a_full_list_refuses_others() {
         let mut deferred = DeferredLosses::new(2);
-        assert!(deferred.add(0, 1, 2) && deferred.add(1, 3, 3) && deferred.add(0, 3, 4) && deferred.add(0, 6, 6));
-        let further = (3..).take_while(|n| deferred.add(1, 2 * n, 2 * n)).count();
+        assert!(
+            deferred.add(OriginSlot::new(0), 1, 2)
+                && deferred.add(OriginSlot::new(1), 3, 3)
+                && deferred.add(OriginSlot::new(0), 3, 4)
+                && deferred.add(OriginSlot::new(0), 6, 6)
+        );
+        let further = (3..).take_while(|n| deferred.add(OriginSlot::new(1), 2 * n, 2 * n)).count();
         assert_eq!(3 + further, 2 + SPARE_RUNS);
-        assert!(deferred.add(0, 7, 9), "a longer run needs no room");
+        assert!(deferred.add(OriginSlot::new(0), 7, 9), "a longer run needs no room");
         let mut taken = Vec::new();
-        deferred.take(0, |run| taken.push(run));
+        deferred.take(OriginSlot::new(0), |run| taken.push(run));
         assert_eq!(taken, [1..=4, 6..=9]);
-        assert_eq!((deferred.has(0), deferred.has(1)), (false, true));
+        assert_eq!((deferred.has(OriginSlot::new(0)), deferred.has(OriginSlot::new(1))), (false, true));
     }
 }

@@ -1,7 +1,7 @@
 //! Writes digests. A digest shows which rumors of an origin have arrived at this node, and which of them it can supply.
 
 use super::missing::is_instance_up;
-use crate::bounded::Offer;
+use crate::bounded::{Offer, OriginSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -41,7 +41,7 @@ impl Rumors {
     }
 
     /// Sends the digest of an origin in the next gossip rounds, although none of its rumors is new.
-    pub(super) fn repeat_digest(&mut self, cx: &mut Context, origin: u32) {
+    pub(super) fn repeat_digest(&mut self, cx: &mut Context, origin: OriginSlot) {
         self.digest_queue.put(origin, 0, 0);
         cx.arm_gossip_round();
     }
@@ -57,12 +57,12 @@ impl Rumors {
     /// Whether this node sends digests of an origin. It does so while the origin is up, or while the last rumor of the
     /// origin is younger than the retention time. Later, some members may have forgotten which of the rumors they have
     /// received, and would request them again.
-    pub(in crate::rumors) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: u32) -> bool {
+    pub(in crate::rumors) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: OriginSlot) -> bool {
         is_in_digests(cx, members, self.origins.get(origin))
     }
 
     /// Returns the digest of an origin.
-    fn digest_of(&mut self, cx: &Context, origin: u32) -> Digest {
+    fn digest_of(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
         update_supplied_after(cx, self.origins.get_mut(origin), origin, &self.store);
         digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
     }
@@ -70,14 +70,14 @@ impl Rumors {
     /// Returns the digest of an origin for a page of anti-entropy. Unlike other digests, it always shows the highest
     /// known sequence number. A new member learns from it which rumors predate its join, and would report others as
     /// lost.
-    pub(super) fn digest_for_page(&mut self, cx: &Context, origin: u32) -> Digest {
+    pub(super) fn digest_for_page(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
         let digest = self.digest_of(cx, origin);
         Digest { ahead: saturated(self.origins.get(origin).window.highest() - digest.complete), ..digest }
     }
 
     /// Returns a digest that shows exactly the first rumor of an origin that this node can supply. If the 16-bit field
     /// `kept` would saturate, the digest omits the latest rumors instead.
-    pub(super) fn digest_of_first(&mut self, cx: &Context, origin: u32) -> Digest {
+    pub(super) fn digest_of_first(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
         let record = self.origins.get_mut(origin);
         update_supplied_after(cx, record, origin, &self.store);
         let last = record.supplied_after.saturating_add(u64::from(u16::MAX) - 1).min(record.window.complete());
@@ -96,7 +96,7 @@ fn renew_digest(
     members: &Members,
     origins: &mut Origins,
     store: &RumorStore,
-    origin: u32,
+    origin: OriginSlot,
 ) -> Option<RawDigest> {
     let record = origins.get_mut(origin);
     if !is_in_digests(cx, members, record) {
@@ -117,7 +117,7 @@ fn renew_digest(
 /// is the slot of `record`.
 ///
 /// Returns the publication time of the first rumor that can be supplied, if there is one.
-fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: &RumorStore) -> Option<Instant> {
+fn update_supplied_after(cx: &Context, record: &mut Origin, origin: OriginSlot, store: &RumorStore) -> Option<Instant> {
     // Sequence numbers can jump by billions, so bound the loop to the last `reach` numbers. Rumors from before such a
     // jump are then no longer supplied.
     let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
@@ -133,7 +133,7 @@ fn update_supplied_after(cx: &Context, record: &mut Origin, origin: u32, store: 
 }
 
 /// Returns a digest with the watermark `complete`, which must not be above the origin's actual watermark.
-fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
+fn digest_up_to(origins: &Origins, origin: OriginSlot, complete: u64) -> Digest {
     let record = origins.get(origin);
     debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
     let (ahead, seen) = if complete == record.window.highest() { (0, 0) } else { beyond(origins, origin, complete) };
@@ -146,7 +146,7 @@ fn digest_up_to(origins: &Origins, origin: u32, complete: u64) -> Digest {
 /// `ahead` normally reaches the highest sequence number that this node has heard of, so that all members learn of it.
 /// If that rumor may predate this node's join, `ahead` covers only received rumors. Otherwise later joiners would take
 /// the missing rumors for new ones, and report them as lost.
-fn beyond(origins: &Origins, origin: u32, complete: u64) -> (u16, u64) {
+fn beyond(origins: &Origins, origin: OriginSlot, complete: u64) -> (u16, u64) {
     let record = origins.get(origin);
     let seen = record.window.arrived_after(origins.bits(origin), complete);
     let ahead = match record.window.highest() {

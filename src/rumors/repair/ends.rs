@@ -9,6 +9,7 @@
 //! A cluster without departed origins sends nothing for them.
 
 use super::missing::is_instance_up;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -37,7 +38,7 @@ pub(in crate::rumors) struct EndRounds {
 
 impl Rumors {
     /// Remembers the last sequence number of a departed origin whose rumors have expired, and schedules its gossip.
-    pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, origin: u32) {
+    pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, origin: OriginSlot) {
         let record = self.origins.get(origin);
         if record.window.complete() > 0 {
             self.forgotten.remember(record.id, record.boot, record.window.complete(), record.last_published);
@@ -71,7 +72,7 @@ impl Rumors {
             self.end_rounds.due = None;
             return;
         }
-        let mut drawn = [0; 1];
+        let mut drawn = [MemberSlot::NONE; 1];
         let reads_ends = |slot| members.table.get(slot).protocol.1 >= ENDS_VERSION;
         if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, reads_ends) > 0 {
             // If there is no room, a later round makes up for this one.

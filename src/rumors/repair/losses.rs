@@ -5,6 +5,7 @@
 //! and only the report waits. Its timeout counts requests, not time, so that a pause does not use it up.
 
 use super::before_join::ANSWERS_VERSION;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Events, Timer};
 use crate::events::Event;
 use crate::measure::Counters;
@@ -36,15 +37,15 @@ pub(in crate::rumors) fn report_lost(
 }
 
 /// Returns a random reachable member whose protocol version answers a [`StartRequest`].
-fn random_witness(cx: &mut Context, members: &Members) -> Option<u32> {
-    let mut drawn = [0; 1];
+fn random_witness(cx: &mut Context, members: &Members) -> Option<MemberSlot> {
+    let mut drawn = [MemberSlot::NONE; 1];
     let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION && members.is_reachable(slot);
     (members.roster.sample_all(&mut cx.rng, &mut drawn, answers) > 0).then_some(drawn[0])
 }
 
 impl Rumors {
     /// Gives up the missing rumors of an origin up to a sequence number. Reports them as lost, now or later.
-    pub(in crate::rumors) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
+    pub(in crate::rumors) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
         self.note_if_replaced(cx, members, origin, to);
         let record = self.origins.get(origin);
         let defers = record.start != Start::Known && self.may_yet_answer(cx, members, record);
@@ -100,7 +101,7 @@ impl Rumors {
     }
 
     /// Reports the deferred losses of an origin, except for the rumors that have turned out to be from before the join.
-    pub(super) fn report_deferred(&mut self, cx: &mut Context, origin: u32) {
+    pub(super) fn report_deferred(&mut self, cx: &mut Context, origin: OriginSlot) {
         let record = self.origins.get(origin);
         self.deferred.take(origin, |run| report_lost(&mut cx.events, &mut cx.counters, record, run.into_inner()));
     }

@@ -2,6 +2,7 @@
 
 use core::num::NonZeroU64;
 
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::events::Capacity;
@@ -38,7 +39,7 @@ impl Rumors {
         members: &Members,
         (id, boot): (NodeId, u32),
         begin_after: u64,
-    ) -> Option<u32> {
+    ) -> Option<OriginSlot> {
         debug_assert!(cx.division.part.has(id), "the table holds only origins that this event loop handles");
         let now = cx.now();
         let window = SequenceWindow::starting_after(match self.forgotten.watermark(id, boot) {
@@ -158,7 +159,7 @@ impl Rumors {
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
     /// node has just joined, `Config::rumor_start` decides which rumor of the origin is the first that it receives.
-    fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<u32> {
+    fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
         let highest = digest.complete + u64::from(digest.ahead);
         // A forgotten instance of an origin need not be added again if none of its rumors is missing. But if it is up,
@@ -184,8 +185,8 @@ impl Rumors {
         &mut self,
         cx: &Context,
         members: &Members,
-        origin: u32,
-        slot: Option<u32>,
+        origin: OriginSlot,
+        slot: Option<MemberSlot>,
         cause: Cause,
     ) -> Instant {
         let record = self.origins.get_mut(origin);
@@ -195,7 +196,7 @@ impl Rumors {
     }
 
     /// Notes that the member at `slot`, which got the last request, lacks the first missing rumor of an origin.
-    fn note_refusal(&mut self, cx: &mut Context, members: &Members, origin: u32, slot: Option<u32>) {
+    fn note_refusal(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, slot: Option<MemberSlot>) {
         let requests = &mut self.origins.get_mut(origin).requests;
         requests.note_refusal(cx.now(), waits_for(cx, members, slot));
         let due = requests.due();
@@ -208,7 +209,14 @@ impl Rumors {
     /// Members that joined after the publication report the same. So the gap must also have lasted for
     /// [`Members::settle_time`], and the origin must have reported the loss itself, died or left. Otherwise the missing
     /// rumors are given up after the retention time.
-    fn note_loss_report(&mut self, cx: &mut Context, members: &Members, sender: Sender, origin: u32, up_to: u64) {
+    fn note_loss_report(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        origin: OriginSlot,
+        up_to: u64,
+    ) {
         let now = cx.now();
         let settle = members.settle_time();
         let record = self.origins.get(origin);
@@ -217,7 +225,7 @@ impl Rumors {
         // the other side of a partition that has just healed.
         let has_gone = members.table.find(record.id).is_some() && !self.is_up(cx, members, record);
         let origin_lacks_them = (sender.id, sender.boot.tag()) == (record.id, record.boot) || has_gone;
-        let slot = sender.slot.unwrap_or(u32::MAX);
+        let slot = sender.slot.unwrap_or(MemberSlot::NONE);
         // A node that is leaving does not give up any rumors.
         if cx.phase() != Phase::Joined || !missing_for_long {
             return;
@@ -232,7 +240,7 @@ impl Rumors {
     }
 
     /// Gives up the missing rumors of an origin up to a sequence number, and reports them as lost.
-    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, origin: u32, to: u64) {
+    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
         let before = self.origins.get(origin).window.complete();
         self.lose_missing(cx, members, origin, to);
         let record = self.origins.get_mut(origin);
@@ -246,7 +254,7 @@ impl Rumors {
 
     /// Skips the missing rumors of an origin up to a sequence number. They were published before this node became a
     /// member, so they are not reported as lost.
-    pub(in crate::rumors) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: u32, to: u64) {
+    pub(in crate::rumors) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
         let (record, bits) = self.origins.with_bits(origin);
         let before = record.window.complete();
         if to <= before {
@@ -263,7 +271,7 @@ impl Rumors {
 
     /// Updates an origin's term in the fingerprint, its first gap and the time of its next check. Must be called after
     /// every change of its receive window.
-    pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: u32) {
+    pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
         let now = cx.now();
         let settle = members.settle_time();
         let interval = cx.params.gossip_interval;
@@ -291,7 +299,7 @@ impl Rumors {
     }
 
     /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one.
-    fn check_origin_by(&mut self, cx: &mut Context, origin: u32, due: Instant) {
+    fn check_origin_by(&mut self, cx: &mut Context, origin: OriginSlot, due: Instant) {
         if self.next_checks.get(origin).is_none_or(|at| due < at) {
             self.next_checks.set(origin, due);
             cx.arm_earlier(Timer::Rumors, due);
@@ -323,7 +331,13 @@ impl Rumors {
 
     /// Requests the missing rumors of an origin, or gives them up after the retention time. If none is missing, decides
     /// whether the origin counts in the fingerprint, and whether it can be forgotten.
-    fn check_origin(&mut self, cx: &mut Context, members: &Members, origin: u32, drawn: &mut Option<u32>) {
+    fn check_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        drawn: &mut Option<MemberSlot>,
+    ) {
         let now = cx.now();
         let Some(record) = self.origins.at(origin) else { return };
         debug_assert_eq!(record.gap.is_some(), record.window.has_gap(), "`note_origin_change` follows each change");
@@ -355,8 +369,8 @@ impl Rumors {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        origin: u32,
-        drawn: &mut Option<u32>,
+        origin: OriginSlot,
+        drawn: &mut Option<MemberSlot>,
     ) -> Instant {
         let now = cx.now();
         let record = self.origins.get(origin);
@@ -382,7 +396,7 @@ impl Rumors {
         let selected =
             selected.filter(|slot| self.request_lottery.draw(cx.now(), &mut cx.rng, &members.zones, *slot, request));
         if selected.is_none() && drawn.is_none() {
-            let mut sampled = [0; 1];
+            let mut sampled = [MemberSlot::NONE; 1];
             let found = members.roster.sample(&mut cx.rng, &mut sampled, |_| true);
             *drawn = sampled[..found].first().copied();
         }
@@ -410,12 +424,12 @@ impl Rumors {
 
 /// Returns a random member of another zone that may hold the rumors of the origin `id`: of the origin's zone if the
 /// origin is up, and otherwise of any. Returns `None` if the origin is up and not [far](Members::is_far).
-fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<u32> {
+fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
     if is_up {
         let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;
         return members.random_in_zone_of(&mut cx.rng, slot);
     }
-    let mut drawn = [0; 1];
+    let mut drawn = [MemberSlot::NONE; 1];
     let found =
         members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot) && members.is_reachable(slot));
     drawn[..found].first().copied()
@@ -435,7 +449,7 @@ pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: 
 /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
 /// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
 /// some rumors.
-pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<u32>) -> Waits {
+pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits {
     let interval = cx.params.gossip_interval;
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));

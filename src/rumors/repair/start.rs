@@ -5,6 +5,7 @@
 //! no member answers in time, the node assumes that all have just joined, and that nothing was published before. It
 //! tries for longer if a header has shown that a member has rumors, since requests and answers may be lost.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -33,7 +34,7 @@ impl Rumors {
         let now = cx.now();
         let try_for = members.settle_time() * if self.others_have_rumors { TRY_FOR_IF_RUMORS } else { TRY_FOR };
         let waited = self.joined_at.map_or(try_for, |joined_at| now.since(joined_at));
-        let mut drawn = [0; 1];
+        let mut drawn = [MemberSlot::NONE; 1];
         let found = members.roster.sample(&mut cx.rng, &mut drawn, |_| true);
         if found == 0 || waited >= try_for || !cx.params.rumor_digests {
             self.starting = false;

@@ -1,6 +1,7 @@
 //! Writes requests for missing rumors, and answers the requests of other members. `missing` decides what to request.
 
 use super::missing::RUNS_MAX;
+use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -35,7 +36,7 @@ impl Rumors {
 
     /// Writes a request for the first missing rumors of one origin. The request has at most [`RUNS_MAX`] groups of 64
     /// successive sequence numbers.
-    fn write_wants_of(&mut self, cx: &mut Context, origin: u32, writer: &mut Writer<'_>) {
+    fn write_wants_of(&mut self, cx: &mut Context, origin: OriginSlot, writer: &mut Writer<'_>) {
         let Some(record) = self.origins.at(origin) else { return };
         let bits = self.origins.bits(origin);
         let (mut base, highest) = (record.window.complete(), record.window.highest());
@@ -105,7 +106,7 @@ impl Rumors {
     fn write_supply_of(
         &mut self,
         cx: &mut Context,
-        (origin, base, which): (u32, u64, u64),
+        (origin, base, which): (OriginSlot, u64, u64),
         writer: &mut Writer<'_>,
     ) -> u64 {
         let now = cx.now();

@@ -12,6 +12,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::zones::repair_lottery::RepairKind;
@@ -35,7 +36,7 @@ const WALKS_IN_RETENTION: u32 = 6;
 #[derive(Debug)]
 pub(in crate::rumors) struct RumorWalk {
     /// The slot of the peer.
-    peer: u32,
+    peer: MemberSlot,
     /// The boot id of the peer when the walk began.
     boot: BootId,
     /// Identifies the walk in requests and answers.
@@ -105,7 +106,7 @@ impl WalkPace {
 impl Rumors {
     /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
     /// moment, begins to request the peer's digests.
-    pub(crate) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: u32, header: &Header) {
+    pub(crate) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, header: &Header) {
         if cx.phase() != Phase::Joined || !cx.params.rumor_digests {
             return;
         }
@@ -122,7 +123,13 @@ impl Rumors {
     }
 
     /// Starts a [`RumorWalk`] after a fingerprint mismatch, if one is due. `theirs` and `counter` are from the header.
-    fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: u32, (theirs, counter): (u16, u32)) {
+    fn on_other_fingerprint(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: MemberSlot,
+        (theirs, counter): (u16, u32),
+    ) {
         let (now, peer, settle) = (cx.now(), members.peer_at(slot), members.settle_time());
         let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (self.origins.len() / ORIGINS_PER_INTERVAL);
         let pause = pause.min(cx.params.rumor_retention / WALKS_IN_RETENTION).max(settle);
@@ -154,7 +161,13 @@ impl Rumors {
 
     /// Begins to request the digests of all origins from a member. `is_restless` is set if the reason is a difference
     /// while the fingerprint of this node changes.
-    pub(super) fn begin_rumor_walk(&mut self, cx: &mut Context, members: &Members, slot: u32, is_restless: bool) {
+    pub(super) fn begin_rumor_walk(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: MemberSlot,
+        is_restless: bool,
+    ) {
         debug_assert!(self.walk.is_none(), "one walk at a time");
         let boot = members.table.get(slot).boot;
         let nonce = cx.rng.next_u32();
@@ -265,7 +278,7 @@ impl Rumors {
             last = NodeId::from_u64(a + (b - a) / 2);
         }
         cx.put(writer, Kind::RumorPage, &RawRumorPage::new(nonce, from, last));
-        let origins: ArrayVec<u32, { u8::MAX as usize }> = self
+        let origins: ArrayVec<OriginSlot, { u8::MAX as usize }> = self
             .origins
             .range(from, last)
             .take(digests_max)
@@ -311,7 +324,7 @@ impl Rumors {
     /// Gossips again the digests of settled origins for which the peer's page is behind. This node may be the only one
     /// with these rumors, and while fingerprints keep changing, few members would choose it for anti-entropy.
     fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
-        let is_lacking = |origin: &u32| {
+        let is_lacking = |origin: &OriginSlot| {
             let record = self.origins.get(*origin);
             let has_all = |digest: Digest| {
                 (digest.origin, digest.boot) == (record.id, record.boot)
@@ -320,7 +333,7 @@ impl Rumors {
             let is_retained = cx.now() < record.last_published + cx.params.rumor_retention;
             record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
         };
-        let mut lacking = ArrayVec::<u32, DIGESTS_IN_A_BURST>::new();
+        let mut lacking = ArrayVec::<OriginSlot, DIGESTS_IN_A_BURST>::new();
         lacking.extend(self.origins.range(page.first(), page.last()).filter(is_lacking).take(DIGESTS_IN_A_BURST));
         lacking.into_iter().for_each(|origin| self.repeat_digest(cx, origin));
     }
@@ -344,8 +357,16 @@ mod tests {
         ] {
             let [start, from, last] = [start, from, last].map(NodeId::from_u64);
             let boot = BootId::from_u64(1);
-            let walk =
-                RumorWalk { peer: 1, boot, nonce: 0, start, from, tries: 1, has_found_news: false, is_restless: false };
+            let walk = RumorWalk {
+                peer: MemberSlot::new(1),
+                boot,
+                nonce: 0,
+                start,
+                from,
+                tries: 1,
+                has_found_news: false,
+                is_restless: false,
+            };
             assert_eq!(walk.after(last), expected.map(NodeId::from_u64), "{walk:?} up to {last:?}");
         }
     }

@@ -6,6 +6,7 @@ use core::ops::ControlFlow;
 use arrayvec::ArrayVec;
 
 use super::routes::has_fixed_links;
+use crate::bounded::MemberSlot;
 use crate::config::DEGREE_MAX;
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -22,7 +23,7 @@ const COLLECTED_MAX: usize = 256;
 
 /// A peer to which rumors are pushed. The fields decide which rumors it gets.
 struct PushPeer {
-    slot: u32,
+    slot: MemberSlot,
     id: NodeId,
     /// Whether the peer is in another zone. Such a peer gets only the rumors that this node itself has published.
     is_far: bool,
@@ -48,11 +49,11 @@ impl Rumors {
 
     /// Makes a batch of all rumors in the push queue, and selects its peers: the default peers for eager push, the
     /// Plumtree links of the origins, and `bridges` in other zones. [`Rumors::needs`] decides who gets which rumor.
-    pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[u32]) {
+    pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[MemberSlot]) {
         let eager_peers = members.eager_peers(cx);
         let version = members.graph.version();
         let (table, origins, store) = (&members.table, &mut self.origins, &self.store);
-        let is_up = |slot: u32| table.at(slot).is_some_and(|member| member.state.is_up());
+        let is_up = |slot: MemberSlot| table.at(slot).is_some_and(|member| member.state.is_up());
         // Most streams have links to the same peers as all other origins, which get the batch in any case.
         let mut has_other_peers = false;
         for index in self.push_queue.waiting() {
@@ -78,9 +79,9 @@ impl Rumors {
 
     /// Marks the peers for eager push that need every rumor of the batch that has just begun. This takes one pass over
     /// the batch, and saves one for each of these peers.
-    fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[u32]) {
+    fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[MemberSlot]) {
         let Some((_, batch @ [_, _, ..])) = self.push_queue.next() else { return };
-        let mut peers: ArrayVec<(u32, NodeId), DEGREE_MAX> =
+        let mut peers: ArrayVec<(MemberSlot, NodeId), DEGREE_MAX> =
             eager_peers.iter().map(|slot| (*slot, members.table.get(*slot).id)).collect();
         for index in batch {
             let entry = self.store.get(*index);
@@ -100,7 +101,7 @@ impl Rumors {
     }
 
     /// Returns the [`PushPeer`] for the member at `slot`.
-    fn push_peer(&self, cx: &Context, members: &Members, slot: u32) -> PushPeer {
+    fn push_peer(&self, cx: &Context, members: &Members, slot: MemberSlot) -> PushPeer {
         let (member, is_far) = (members.table.get(slot), members.is_far(slot));
         let part = self.push_queue.event_loop().map(|event_loop| {
             let loops = self.peer_loops.get(member.boot).max(event_loop + 1);
@@ -156,7 +157,7 @@ impl Rumors {
         &self,
         cx: &Context,
         index: u32,
-        (slot, id): (u32, NodeId),
+        (slot, id): (MemberSlot, NodeId),
         is_eager: impl FnOnce() -> bool,
     ) -> bool {
         let entry = self.store.get(index);
@@ -171,7 +172,7 @@ impl Rumors {
     }
 
     /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
-    fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: u32) {
+    fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
         let Some((_, batch)) = self.push_queue.next() else { return };
         let up = peer != LOCAL_SLOT && members.table.at(peer).is_some_and(|member| member.state.is_up());
         let peer = self.push_peer(cx, members, peer);
@@ -192,7 +193,13 @@ impl Rumors {
     }
 
     /// Writes new rumors that have to be forwarded to the receiver, as many as fit.
-    pub(crate) fn write_push(&mut self, cx: &mut Context, members: &Members, receiver: u32, writer: &mut Writer<'_>) {
+    pub(crate) fn write_push(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        receiver: MemberSlot,
+        writer: &mut Writer<'_>,
+    ) {
         let now = cx.now();
         let Some((_, batch)) = self.push_queue.next() else { return };
         let receiver = self.push_peer(cx, members, receiver);
@@ -269,7 +276,7 @@ impl Rumors {
 
     /// Returns the peer that gets the next datagram of the batch, and charges that datagram to the rate limit. Returns
     /// `Continue` if the caller should call again, and `Break(None)` if no rumor waits or a rate limit is reached.
-    pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> ControlFlow<Option<u32>> {
+    pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> ControlFlow<Option<MemberSlot>> {
         if !self.push_queue.has_batch() {
             self.push_now = false;
             return ControlFlow::Break(None);
@@ -299,13 +306,13 @@ impl Rumors {
     }
 
     /// Returns the present peer of the batch, and the number of rumors that it has yet to get.
-    pub(crate) fn push_progress(&self) -> Option<(u32, usize)> {
+    pub(crate) fn push_progress(&self) -> Option<(MemberSlot, usize)> {
         self.push_queue.next().map(|(peer, batch)| (peer, batch.len()))
     }
 
     /// Skips one rumor if [`Self::push_progress`] is still `before` after an attempt to write a datagram. The rumor
     /// then exceeds the path MTU. The peer requests it if longer datagrams turn out to reach it.
-    pub(crate) fn skip_if_stuck(&mut self, before: Option<(u32, usize)>) {
+    pub(crate) fn skip_if_stuck(&mut self, before: Option<(MemberSlot, usize)>) {
         if self.push_progress() == before {
             debug_assert!(false, "rumors that are too long were skipped");
             self.push_queue.advance(1);

@@ -3,6 +3,7 @@
 //! Urgent rumors are sent here only if the queue of the eager push was full. Otherwise the rounds carry only their
 //! digests, and members request the few rumors that the push has missed.
 
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Sends;
 use crate::context::Context;
 use crate::members::Members;
@@ -66,7 +67,7 @@ impl Rumors {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        receiver: u32,
+        receiver: MemberSlot,
         reserved: usize,
     ) {
         self.schedule_fresh_origins(cx, members);
@@ -86,7 +87,7 @@ impl Rumors {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        receiver: u32,
+        receiver: MemberSlot,
         class: Class,
         reserved: usize,
     ) {
@@ -147,13 +148,19 @@ impl Rumors {
     }
 
     /// Notes a received duplicate. If it is an urgent rumor in the gossip queue, it counts as one of this node's sends.
-    pub(in crate::rumors) fn note_duplicate(&mut self, cx: &mut Context, origin: u32, sequence: u64, class: Class) {
+    pub(in crate::rumors) fn note_duplicate(
+        &mut self,
+        cx: &mut Context,
+        origin: OriginSlot,
+        sequence: u64,
+        class: Class,
+    ) {
         if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
             self.count_as_sent(cx, origin, sequence);
         }
     }
 
-    fn count_as_sent(&mut self, cx: &Context, origin: u32, sequence: u64) {
+    fn count_as_sent(&mut self, cx: &Context, origin: OriginSlot, sequence: u64) {
         let class = Class::Urgent as usize;
         let Some(index) = self.store.find(origin, sequence) else { return };
         match self.gossip_queue.status(index) {
@@ -175,7 +182,7 @@ impl Rumors {
     }
 
     /// Notes feedback that a rumor from this node was a duplicate. The stopping rule may then remove it from the queue.
-    pub(in crate::rumors) fn note_redundant_send(&mut self, cx: &mut Context, origin: u32, sequence: u64) {
+    pub(in crate::rumors) fn note_redundant_send(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64) {
         let found = self.store.find(origin, sequence);
         let Some(index) = found.filter(|index| self.gossip_queue.status(*index).is_some()) else { return };
         let (rule, rng) = (cx.params.rumor_rule, &mut cx.rng);

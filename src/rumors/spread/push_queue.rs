@@ -8,7 +8,7 @@ use core::ops::Range;
 use arrayvec::ArrayVec;
 
 use super::batch_head::BatchHead;
-use crate::bounded::boxed_slice;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::DEGREE_MAX;
 use crate::rumors::origins::LINKS_MAX;
 use crate::types::Instant;
@@ -41,7 +41,7 @@ pub struct PushQueue {
 /// A peer that gets the current batch. A peer with several event loops may be listed once for each of them.
 #[derive(Clone, Copy, Debug)]
 struct Peer {
-    slot: u32,
+    slot: MemberSlot,
     /// The peer's event loop that this entry addresses. `None` if its first event loop gets all rumors.
     event_loop: Option<u8>,
     /// Whether the peer is known to need every rumor of the batch.
@@ -49,11 +49,11 @@ struct Peer {
 }
 
 impl Peer {
-    const fn new(slot: u32) -> Self {
+    const fn new(slot: MemberSlot) -> Self {
         Self { slot, event_loop: None, needs_all: false }
     }
 
-    const fn of_loop(slot: u32, event_loop: u8) -> Self {
+    const fn of_loop(slot: MemberSlot, event_loop: u8) -> Self {
         Self { event_loop: Some(event_loop), ..Self::new(slot) }
     }
 }
@@ -142,7 +142,7 @@ impl PushQueue {
     }
 
     /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to `bridges` (members of other zones).
-    pub fn begin_batch(&mut self, peers: &[u32], bridges: &[u32]) {
+    pub fn begin_batch(&mut self, peers: &[MemberSlot], bridges: &[MemberSlot]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
         self.head.clear();
@@ -154,7 +154,7 @@ impl PushQueue {
     }
 
     /// Adds to the new batch the peers that `stream_peers` returns for any of its rumors, as many as fit.
-    pub fn add_peers<I: Iterator<Item = u32>>(&mut self, stream_peers: impl Fn(u32) -> I) {
+    pub fn add_peers<I: Iterator<Item = MemberSlot>>(&mut self, stream_peers: impl Fn(u32) -> I) {
         for peer in self.rumors[self.begin..self.end].iter().flat_map(|rumor| stream_peers(*rumor)) {
             let is_listed = self.peers.iter().any(|listed| listed.slot == peer);
             if !is_listed && self.peers.try_push(Peer::new(peer)).is_err() {
@@ -164,7 +164,7 @@ impl PushQueue {
     }
 
     /// Notes that the peer at a slot needs every rumor of the batch that has just begun.
-    pub fn note_needs_all(&mut self, slot: u32) {
+    pub fn note_needs_all(&mut self, slot: MemberSlot) {
         if let Some(peer) = self.peers.iter_mut().find(|peer| peer.slot == slot) {
             peer.needs_all = true;
         }
@@ -178,7 +178,7 @@ impl PushQueue {
 
     /// Lists each peer of the batch that has just begun once for each of its event loops. `loops_of` returns their
     /// number for the peer at a slot. If there is not enough room, the first event loop of the peer gets all rumors.
-    pub fn address_loops(&mut self, loops_of: impl Fn(u32) -> u8) {
+    pub fn address_loops(&mut self, loops_of: impl Fn(MemberSlot) -> u8) {
         debug_assert_eq!((self.current_peer, self.handled), (0, 0), "nothing of the batch has been sent yet");
         for at in 0..self.peers.len() {
             let Peer { slot, .. } = self.peers[at];
@@ -193,7 +193,7 @@ impl PushQueue {
     /// Returns the peer that gets the batch now, and the rumors of the batch that are still to be sent to this peer.
     /// Returns `None` if there is no batch, or if it has no peers.
     #[must_use]
-    pub fn next(&self) -> Option<(u32, &[u32])> {
+    pub fn next(&self) -> Option<(MemberSlot, &[u32])> {
         let peer = self.peers.get(self.current_peer).filter(|_| self.has_batch())?;
         Some((peer.slot, &self.all()[self.handled..self.batch_len]))
     }
@@ -282,14 +282,14 @@ mod tests {
     fn each_peer_gets_the_whole_batch() {
         let mut queue = PushQueue::new(5);
         assert!((10..13).all(|rumor| queue.push(rumor)));
-        queue.begin_batch(&[1], &[]);
-        queue.add_peers(|rumor| [2, 1].into_iter().filter(move |_| rumor == 11));
+        queue.begin_batch(&[MemberSlot::new(1)], &[]);
+        queue.add_peers(|rumor| [2, 1].map(MemberSlot::new).into_iter().filter(move |_| rumor == 11));
         assert!(queue.push(13) && queue.push(14) && !queue.push(15));
-        assert_eq!(queue.next(), Some((1, &[10, 11, 12][..])));
+        assert_eq!(queue.next(), Some((MemberSlot::new(1), &[10, 11, 12][..])));
         queue.advance(2);
-        assert_eq!(queue.next(), Some((1, &[12][..])));
+        assert_eq!(queue.next(), Some((MemberSlot::new(1), &[12][..])));
         queue.advance(1);
-        assert_eq!(queue.next(), Some((2, &[10, 11, 12][..])));
+        assert_eq!(queue.next(), Some((MemberSlot::new(2), &[10, 11, 12][..])));
         queue.advance(3);
         assert_eq!((queue.next(), queue.waiting()), (None, &[13, 14][..]));
     }
@@ -298,15 +298,19 @@ mod tests {
     fn each_event_loop_of_a_peer_has_its_turn() {
         let mut queue = PushQueue::new(5);
         assert!(queue.push(10));
-        queue.begin_batch(&[1, 2], &[]);
-        queue.address_loops(|slot| if slot == 1 { 3 } else { 1 });
+        queue.begin_batch(&[MemberSlot::new(1), MemberSlot::new(2)], &[]);
+        queue.address_loops(|slot| if slot == MemberSlot::new(1) { 3 } else { 1 });
         let mut turns = Vec::new();
         while let Some((slot, _)) = queue.next() {
             assert_eq!(queue.turn(), turns.len());
             turns.push((slot, queue.event_loop()));
             queue.advance(1);
         }
-        assert_eq!(turns, [(1, Some(0)), (2, None), (1, Some(1)), (1, Some(2))]);
+        assert_eq!(
+            turns,
+            [(1, Some(0)), (2, None), (1, Some(1)), (1, Some(2))]
+                .map(|(slot, of_loop)| (MemberSlot::new(slot), of_loop))
+        );
     }
 
     #[test]
@@ -323,7 +327,7 @@ mod tests {
                     queue.remove_oldest();
                     model.pop_front();
                 }
-                1 if !queue.has_batch() => queue.begin_batch(&[1], &[]),
+                1 if !queue.has_batch() => queue.begin_batch(&[MemberSlot::new(1)], &[]),
                 2 if queue.has_batch() => {
                     let batch = queue.next().expect("one peer").1.len();
                     assert!(model.iter().take(batch).eq(queue.next().expect("one peer").1));
@@ -355,7 +359,7 @@ mod tests {
         let written = || {
             let mut queue = PushQueue::new(8);
             assert!([1, 2, 3].into_iter().all(|rumor| queue.push(rumor)));
-            queue.begin_batch(&[7, 8], &[]);
+            queue.begin_batch(&[MemberSlot::new(7), MemberSlot::new(8)], &[]);
             queue.keep_written_rumors(now, 2, b"12");
             queue.advance(2);
             queue
@@ -366,7 +370,7 @@ mod tests {
         assert_eq!(queue.written_rumors(now), Some((2, &b"12"[..])));
         queue.skip_peer();
         assert!(queue.push(4));
-        queue.begin_batch(&[7, 8], &[]);
+        queue.begin_batch(&[MemberSlot::new(7), MemberSlot::new(8)], &[]);
         assert_eq!(queue.written_rumors(now), None, "this is another batch");
 
         let mut queue = written();

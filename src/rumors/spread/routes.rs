@@ -1,5 +1,6 @@
 //! Starts the dissemination of new rumors: chooses their route, queues them, and schedules a gossip round.
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
@@ -39,10 +40,10 @@ impl Route {
         members: &Members,
         origin: &Origin,
         class: Class,
-        sender: Option<u32>,
+        sender: Option<MemberSlot>,
     ) -> Self {
         let links = &origin.links;
-        let is_origin = |slot: u32| members.table.get(slot).id == origin.id;
+        let is_origin = |slot: MemberSlot| members.table.get(slot).id == origin.id;
         if !has_fixed_links(cx, class, links.is_stream()) {
             Self::GossipRounds
         } else if links.is_stream()

@@ -11,7 +11,7 @@
 mod evict;
 mod send_record;
 
-use crate::bounded::{NONE, boxed_slice};
+use crate::bounded::{MemberSlot, NONE, OriginSlot, boxed_slice};
 use crate::types::{Class, Instant, Span, Topic};
 use send_record::SendRecord;
 
@@ -29,10 +29,10 @@ pub struct RetainedRumor {
     /// The time of the arrival at this node. For this node's own rumors, the time of the publication.
     pub arrived_at: Instant,
     /// The slot of the rumor's origin in the table of origins.
-    pub origin: u32,
-    /// The slot of the member from which this node received the rumor first. [`NONE`] if this node is the origin, or if
+    pub origin: OriginSlot,
+    /// The slot of the member from which this node received the rumor first. [`MemberSlot::NONE`] if this node is the origin, or if
     /// the sender is not in the member table.
-    sender: u32,
+    sender: MemberSlot,
     /// The offset of the payload in the ring of bytes.
     offset: u32,
     /// The serial number of the next older rumor in the same hash cell. See [`RumorStore::next_number`].
@@ -60,7 +60,7 @@ impl RetainedRumor {
             published_at: draft.published_at,
             arrived_at: draft.arrived_at,
             origin: draft.origin,
-            sender: draft.sender.unwrap_or(NONE),
+            sender: draft.sender.unwrap_or(MemberSlot::NONE),
             offset,
             next_older,
             len: draft.payload.len() as u16,
@@ -85,7 +85,7 @@ impl RetainedRumor {
 
     /// Whether this node received the rumor first from the member at this slot.
     #[must_use]
-    pub const fn is_from(&self, slot: u32) -> bool {
+    pub fn is_from(&self, slot: MemberSlot) -> bool {
         self.sender == slot
     }
 }
@@ -94,13 +94,13 @@ impl RetainedRumor {
 #[derive(Clone, Copy, Debug)]
 pub struct NewRumor<'a> {
     pub sequence: u64,
-    pub origin: u32,
+    pub origin: OriginSlot,
     pub topic: Topic,
     pub published_at: Instant,
     pub arrived_at: Instant,
     /// The slot of the member from which this node received the rumor. `None` if this node is the origin, or if the
     /// sender is not in the member table.
-    pub sender: Option<u32>,
+    pub sender: Option<MemberSlot>,
     pub class: Class,
     pub hops: u8,
     pub payload: &'a [u8],
@@ -146,8 +146,8 @@ const fn cells_for(rumors: usize) -> usize {
 }
 
 /// Returns the hash cell that a rumor selects. The number of `cells` is a power of two.
-const fn cell_of(origin: u32, sequence: u64, cells: usize) -> usize {
-    (origin.wrapping_mul(0x9e37_79b1) as usize).wrapping_add(sequence as usize) & (cells - 1)
+const fn cell_of(origin: OriginSlot, sequence: u64, cells: usize) -> usize {
+    (origin.number().wrapping_mul(0x9e37_79b1) as usize).wrapping_add(sequence as usize) & (cells - 1)
 }
 
 impl RumorStore {
@@ -212,7 +212,7 @@ impl RumorStore {
 
     /// Returns the index at which a rumor is retained, or `None` if it is not. `origin` is the slot of its origin.
     #[must_use]
-    pub fn find(&self, origin: u32, sequence: u64) -> Option<u32> {
+    pub fn find(&self, origin: OriginSlot, sequence: u64) -> Option<u32> {
         let mut number = self.cells[cell_of(origin, sequence, self.cells.len())];
         let mut last_rank = 0;
         loop {
@@ -374,7 +374,7 @@ impl RumorStore {
     fn use_entries(&mut self, len: usize) {
         let blank = NewRumor {
             sequence: 0,
-            origin: NONE,
+            origin: OriginSlot::new(NONE),
             topic: Topic::from_u64(0),
             published_at: Instant::ZERO,
             arrived_at: Instant::ZERO,
@@ -410,11 +410,11 @@ mod tests {
             let (origin, sequence) = (rng.below(origins), n * step);
             let draft = NewRumor {
                 sequence,
-                origin,
+                origin: OriginSlot::new(origin),
                 topic: Topic::new("t"),
                 published_at: Instant::ZERO,
                 arrived_at: Instant::ZERO,
-                sender: Some(3),
+                sender: Some(MemberSlot::new(3)),
                 class: Class::Normal,
                 hops: 0,
                 payload: &payload,
@@ -424,11 +424,14 @@ mod tests {
             assert_eq!(store.len() as usize, model.len());
             assert!(store.bytes_used() as usize >= model.iter().map(|(.., p)| p.len()).sum());
             for (origin, sequence, index, payload) in &model {
-                assert_eq!(store.find(*origin, *sequence), Some(*index), "{origin} {sequence}");
+                assert_eq!(store.find(OriginSlot::new(*origin), *sequence), Some(*index), "{origin} {sequence}");
                 let entry = store.get(*index);
-                assert_eq!((entry.origin, entry.sequence, store.payload(*index)), (*origin, *sequence, &payload[..]));
+                assert_eq!(
+                    (entry.origin.number(), entry.sequence, store.payload(*index)),
+                    (*origin, *sequence, &payload[..])
+                );
             }
-            assert!((0..origins).all(|origin| store.find(origin, model[0].1 - step).is_none()));
+            assert!((0..origins).all(|origin| store.find(OriginSlot::new(origin), model[0].1 - step).is_none()));
             let held = (0..rumors as u32).filter(|index| store.holds(*index));
             assert_eq!(held.count(), model.len(), "no removed rumor is left at its index");
         }

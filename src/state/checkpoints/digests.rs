@@ -1,5 +1,6 @@
 //! Computes digests of the input of a [fold](super), by which the leader and a voter compare their data.
 
+use crate::bounded::LogSlot;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Checkpoint;
@@ -41,7 +42,7 @@ impl States {
         self.digest_with(era, |log| store.entries_after(log, 0).last().map_or(0, |slot| store.get(slot).version()))
     }
 
-    fn digest_with(&self, era: u32, version_of: impl Fn(u32) -> u64) -> Option<u64> {
+    fn digest_with(&self, era: u32, version_of: impl Fn(LogSlot) -> u64) -> Option<u64> {
         let store = &self.store;
         if self.folds.installed.is_some_and(|installed| Checkpoint::in_log(store, installed.log) != Some(installed)) {
             return None;
@@ -74,7 +75,7 @@ impl States {
         let logs =
             store.logs().filter(|log| matches!(store.log(*log).id().kind(), LogKind::Totals | LogKind::Checkpoint));
         let held = logs.flat_map(|log| store.entries_after(log, 0)).filter_map(|slot| self.held_at(slot));
-        let is_empty = |log: &u32| {
+        let is_empty = |log: &LogSlot| {
             let record = store.log(*log);
             record.id().kind() == LogKind::Values
                 && record.id().era() <= era

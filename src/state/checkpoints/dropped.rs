@@ -3,6 +3,7 @@
 //! This happens only if a member was away for longer than `down_retention`, a backup was restored, or two clusters were
 //! founded separately. The writes are not repeated, because a concurrent checkpoint that includes them may still win.
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::{Key, Notice};
@@ -64,14 +65,14 @@ impl States {
     }
 
     /// Reports the write in a slot as dropped.
-    fn report(&mut self, cx: &mut Context, slot: u32) {
+    fn report(&mut self, cx: &mut Context, slot: EntrySlot) {
         let writer = self.writer_of(self.stamp_of(slot).log()).map(|writer| writer.id);
         self.folds.dropped.push(self.store.key(slot), writer);
         cx.counters.state_writes_dropped += 1;
     }
 
     /// Reports the contributions of a log after a version as dropped.
-    pub(super) fn report_after(&mut self, cx: &mut Context, log: u32, version: u64) {
+    pub(super) fn report_after(&mut self, cx: &mut Context, log: LogSlot, version: u64) {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
@@ -89,9 +90,9 @@ impl States {
         // came from members.
         let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.life() == 0;
         let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
-        let mut from = 0;
+        let mut from = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(from) {
-            from = log + 1;
+            from = log.next();
             let id = self.store.log(log).id();
             let line = new.line_of(&self.store, id);
             let is_own = self.writer_of(id).is_some_and(|writer| writer.boot == cx.me.boot);
@@ -127,7 +128,7 @@ impl States {
     /// - It unsets [totals](crate::state::shared) that the checkpoint has merged without this unset.
     /// - It adds to a set in a [closed](super) log, and may bring back an element whose removal was garbage-collected.
     /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
-    pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: EntrySlot) {
         let Some((installed, held)) = self.folds.installed.zip(self.held_at(slot)) else { return };
         let (id, record) = (held.stamp.log(), self.store.log(self.store.get(slot).log()));
         let is_unknown = || held.stamp.version > installed.version_of(&self.store, id);

@@ -1,5 +1,6 @@
 //! Installs a complete [checkpoint](super), and atomically drops the logs that it replaces.
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
@@ -11,7 +12,7 @@ use crate::state::store::{EntryStage, LogKind};
 
 impl States {
     /// Installs the log in a slot if it is a checkpoint that has just become complete. This may release other logs.
-    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: u32) {
+    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
         if !self.is_pending(self.store.log(log).id()) {
             return;
         }
@@ -31,9 +32,9 @@ impl States {
         self.end_era(new.id);
         self.restart_peer_check(cx);
         self.review_entries(cx, &new, is_expected);
-        let mut from = 0;
+        let mut from = EntrySlot::FIRST;
         while let Some(first) = self.next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log())) {
-            from = first.slot + 1;
+            from = first.slot.next();
             if let Some(key) = Key::new(first.key).filter(|_| self.others(&first).next().is_some()) {
                 self.drop_spent_sets(cx, members, key.as_bytes());
             }
@@ -43,7 +44,7 @@ impl States {
     }
 
     /// Whether a checkpoint replaces a whole log.
-    pub(super) fn is_replaced(&self, by: &Checkpoint, log: u32) -> bool {
+    pub(super) fn is_replaced(&self, by: &Checkpoint, log: LogSlot) -> bool {
         let id = self.store.log(log).id();
         match id.kind() {
             LogKind::Named => false,
@@ -58,9 +59,9 @@ impl States {
     /// folded away. Emits change events for the entries that the checkpoint replaces without including them. If it
     /// `is_expected`, it does so only for writer logs.
     fn drop_folded_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
-        let mut from = 0;
+        let mut from = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(from) {
-            from = log + 1;
+            from = log.next();
             let id = self.store.log(log).id();
             let is_named = id.kind() == LogKind::Named;
             if !(is_named && new.seal.named_lines > 0 || self.is_replaced(new, log)) {
@@ -88,10 +89,10 @@ impl States {
     }
 
     /// Releases the logs that `is_released` selects, with all their entries.
-    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Self, u32) -> bool) {
+    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Self, LogSlot) -> bool) {
         let (root, mut released) = (self.root(), self.take_log_marks());
         self.store.logs().filter(|log| is_released(self, *log)).for_each(|log| released.insert(log));
-        for slot in 0..self.store.slots_used() {
+        for slot in self.store.used_slots() {
             let entry = *self.store.get(slot);
             match entry.stage() {
                 _ if entry.stage() == EntryStage::Free || !released.contains(entry.log()) => continue,
@@ -100,9 +101,9 @@ impl States {
             }
             self.deadlines.cancel(slot);
         }
-        let mut from = 0;
+        let mut from = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(from) {
-            from = log + 1;
+            from = log.next();
             if released.contains(log) {
                 self.release_log(log);
             }
@@ -114,7 +115,7 @@ impl States {
     /// Rechecks all contributions after a checkpoint was installed: reports late ones, emits change events for an
     /// unexpected checkpoint, and schedules the removal of the targets of unsets.
     fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
-        for slot in 0..self.store.slots_used() {
+        for slot in self.store.used_slots() {
             let entry = *self.store.get(slot);
             let Some(held) = entry.is_held().then(|| self.held_at(slot)).flatten() else { continue };
             let is_unset = held.stamp.log().kind() == LogKind::Totals && held.has_stamps();

@@ -5,6 +5,7 @@
 //! pledge when they joined. So a fold ends even under constant churn.
 
 use super::digests::members_digest;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::{LOCAL_SLOT, Members};
@@ -52,7 +53,7 @@ pub(super) struct Leading {
     /// The last absent member for which a voter has said that it waits.
     awaited: Option<NodeId>,
     /// The next slot to ask, while a round is under way.
-    next_slot: Option<u32>,
+    next_slot: Option<MemberSlot>,
     /// The time at which the last round to all members began, and whether the present round is that one.
     slow_round_at: Instant,
     is_slow_round: bool,
@@ -74,10 +75,10 @@ impl States {
     }
 
     /// Handles a change of the membership. `up` is the slot of a member that has come up, or `None` if one has gone.
-    pub(crate) fn on_member_change(&mut self, cx: &mut Context, members: &Members, up: Option<u32>) {
+    pub(crate) fn on_member_change(&mut self, cx: &mut Context, members: &Members, up: Option<MemberSlot>) {
         self.writers.note_member_change();
         if let Some(leading) = &mut self.folds.leading {
-            up.into_iter().for_each(|slot| self.folds.votes[slot as usize] = Vote::None);
+            up.into_iter().for_each(|slot| self.folds.votes[slot.index()] = Vote::None);
             leading.quick_rounds = 0;
             cx.arm_earlier(Timer::Fold, cx.now() + cx.params.gossip_interval);
         }
@@ -115,7 +116,7 @@ impl States {
             }
             leading.is_slow_round = cx.now() >= leading.slow_round_at + members.settle_time() * SLOW_ROUND;
             leading.slow_round_at = if leading.is_slow_round { cx.now() } else { leading.slow_round_at };
-            (leading.next_slot, leading.members) = (Some(LOCAL_SLOT + 1), members_digest(members));
+            (leading.next_slot, leading.members) = (Some(LOCAL_SLOT.next()), members_digest(members));
             leading.quick_rounds = leading.quick_rounds.saturating_add(1);
         }
         self.ask_next_members(cx, members, &mut leading);
@@ -165,7 +166,7 @@ impl States {
     /// Returns whether all members that are up have confirmed the proposal, and no [absent](super) member blocks it.
     fn count_votes(&mut self, cx: &mut Context, members: &Members, leading: &mut Leading) -> bool {
         let votes = &self.folds.votes;
-        let with = |vote| members.roster.up().iter().copied().filter(move |slot| votes[*slot as usize] == vote);
+        let with = |vote| members.roster.up().iter().copied().filter(move |slot| votes[slot.index()] == vote);
         let (silent, is_anyone_waiting) = (with(Vote::None).next(), with(Vote::Waiting).next().is_some());
         leading.missing_votes = with(Vote::None).count() as u32;
         if silent.is_none() {
@@ -185,13 +186,15 @@ impl States {
     /// Sends the request to the next members of the present round, and sets the timer.
     fn ask_next_members(&self, cx: &mut Context, members: &Members, leading: &mut Leading) {
         let is_quick = leading.quick_rounds <= QUICK_ROUNDS;
-        let is_asked = |slot: &u32| match self.folds.votes[*slot as usize] {
+        let is_asked = |slot: &MemberSlot| match self.folds.votes[slot.index()] {
             Vote::None => true,
             Vote::Waiting => leading.is_slow_round || leading.quick_rounds == 1,
             Vote::Confirmed => leading.is_slow_round,
         };
-        let is_up = |slot: &u32| members.table.at(*slot).is_some_and(|member| member.state.is_up());
-        let mut slots = (leading.next_slot.unwrap_or(LOCAL_SLOT + 1)..members.table.end())
+        let is_up = |slot: &MemberSlot| members.table.at(*slot).is_some_and(|member| member.state.is_up());
+        let mut slots = members
+            .table
+            .used_slots(leading.next_slot.unwrap_or(LOCAL_SLOT.next()))
             .filter(is_up)
             .filter(is_asked)
             .enumerate();
@@ -231,7 +234,7 @@ impl States {
         };
         leading.awaited = vote.waits_for().or(leading.awaited);
         let new = if vote.waits_for().is_some() { Vote::Waiting } else { Vote::Confirmed };
-        match (core::mem::replace(&mut self.folds.votes[slot as usize], new), new) {
+        match (core::mem::replace(&mut self.folds.votes[slot.index()], new), new) {
             // The absent member may be back. Reset the cutoff, so that it is awaited if it fails before voting.
             (Vote::Waiting, Vote::Confirmed) => leading.cutoff = None,
             (Vote::None, _) => leading.missing_votes = leading.missing_votes.saturating_sub(1),

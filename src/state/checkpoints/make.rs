@@ -3,7 +3,7 @@
 use arrayvec::ArrayVec;
 
 use super::digests::is_covered;
-use crate::bounded::Marks;
+use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::context::{Context, Timer};
 use crate::events::Key;
 use crate::members::Members;
@@ -56,13 +56,13 @@ impl States {
     /// - An unset must stay as long as one of its targets can still be live.
     ///
     /// The caller must put the result back into `log_marks`.
-    pub(super) fn totals_to_keep(&mut self, era: u32) -> Marks {
+    pub(super) fn totals_to_keep(&mut self, era: u32) -> Marks<LogSlot> {
         let mut kept = self.take_log_marks();
         let store = &self.store;
         let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
-        let mut from = 0;
+        let mut from = EntrySlot::FIRST;
         while let Some(first) = self.next_key_with(from, is_candidate) {
-            from = first.slot + 1;
+            from = first.slot.next();
             if self.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
                 continue;
             }
@@ -73,7 +73,7 @@ impl States {
         }
         // Iterate to a fixed point: keeping one log may require keeping the logs that unset its totals.
         loop {
-            let has_target = |held: Held<'_>, kept: &Marks| {
+            let has_target = |held: Held<'_>, kept: &Marks<LogSlot>| {
                 held.named_stamps().any(|target| match target.log().kind() {
                     LogKind::Checkpoint => false,
                     LogKind::Totals => {
@@ -100,7 +100,13 @@ impl States {
     }
 
     /// Writes one entry for each key that has totals in the folded logs.
-    fn write_totals(&mut self, cx: &mut Context, members: &Members, log: u32, kept: &Marks) -> Result<(), Refusal> {
+    fn write_totals(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogSlot,
+        kept: &Marks<LogSlot>,
+    ) -> Result<(), Refusal> {
         let era = self.store.log(log).id().era();
         let is_folded = |store: &Store, held: &Held<'_>| {
             is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
@@ -108,38 +114,45 @@ impl States {
         // Scans skip the new entries, because the checkpoint is not installed yet.
         let mut keys = core::mem::take(&mut self.slot_marks);
         keys.clear();
-        let mut from = 0;
+        let mut from = EntrySlot::FIRST;
         while let Some(first) = self.next_key_with(from, |held| is_folded(&self.store, held)) {
             keys.insert(first.slot);
-            from = first.slot + 1;
+            from = first.slot.next();
         }
         let mut scratch = self.take_scratch();
-        let written = (0..from).filter(|slot| keys.contains(*slot)).try_for_each(|slot| {
-            let Some(key) = Key::new(self.store.key(slot)) else { return Ok(()) };
-            let mut totals = self.counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
-            let Some(first) = totals.next() else { return Ok(()) };
-            let rule = first.head.rule;
-            let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
-            let writer = if rule == MergeRule::Counter {
-                let sum = core::iter::once(first).chain(totals).map(|held| self.counted_amount(&held)).sum();
-                ContributionWriter::with(&head, &mut scratch, &clamped(sum).to_le_bytes())
-            } else {
-                ContributionWriter::with(
-                    &head,
-                    &mut scratch,
-                    totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
-                )
-            };
-            let len = writer.ok_or(Self::no_log_refusal(cx))?.len();
-            let nature = Nature { shared: true, ..PLAIN };
-            self.append(cx, members, log, (key.as_bytes(), &scratch[..len]), (nature, None), Room::ToHold)
-        });
+        let written =
+            self.store.used_slots().take(from.index()).filter(|slot| keys.contains(*slot)).try_for_each(|slot| {
+                let Some(key) = Key::new(self.store.key(slot)) else { return Ok(()) };
+                let mut totals = self.counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
+                let Some(first) = totals.next() else { return Ok(()) };
+                let rule = first.head.rule;
+                let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
+                let writer = if rule == MergeRule::Counter {
+                    let sum = core::iter::once(first).chain(totals).map(|held| self.counted_amount(&held)).sum();
+                    ContributionWriter::with(&head, &mut scratch, &clamped(sum).to_le_bytes())
+                } else {
+                    ContributionWriter::with(
+                        &head,
+                        &mut scratch,
+                        totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
+                    )
+                };
+                let len = writer.ok_or(Self::no_log_refusal(cx))?.len();
+                let nature = Nature { shared: true, ..PLAIN };
+                self.append(cx, members, log, (key.as_bytes(), &scratch[..len]), (nature, None), Room::ToHold)
+            });
         (self.scratch, self.slot_marks) = (scratch, keys);
         written
     }
 
     /// Writes the manifest, sorted by log id, and returns the seal that describes it.
-    fn write_manifest(&mut self, cx: &mut Context, members: &Members, log: u32, kept: &Marks) -> Result<Seal, Refusal> {
+    fn write_manifest(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogSlot,
+        kept: &Marks<LogSlot>,
+    ) -> Result<Seal, Refusal> {
         let (parent, era) = (self.folds.installed, self.store.log(log).id().era());
         let lines_in_entry =
             ((Store::entry_len_max(&cx.params.limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX);
@@ -147,8 +160,8 @@ impl States {
             Seal { parent: self.folds.checkpoint(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
         let mut logs = core::mem::take(&mut self.folds.gains);
         logs.clear();
-        logs.extend(self.store.logs());
-        logs.sort_unstable_by_key(|log| self.store.log(*log).id());
+        logs.extend(self.store.logs().map(LogSlot::number));
+        logs.sort_unstable_by_key(|log| self.store.log(LogSlot::new(*log)).id());
         let (mut next_log, mut next_inherited) = (0, 0);
         let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
         let written = loop {
@@ -158,7 +171,7 @@ impl States {
                 next_inherited += 1;
                 continue;
             }
-            let own = logs.get(next_log).map(|log| self.line_about(*log, era, kept));
+            let own = logs.get(next_log).map(|log| self.line_about(LogSlot::new(*log), era, kept));
             if own == Some(None) {
                 next_log += 1;
                 continue;
@@ -193,7 +206,7 @@ impl States {
     }
 
     /// Returns the manifest line for a log, or `None` if the log is not listed.
-    fn line_about(&self, log: u32, era: u32, kept: &Marks) -> Option<Line> {
+    fn line_about(&self, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
         let record = self.store.log(log);
         let (id, mut held) = (record.id(), self.store.entries_after(log, 0).filter_map(|slot| self.held_at(slot)));
         let (version, is_kept) = match id.kind() {

@@ -3,6 +3,7 @@
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
 //! the store is three quarters full. It covers the oldest eras, enough of them to free half of the reclaimable entries.
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -78,7 +79,7 @@ impl States {
         self.count_gains(members);
         let (store, gains) = (&self.store, &self.folds.gains);
         let gain_up_to = |era: u32| -> u32 {
-            store.logs().filter(|log| store.log(*log).id().era() <= era).map(|log| gains[log as usize]).sum()
+            store.logs().filter(|log| store.log(*log).id().era() <= era).map(|log| gains[log.index()]).sum()
         };
         let total = gain_up_to(u32::MAX);
         let has_many_logs = || gains.iter().filter(|gain| **gain > 0).count() >= limits.state_owners as usize;
@@ -105,7 +106,7 @@ impl States {
     fn gain_of_fold(&mut self, era: u32) -> u32 {
         let kept = self.totals_to_keep(era);
         let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
-        let gain = folded.map(|log| self.folds.gains[log as usize]).sum();
+        let gain = folded.map(|log| self.folds.gains[log.index()]).sum();
         self.log_marks = kept;
         gain
     }
@@ -117,8 +118,9 @@ impl States {
         let mut gains = core::mem::take(&mut self.folds.gains);
         gains.clear();
         let store = &self.store;
-        let is_finished =
-            |log: u32| store.log(log).id().era() <= self.writers.ended_era || self.writer_slot(members, log).is_none();
+        let is_finished = |log: LogSlot| {
+            store.log(log).id().era() <= self.writers.ended_era || self.writer_slot(members, log).is_none()
+        };
         for log in store.logs() {
             let held = || store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
             let gain = match store.log(log).id().kind() {
@@ -128,21 +130,21 @@ impl States {
                 LogKind::Values => usize::from(held().next().is_none() && is_finished(log)),
                 LogKind::Totals | LogKind::Checkpoint => 0,
             };
-            gains.resize(log as usize, 0);
+            gains.resize(log.index(), 0);
             gains.push(if kept.contains(log) { 0 } else { gain as u32 });
         }
         // A contribution to a set that has no element left can go once its log is closed.
         let log_of = |held: &Held<'_>| store.get(held.slot).log();
         let may_go = |held: &Held<'_>| is_set(held) && !self.is_closed(held.stamp.log()) && is_finished(log_of(held));
-        let mut from = 0;
+        let mut from = EntrySlot::FIRST;
         while let Some(first) = self.next_key_with(from, may_go) {
-            from = first.slot + 1;
-            self.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held) as usize] += 1);
+            from = first.slot.next();
+            self.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
             let mut last = None;
             for found in
                 self.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
             {
-                gains[log_of(&found.holder) as usize] -= u32::from(may_go(&found.holder));
+                gains[log_of(&found.holder).index()] -= u32::from(may_go(&found.holder));
             }
         }
         (self.folds.gains, self.log_marks) = (gains, kept);

@@ -3,6 +3,7 @@
 //! A membership update does not suffice. Members that know of the absence only from a seed or from their data folder do
 //! not have the member in their tables, and so do not forward updates about it.
 
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
@@ -24,7 +25,7 @@ impl States {
     }
 
     /// Ends the absence of a member, if the entry in a slot says that it was removed.
-    pub(in crate::state) fn apply_removal(&mut self, slot: u32) {
+    pub(in crate::state) fn apply_removal(&mut self, slot: EntrySlot) {
         let id = self.store.key(slot).strip_prefix(PREFIX).and_then(|id| id.try_into().ok()).map(u64::from_le_bytes);
         if let Some(id) = id.filter(|_| !self.store.get(slot).is_shared()) {
             // If there is no room, the absence ends after `down_retention`.

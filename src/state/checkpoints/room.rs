@@ -3,6 +3,7 @@
 //! After several partitions, a store can be full of logs that a [checkpoint](super) replaces. It must accept the
 //! checkpoint nevertheless, because nothing else would free these logs.
 
+use crate::bounded::LogSlot;
 use crate::context::Context;
 use crate::state::States;
 use crate::state::store::LogId;
@@ -16,8 +17,8 @@ impl States {
         }
         let store = &self.store;
         let is_covered =
-            |log: &u32| store.log(*log).id().kind().is_of_writer() && store.log(*log).id().era() <= id.era();
-        let has_contributions = |log: u32| store.entries_after(log, 0).any(|slot| self.held_at(slot).is_some());
+            |log: &LogSlot| store.log(*log).id().kind().is_of_writer() && store.log(*log).id().era() <= id.era();
+        let has_contributions = |log: LogSlot| store.entries_after(log, 0).any(|slot| self.held_at(slot).is_some());
         let covered = store.logs().filter(is_covered);
         let Some(log) = covered.min_by_key(|log| (has_contributions(*log), store.log(*log).id().era())) else {
             return false;

@@ -11,6 +11,7 @@
 //! that it holds but does not receive again. An entry has the same age at all members, so members that hold the same
 //! entries forget the same tombstones.
 
+use crate::bounded::EntrySlot;
 use crate::context::{Context, Setting};
 use crate::members::Members;
 use crate::state::States;
@@ -132,7 +133,7 @@ impl States {
     /// on it any more.
     fn forget_older_tombstones(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
         let now = cx.now();
-        let next_old_tombstone = |states: &Self, from: u32, age: Span| {
+        let next_old_tombstone = |states: &Self, from: EntrySlot, age: Span| {
             let store = &states.store;
             let mut at = from;
             while let Some(slot) = store.first_held_from(at) {
@@ -140,18 +141,18 @@ impl States {
                 if its_age >= age && !kept.contains(&slot) && states.is_removal(now, members, slot) {
                     return Some((slot, its_age));
                 }
-                at = slot + 1;
+                at = slot.next();
             }
             None
         };
-        let (mut oldest, mut at) = (Span::ZERO, 0);
+        let (mut oldest, mut at) = (Span::ZERO, EntrySlot::FIRST);
         while let Some((slot, age)) = next_old_tombstone(self, at, oldest) {
-            (oldest, at) = (age, slot + 1);
+            (oldest, at) = (age, slot.next());
         }
-        let (mut any, mut at) = (false, 0);
+        let (mut any, mut at) = (false, EntrySlot::FIRST);
         while let Some((slot, _)) = next_old_tombstone(self, at, oldest / 2) {
             self.forget_removal(cx, slot);
-            (any, at) = (true, slot + 1);
+            (any, at) = (true, slot.next());
         }
         debug_assert!(
             kept.iter().all(|slot| self.store.get(*slot).is_held()),
@@ -162,7 +163,7 @@ impl States {
 
     /// Forgets a tombstone early, and raises the [floor](crate::state) of its log, so that the removed entry is not
     /// accepted again.
-    pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: EntrySlot) {
         let now = cx.now();
         let entry = *self.store.get(slot);
         let log = self.store.log_mut(entry.log());

@@ -1,5 +1,6 @@
 //! Marks entries as [settled](crate::state), removes expired ones, and scrubs the store, since memory can fail.
 
+use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -9,7 +10,7 @@ use crate::wire::STATE_BUCKETS;
 
 impl States {
     /// Marks an entry as [settled](crate::state) if it is old enough. Then sets its next deadline, such as its expiry.
-    pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+    pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
         let now = cx.now();
         let settle = members.settle_time();
         let entry = *self.store.get(slot);
@@ -40,7 +41,7 @@ impl States {
 
     /// Returns the time at which an entry is removed: the end of its time to live, or for a tombstone the end of its
     /// retention time.
-    pub(in crate::state) fn ends_at(&self, cx: &Context, slot: u32, entry: &Entry) -> Option<Instant> {
+    pub(in crate::state) fn ends_at(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
         let ttl = self.store.ttl(slot).map(|ttl| entry.born.at_age(ttl));
         let removal = entry.is_tombstone().then(|| entry.born.at_age(cx.params.tombstone_retention));
         ttl.into_iter().chain(removal).min()
@@ -91,7 +92,7 @@ impl States {
 
     /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their
     /// slots.
-    pub(in crate::state) fn still_holds(&self, slot: u32, entry: &Entry) -> bool {
+    pub(in crate::state) fn still_holds(&self, slot: EntrySlot, entry: &Entry) -> bool {
         self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
     }
 
@@ -101,7 +102,7 @@ impl States {
     ///
     /// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,
     /// so no comparison would find the gap.
-    fn is_stranded(&mut self, cx: &Context, slot: u32) -> bool {
+    fn is_stranded(&mut self, cx: &Context, slot: EntrySlot) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         let (owner, life) = (log.owner, log.life);
         self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, life).is_none()
@@ -109,7 +110,7 @@ impl States {
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
     /// of this node's present generation.
-    pub(in crate::state) fn is_after_gap(&self, cx: &Context, slot: u32) -> bool {
+    pub(in crate::state) fn is_after_gap(&self, cx: &Context, slot: EntrySlot) -> bool {
         let entry = self.store.get(slot);
         let log = self.store.log(entry.log());
         entry.version() > log.complete && !(log.owner == cx.me.id && log.owner_is_up)
@@ -117,7 +118,7 @@ impl States {
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
     /// writer logs and checkpoints, also raises the [floor](crate::state), so that the entry is not accepted again.
-    fn end_entry(&mut self, cx: &mut Context, slot: u32, entry: &Entry) {
+    fn end_entry(&mut self, cx: &mut Context, slot: EntrySlot, entry: &Entry) {
         if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named && !self.is_held_back(slot)
         {
             let log = self.store.log_mut(entry.log());
@@ -135,8 +136,11 @@ impl States {
         let now = cx.now();
         self.scrub_sums(cx);
         let store = &self.store;
-        let Some(slot) = store.first_held_from(self.scrub_slot).or_else(|| store.first_held_from(0)) else { return };
-        self.scrub_slot = slot + 1;
+        let Some(slot) = store.first_held_from(self.scrub_slot).or_else(|| store.first_held_from(EntrySlot::FIRST))
+        else {
+            return;
+        };
+        self.scrub_slot = slot.next();
         let log = store.get(slot).log();
         let record = store.log(log);
         let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
@@ -163,7 +167,7 @@ impl States {
     }
 
     /// Whether an entry still matches the hash that its owner gave it.
-    pub(in crate::state) fn is_intact(&self, slot: u32) -> bool {
+    pub(in crate::state) fn is_intact(&self, slot: EntrySlot) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         self.store.draft(slot).is_whole(log.owner, log.life)
     }
@@ -172,7 +176,7 @@ impl States {
     /// missing from now on, so that the entry is fetched again. This node's own log keeps its watermark, which is the
     /// version of the last write. With a lower one, the next writes would use the same versions again. Instead, its
     /// pages say that entries may be missing ([`Log::lost`](crate::state::store::Log::lost)).
-    pub(in crate::state) fn drop_corrupt(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+    pub(in crate::state) fn drop_corrupt(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
         let now = cx.now();
         cx.counters.state_corrupt += 1;
         let log = self.store.get(slot).log();

@@ -1,5 +1,6 @@
 //! Handles owners that come up, go down or are forgotten, and their [ephemeral](crate::state) entries.
 
+use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -23,7 +24,7 @@ impl States {
         members: &Members,
         owner: NodeId,
         life: u32,
-    ) -> Option<u32> {
+    ) -> Option<LogSlot> {
         let now = cx.now();
         if let Some(log) = self.store.find_log(owner, life) {
             return Some(log);
@@ -91,9 +92,9 @@ impl States {
     /// Releases the empty log for which `may_go` returns `true`. If there are several, takes the one whose owner has
     /// been gone for longest, or that was added first if the owner is up. Returns whether there was one.
     fn release_oldest_log(&mut self, may_go: impl Fn(&Log) -> bool) -> bool {
-        let (mut at, mut longest) = (0, None);
+        let (mut at, mut longest) = (LogSlot::FIRST, None);
         while let Some(log) = self.store.first_log_from(at) {
-            at = log + 1;
+            at = log.next();
             let record = self.store.log(log);
             let empty = record.is_empty() && record.ghosts == 0 && may_go(record) && !self.is_installed(record.id());
             if empty && longest.is_none_or(|(since, _)| record.owner_down_since < since) {
@@ -106,7 +107,7 @@ impl States {
     }
 
     /// Releases a log that has no entries.
-    pub(in crate::state) fn release_log(&mut self, log: u32) {
+    pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
         self.writers.finish(self.store.log(log).id());
         self.gossip_queue.remove(log);
         self.forget_gaps(log);
@@ -115,7 +116,7 @@ impl States {
 
     /// Handles a member that is up, perhaps in another generation than before. The ephemeral entries of earlier
     /// generations are dropped.
-    pub(crate) fn on_owner_up(&mut self, members: &Members, slot: u32) {
+    pub(crate) fn on_owner_up(&mut self, members: &Members, slot: MemberSlot) {
         self.forget_answer(slot);
         if self.store.log_count() == 0 {
             return;
@@ -176,12 +177,12 @@ impl States {
     }
 
     /// Returns the next log of an owner after `previous`, in the order of slots.
-    fn next_log_of(&self, id: NodeId, previous: Option<u32>) -> Option<u32> {
+    fn next_log_of(&self, id: NodeId, previous: Option<LogSlot>) -> Option<LogSlot> {
         self.store.logs_in(id, id).filter(|log| previous.is_none_or(|previous| *log > previous)).min()
     }
 
     /// Drops the ephemeral entries of a log, and records that the log lacks them now.
-    pub(super) fn drop_ephemeral_entries(&mut self, log: u32) {
+    pub(super) fn drop_ephemeral_entries(&mut self, log: LogSlot) {
         debug_assert!(!self.store.log(log).owner_is_up, "only the owner removes its ephemeral entries while it is up");
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {

@@ -5,6 +5,7 @@
 //! The command to reset travels as an urgent entry under a reserved key. Each member carries it out if it arrives
 //! within [`RESET_TTL`].
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -35,7 +36,7 @@ impl States {
 
     /// Carries out the command to reset, if the entry that was stored in `slot` is one and is not older than
     /// [`RESET_TTL`].
-    pub(in crate::state) fn apply_reset(&mut self, cx: &mut Context, members: &Members, slot: u32) {
+    pub(in crate::state) fn apply_reset(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
         let now = cx.now();
         let store = &self.store;
         let is_valid = store.get(slot).born.age(now) < RESET_TTL && !store.get(slot).is_tombstone();
@@ -47,13 +48,13 @@ impl States {
 
     /// Forgets the entries of other owners, and schedules that this node sends its own entries again. The log
     /// `command_log` stays for now: it has the command to reset, which this node has to forward.
-    fn forget_other_owners(&mut self, cx: &mut Context, members: &Members, command_log: Option<u32>) {
+    fn forget_other_owners(&mut self, cx: &mut Context, members: &Members, command_log: Option<LogSlot>) {
         let now = cx.now();
         cx.counters.state_resets += 1;
         let root = self.root();
-        let mut at = 0;
+        let mut at = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(at) {
-            at = log + 1;
+            at = log.next();
             let is_named = self.store.log(log).id().kind() == LogKind::Named;
             if is_named && !self.is_own_log(cx, log) && Some(log) != command_log {
                 self.forget_log(cx, log);
@@ -69,18 +70,18 @@ impl States {
     pub(crate) fn on_state_resend_timer(&mut self, cx: &mut Context) {
         let now = cx.now();
         let root = self.root();
-        let mut at = 0;
+        let mut at = EntrySlot::FIRST;
         while let Some(slot) = self.store.first_held_from(at) {
-            at = slot + 1;
+            at = slot.next();
             let log = self.store.get(slot).log();
             if self.store.key(slot) == RESET_KEY && !self.is_own_log(cx, log) {
                 self.forget_log(cx, log);
             }
         }
         self.note_root_change(now, root);
-        let mut at = 0;
+        let mut at = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(at) {
-            at = log + 1;
+            at = log.next();
             if self.is_own_log(cx, log) {
                 self.gossip_log_again(log);
                 cx.arm_gossip_round();
@@ -89,13 +90,13 @@ impl States {
     }
 
     /// Whether a log is of this node's present generation.
-    fn is_own_log(&self, cx: &Context, log: u32) -> bool {
+    fn is_own_log(&self, cx: &Context, log: LogSlot) -> bool {
         let record = self.store.log(log);
         record.owner == cx.me.id && record.owner_is_up
     }
 
     /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.
-    fn gossip_log_again(&mut self, log: u32) {
+    fn gossip_log_again(&mut self, log: LogSlot) {
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
@@ -106,7 +107,7 @@ impl States {
     }
 
     /// Drops all entries of a log, except for the command to reset.
-    fn forget_log(&mut self, cx: &mut Context, log: u32) {
+    fn forget_log(&mut self, cx: &mut Context, log: LogSlot) {
         debug_assert!(!self.is_own_log(cx, log), "no other member could restore these entries");
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {

@@ -7,6 +7,7 @@ use arrayvec::ArrayVec;
 
 use super::Ticket;
 use super::stored_surveys::WaitingSurveys;
+use crate::bounded::EntrySlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
@@ -33,7 +34,7 @@ pub(in crate::state) struct Kept {
     /// Whether the last attempt to store a snapshot has failed.
     pub is_failing: bool,
     /// The slot of the last entry that the present snapshot has visited.
-    pub cursor: Option<u32>,
+    pub cursor: Option<EntrySlot>,
     /// Whether a snapshot is being restored.
     pub is_restoring: bool,
     pub surveys: WaitingSurveys,

@@ -7,6 +7,7 @@
 
 use zerocopy::{FromBytes, IntoBytes};
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
@@ -69,7 +70,13 @@ impl States {
 
     /// Appends the next record of a log. Returns `Ok(false)` if the log is fully copied, and `Err` with the slot of an
     /// entry that a memory error has damaged.
-    fn copy_log(&mut self, now: Instant, log: u32, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, u32> {
+    fn copy_log(
+        &mut self,
+        now: Instant,
+        log: LogSlot,
+        copied: &mut CopiedLog,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, EntrySlot> {
         let Log { owner, life, complete, complete_before_refetch, floor, partial, lost, .. } = *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
         let watermark = complete.max(complete_before_refetch);
@@ -100,8 +107,8 @@ impl States {
 
     /// Returns the first entry of a log after a version. Uses a cursor, since a search for each page would be
     /// quadratic.
-    fn next_to_copy(&self, log: u32, after: u64) -> Option<u32> {
-        let is_there = |slot: &u32| {
+    fn next_to_copy(&self, log: LogSlot, after: u64) -> Option<EntrySlot> {
+        let is_there = |slot: &EntrySlot| {
             let entry = self.store.get(*slot);
             entry.is_held() && entry.write_id() == (log, after)
         };
@@ -112,7 +119,7 @@ impl States {
     }
 
     /// Returns the first durable entry from `next` on that the copy lacks.
-    fn next_after_gap(&self, log: u32, next: Option<u32>) -> Option<u32> {
+    fn next_after_gap(&self, log: LogSlot, next: Option<EntrySlot>) -> Option<EntrySlot> {
         let (store, tracker) = (&self.store, self.store.tracker.as_ref()?);
         let mut slots = core::iter::successors(next, |slot| store.next_in_log(*slot));
         debug_assert!(next.is_none_or(|slot| store.get(slot).log() == log));
@@ -124,11 +131,11 @@ impl States {
     fn copy_page(
         &mut self,
         now: Instant,
-        (log, mut next): (u32, Option<u32>),
+        (log, mut next): (LogSlot, Option<EntrySlot>),
         (base, last): (u64, u64),
         copied: &mut CopiedLog,
         out: &mut Vec<u8>,
-    ) -> Result<u64, u32> {
+    ) -> Result<u64, EntrySlot> {
         const HEAD: usize = size_of::<RawStatePage>();
         let &Log { owner, life, .. } = self.store.log(log);
         let mut head = StateHead { owner, life, base, upto: last, floor: 0, partial: false, lost: false };

@@ -9,6 +9,7 @@
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
+use crate::bounded::LogSlot;
 use crate::state::store::{LogId, Stamp, Store};
 
 /// The key of the seal.
@@ -95,14 +96,14 @@ impl Seal {
 pub struct Checkpoint {
     pub id: LogId,
     /// The slot of its log.
-    pub log: u32,
+    pub log: LogSlot,
     pub seal: Seal,
 }
 
 impl Checkpoint {
     /// Returns the checkpoint in a log, if the seal and all earlier versions have arrived.
     #[must_use]
-    pub fn in_log(store: &Store, log: u32) -> Option<Self> {
+    pub fn in_log(store: &Store, log: LogSlot) -> Option<Self> {
         let record = store.log(log);
         let seal = store.find(record.owner, SEAL_KEY)?;
         let is_complete = store.get(seal).log() == log && store.get(seal).version() <= record.complete;

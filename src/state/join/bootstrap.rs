@@ -8,6 +8,7 @@
 use arrayvec::ArrayVec;
 
 use super::bootstrap_gaps::MISSING_RANGES_MAX;
+use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -320,7 +321,7 @@ impl States {
     }
 
     /// Returns the length in bytes of the entries of a log after the version `after` and up to `upto`.
-    fn entries_len(&self, now: Instant, log: u32, after: u64, upto: u64) -> usize {
+    fn entries_len(&self, now: Instant, log: LogSlot, after: u64, upto: u64) -> usize {
         let mut before = after;
         let mut len = 0;
         for slot in self.store.entries_after(log, after) {
@@ -336,9 +337,9 @@ impl States {
 
     /// Returns the first log that has entries after a point of the state, and the version after which these entries
     /// begin. The state is in the order of owner, generation and version.
-    fn next_log_after(&self, at: StatePoint) -> Option<(u32, u64)> {
+    fn next_log_after(&self, at: StatePoint) -> Option<(LogSlot, u64)> {
         let store = &self.store;
-        let has_more = |log: &u32| {
+        let has_more = |log: &LogSlot| {
             let record = store.log(*log);
             let same = (record.owner, record.life) == (at.owner, at.life);
             let later = (record.owner, record.life) > (at.owner, at.life);

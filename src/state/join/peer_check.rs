@@ -5,6 +5,7 @@
 //! fingerprint, which covers the [settled](crate::state) entries, and its watermark of one log, which also covers
 //! unsettled ones.
 
+use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -25,7 +26,7 @@ pub(crate) enum Scope {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct PeerCheck {
     /// The slot and the instance of the member.
-    peer: (u32, BootId),
+    peer: (MemberSlot, BootId),
     /// The nonce of the present question.
     nonce: u32,
     scope: Scope,
@@ -38,7 +39,7 @@ pub(in crate::state) struct PeerCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Asks whether the member holds the log in the slot `log` up to a version.
-    Log { log: u32, owner: NodeId, life: u32, version: u64 },
+    Log { log: LogSlot, owner: NodeId, life: u32, version: u64 },
     /// Asks for the member's fingerprint.
     Root,
     /// The member holds the same state.
@@ -48,10 +49,10 @@ enum Step {
 impl States {
     /// Sends the member at a slot the next question, and begins a check with it if none is in progress. Call this until
     /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires when the check succeeds.
-    pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: u32, scope: Scope) {
+    pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
         let peer = members.peer_at(slot);
         if self.peer_check.is_none_or(|check| check.peer != peer) {
-            let step = if scope == Scope::AlsoYoung { self.step_from(cx, 0) } else { Step::Root };
+            let step = if scope == Scope::AlsoYoung { self.step_from(cx, LogSlot::FIRST) } else { Step::Root };
             self.peer_check =
                 Some(PeerCheck { peer, nonce: cx.rng.next_u32(), scope, step, began_at: cx.now(), answered_at: None });
         }
@@ -73,14 +74,14 @@ impl States {
 
     /// Returns the member of the present check, if it is alive and has not been silent for `patience`. Otherwise
     /// returns a random member that is alive, a near one if possible.
-    pub(crate) fn peer_to_check(&self, cx: &mut Context, members: &Members, patience: Span) -> Option<u32> {
-        let is_alive = |slot: u32| members.table.at(slot).is_some_and(|member| member.state == State::Alive);
+    pub(crate) fn peer_to_check(&self, cx: &mut Context, members: &Members, patience: Span) -> Option<MemberSlot> {
+        let is_alive = |slot: MemberSlot| members.table.at(slot).is_some_and(|member| member.state == State::Alive);
         let present = self.checked_peer().filter(|slot| is_alive(*slot));
         if present.is_some() && !self.is_peer_silent(cx.now(), patience) {
             return present;
         }
-        let mut found = [0];
-        let is_other = |slot: u32| is_alive(slot) && Some(slot) != present;
+        let mut found = [MemberSlot::NONE];
+        let is_other = |slot: MemberSlot| is_alive(slot) && Some(slot) != present;
         let is_found = members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !members.is_far(slot))
             == 1
             || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
@@ -88,7 +89,7 @@ impl States {
     }
 
     /// Returns the slot of the member with which a check is in progress.
-    pub(crate) fn checked_peer(&self) -> Option<u32> {
+    pub(crate) fn checked_peer(&self) -> Option<MemberSlot> {
         self.peer_check.map(|check| check.peer.0)
     }
 
@@ -114,7 +115,7 @@ impl States {
 
     /// Restarts the questions about logs, because a [fold](crate::state::checkpoints) may have removed the present one.
     pub(in crate::state) fn restart_peer_check(&mut self, cx: &Context) {
-        let step = self.step_from(cx, 0);
+        let step = self.step_from(cx, LogSlot::FIRST);
         if let Some(check) = self.peer_check.as_mut().filter(|check| matches!(check.step, Step::Log { .. })) {
             (check.step, check.nonce) = (step, check.nonce.wrapping_add(1));
         }
@@ -122,9 +123,9 @@ impl States {
 
     /// Returns the step for the next log, from the slot `first` on, that has unsettled entries and belongs to this node
     /// or to an owner that is not up. Returns [`Step::Root`] if there is none.
-    fn step_from(&self, cx: &Context, first: u32) -> Step {
+    fn step_from(&self, cx: &Context, first: LogSlot) -> Step {
         let store = &self.store;
-        let mut logs = core::iter::successors(store.first_log_from(first), |log| store.first_log_from(log + 1));
+        let mut logs = core::iter::successors(store.first_log_from(first), |log| store.first_log_from(log.next()));
         let young = logs.find(|log| {
             let record = store.log(*log);
             let last = || store.last_up_to(*log, record.complete);
@@ -164,7 +165,7 @@ impl States {
                 self.send_state_pages(cx, sender, StateWant { owner, life, after: theirs.complete });
             }
             Step::Log { log, .. } => {
-                (check.step, check.nonce) = (self.step_from(cx, log + 1), nonce.wrapping_add(1));
+                (check.step, check.nonce) = (self.step_from(cx, log.next()), nonce.wrapping_add(1));
                 cx.push(members.outgoing(check.peer.0, Message::Survey { nonce: check.nonce }));
             }
             Step::Root if theirs.state == self.root() => {

@@ -1,5 +1,6 @@
 //! Reads keys for the program, and reports their changes to it.
 
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::{Event, Key, StateRef};
 use crate::members::{LOCAL_SLOT, Members};
@@ -44,7 +45,7 @@ impl States {
 
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints and entries that are
     /// [held back](States::is_held_back) are not.
-    fn is_shown(&self, slot: u32) -> bool {
+    fn is_shown(&self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
             && !self.is_pending(self.stamp_of(slot).log())
             && !self.is_held_back(slot)
@@ -52,7 +53,13 @@ impl States {
 
     /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an
     /// [ephemeral](crate::state) entry whose owner is not up.
-    pub(crate) fn view_of(&self, cx: &Context, members: &Members, now: Instant, slot: u32) -> Option<StateView<'_>> {
+    pub(crate) fn view_of(
+        &self,
+        cx: &Context,
+        members: &Members,
+        now: Instant,
+        slot: EntrySlot,
+    ) -> Option<StateView<'_>> {
         let store = &self.store;
         let entry = store.try_get(slot)?;
         let log = store.log(entry.log());
@@ -81,7 +88,7 @@ impl States {
     }
 
     /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
-    pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: u32, removed: bool) {
+    pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
         let store = &self.store;
         if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) || !self.is_shown(slot) {
             return;
@@ -91,7 +98,7 @@ impl States {
     }
 
     /// Describes the key in a slot for an event.
-    pub(in crate::state) fn state_ref(&self, slot: u32, removed: bool) -> StateRef {
+    pub(in crate::state) fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
         let entry = self.store.get(slot);
         let Stamp { owner, life, version } = self.shown_stamp(slot);
         let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");

@@ -1,5 +1,6 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -109,7 +110,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        log: u32,
+        log: LogSlot,
         (key, value): (&[u8], &[u8]),
         (nature, ttl): (Nature, Option<Span>),
         room: Room,
@@ -170,8 +171,7 @@ impl States {
     pub(crate) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
         let in_logs = Incarnation::new(self.last_life_of(me).unwrap_or(0), 0);
-        let held =
-            (0..store.slots_used()).filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
+        let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
         let named = held.flat_map(|held| {
             let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
             let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
@@ -202,7 +202,7 @@ impl States {
     }
 
     /// Returns the log of this node's present generation, and adds it if there is none.
-    pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<u32, Refusal> {
+    pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<LogSlot, Refusal> {
         let life = members.table.get(LOCAL_SLOT).incarnation.life();
         let log = self.log_of(cx, members, cx.me.id, life).ok_or(Self::no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
@@ -237,9 +237,9 @@ impl States {
     /// stays valid if `visit` writes, and thereby evicts other entries.
     pub(in crate::state) fn for_each_own_entry(
         &mut self,
-        log: u32,
+        log: LogSlot,
         (base, upto): (u64, u64),
-        mut visit: impl FnMut(&mut Self, u32),
+        mut visit: impl FnMut(&mut Self, EntrySlot),
     ) {
         let mut next = self.store.first_after(log, base);
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
@@ -255,7 +255,7 @@ impl States {
 
     /// Writes the entry in `slot` again as this node's next write, with the rest of its time to live. Returns `false`
     /// if the write is refused, or if a memory error has damaged the entry.
-    pub(in crate::state) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+    pub(in crate::state) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let entry: Entry = *self.store.get(slot);
         let (key, value) = self.store.key_value(slot);
         let (key_len, len) = (key.len(), key.len() + value.len());

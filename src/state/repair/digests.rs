@@ -10,7 +10,7 @@ use core::cmp::Ordering;
 use arrayvec::ArrayVec;
 
 use super::missing_versions::LOGS_MAX;
-use crate::bounded::Marks;
+use crate::bounded::{LogSlot, Marks, MemberSlot};
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -27,7 +27,7 @@ const RESPONSE_LOGS_MAX: usize = 128;
 /// The maximum number of logs in a listing.
 const LISTED_MAX: usize = u8::MAX as usize - 1;
 /// The slots of the logs in a [listing](crate::state).
-type Listed = ArrayVec<u32, LISTED_MAX>;
+type Listed = ArrayVec<LogSlot, LISTED_MAX>;
 /// The records of a listing.
 type Digests = ArrayVec<LogDigest, LISTED_MAX>;
 
@@ -41,7 +41,7 @@ struct ListingResponse {
     /// only to pull. The peer then needs a listing of this node.
     needs_listing_back: bool,
     /// For each log of this node, one bit that says whether the peer has listed the log.
-    listed_logs: Marks,
+    listed_logs: Marks<LogSlot>,
     /// The number of bits that are set in `listed_logs`.
     listed_count: u32,
     /// The versions that are missing here. Each item has a log, the version after which the missing ones begin, and the
@@ -55,7 +55,7 @@ struct ListingResponse {
 }
 
 impl ListingResponse {
-    fn new(directions: Directions, listed_logs: Marks) -> Self {
+    fn new(directions: Directions, listed_logs: Marks<LogSlot>) -> Self {
         Self {
             directions,
             needs_listing_back: false,
@@ -68,14 +68,14 @@ impl ListingResponse {
     }
 
     /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
-    fn mark_listed(&mut self, log: u32) -> bool {
+    fn mark_listed(&mut self, log: LogSlot) -> bool {
         let is_new = !self.is_listed(log);
         self.listed_logs.insert(log);
         self.listed_count += u32::from(is_new);
         is_new
     }
 
-    const fn is_listed(&self, log: u32) -> bool {
+    fn is_listed(&self, log: LogSlot) -> bool {
         self.listed_logs.contains(log)
     }
 
@@ -194,13 +194,13 @@ impl States {
     }
 
     /// Returns the slots of the logs in a [bucket](crate::state), as far as a listing covers the bucket.
-    fn logs_covered(&self, head: &RawStateListing, bucket: usize) -> impl Iterator<Item = u32> + '_ {
+    fn logs_covered(&self, head: &RawStateListing, bucket: usize) -> impl Iterator<Item = LogSlot> + '_ {
         let (first, last) = state_bucket_range(bucket);
         self.store.logs_in(first.max(head.first()), last.min(head.last()))
     }
 
     /// Returns the digest of a log: shortened owner id and generation, watermark, and salted hash.
-    fn log_digest(&self, log: u32, salt: u32) -> LogDigest {
+    fn log_digest(&self, log: LogSlot, salt: u32) -> LogDigest {
         let log = self.store.log(log);
         LogDigest::of(log.owner, log.life, (log.complete, log.sum()), salt)
     }
@@ -279,7 +279,7 @@ impl States {
     /// Finds an unmatched local log with the same digest as `theirs`, and marks it as listed. Returns whether there is
     /// one.
     fn match_equal_log(&self, response: &mut ListingResponse, salt: u32, theirs: &LogDigest) -> bool {
-        let is_equal = |log: &u32| self.log_digest(*log, salt) == *theirs && !response.is_listed(*log);
+        let is_equal = |log: &LogSlot| self.log_digest(*log, salt) == *theirs && !response.is_listed(*log);
         let log = self.logs_matching(theirs).find(is_equal);
         log.is_some_and(|log| response.mark_listed(log))
     }
@@ -290,7 +290,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         response: &mut ListingResponse,
-        peer: Option<u32>,
+        peer: Option<MemberSlot>,
         theirs: &LogDigest,
     ) {
         let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
@@ -340,7 +340,7 @@ impl States {
     }
 
     /// Returns the slots of the logs that match the shortened owner id and generation of a digest.
-    fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = u32> + '_ {
+    fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + '_ {
         let life = theirs.life;
         let alike = self.store.logs_listed_as(theirs.owner);
         alike.filter(move |log| LogDigest::life_of(self.store.log(*log).life) == life)

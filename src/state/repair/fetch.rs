@@ -9,7 +9,7 @@
 use super::missing_versions::Gaps;
 use super::serve::WINDOW_MAX;
 use super::sync_session::GRAIN_PART;
-use crate::bounded::{NONE, TRANSMISSIONS_MAX};
+use crate::bounded::{LogSlot, MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -58,7 +58,7 @@ pub(in crate::state) struct Fetching {
 #[derive(Clone, Copy, Debug)]
 struct Request {
     /// The slot of the member that was asked.
-    supplier: u32,
+    supplier: MemberSlot,
     /// The instance of that member.
     boot: BootId,
     nonce: u32,
@@ -109,7 +109,7 @@ impl Fetching {
     }
 
     /// Notes that the datagram that is being read has a page from `peer`.
-    pub fn note_page_from(&mut self, peer: Option<u32>) {
+    pub fn note_page_from(&mut self, peer: Option<MemberSlot>) {
         if let Some(request) = self.request.as_mut().filter(|request| peer == Some(request.supplier)) {
             request.has_new_page = true;
         }
@@ -151,7 +151,7 @@ impl States {
         log: (NodeId, u32),
         versions: (u64, u64),
     ) -> bool {
-        self.fetching.gaps.add_missing(log, versions, sender.slot.unwrap_or(NONE))
+        self.fetching.gaps.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
     }
 
     /// Requests the missing versions of the sender's own log, if this node holds later ones. This is called when the
@@ -259,7 +259,7 @@ impl States {
 
     /// Returns the member from which to request the missing versions of the first incomplete log. If the member that
     /// was chosen before is not up any more, chooses another one for all logs that it should have supplied.
-    fn next_supplier(&mut self, cx: &mut Context, members: &Members) -> Option<u32> {
+    fn next_supplier(&mut self, cx: &mut Context, members: &Members) -> Option<MemberSlot> {
         let first = *self.fetching.gaps.first()?;
         if can_supply(members, first.supplier) {
             return Some(first.supplier);
@@ -274,13 +274,19 @@ impl States {
 
     /// Returns the member to ask next for the log of an owner, instead of the member `former`. This is the owner
     /// itself, because it has all of the log. If the owner is not up or is `former`, returns a random member.
-    fn other_supplier(&mut self, cx: &mut Context, members: &Members, owner: NodeId, former: u32) -> Option<u32> {
+    fn other_supplier(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        owner: NodeId,
+        former: MemberSlot,
+    ) -> Option<MemberSlot> {
         let owner = members
             .table
             .find(member_behind(&self.store, owner))
             .filter(|slot| *slot != former && can_supply(members, *slot));
         owner.or_else(|| {
-            let mut peer = [0];
+            let mut peer = [MemberSlot::NONE];
             (members.roster.sample(&mut cx.rng, &mut peer, |slot| slot != former) == 1).then_some(peer[0])
         })
     }
@@ -354,8 +360,8 @@ impl States {
 
     /// Makes the owner the supplier of each log that has a gap before an urgent write, because `supplier` has not
     /// answered and may lack these versions too. An owner in another zone is not asked.
-    fn ask_owners_instead(&mut self, members: &Members, supplier: u32) {
-        let may_ask = |slot: &u32| can_supply(members, *slot) && !members.is_far(*slot);
+    fn ask_owners_instead(&mut self, members: &Members, supplier: MemberSlot) {
+        let may_ask = |slot: &MemberSlot| can_supply(members, *slot) && !members.is_far(*slot);
         let store = &self.store;
         self.fetching
             .gaps
@@ -386,7 +392,7 @@ impl States {
     }
 
     /// Advances the [watermark](crate::state) of a log to its first remaining gap, after a page of the log was applied.
-    pub(in crate::state) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: u32) {
+    pub(in crate::state) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
         let record = *self.store.log(log);
         let gaps = &mut self.fetching.gaps;
         let Some(index) = gaps.find(record.owner, record.life) else { return };
@@ -419,7 +425,7 @@ impl States {
     }
 
     /// Forgets which versions of a log are missing here. The next comparison finds them again.
-    pub(in crate::state) fn forget_gaps(&mut self, log: u32) {
+    pub(in crate::state) fn forget_gaps(&mut self, log: LogSlot) {
         self.forget_gaps_of(self.store.log(log).owner, self.store.log(log).life);
     }
 
@@ -432,7 +438,7 @@ impl States {
 
     /// Drops the entries of a log that have the mark [`MAYBE_REMOVED`]. All missing versions have arrived, and have not
     /// replaced these entries. So the keys were removed, or have expired.
-    fn drop_maybe_removed(&mut self, cx: &mut Context, log: u32) {
+    fn drop_maybe_removed(&mut self, cx: &mut Context, log: LogSlot) {
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
@@ -444,7 +450,7 @@ impl States {
 
     /// Schedules the removal of the contributions that the entries of a log after the version `after` supersede. They
     /// had to stay while the log had gaps.
-    fn recheck_superseded(&mut self, cx: &mut Context, log: u32, after: u64) {
+    fn recheck_superseded(&mut self, cx: &mut Context, log: LogSlot, after: u64) {
         let mut next = self.store.first_after(log, after);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
@@ -458,7 +464,7 @@ impl States {
 
     /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
     /// nothing of it.
-    fn resume_gossip(&mut self, log: u32) {
+    fn resume_gossip(&mut self, log: LogSlot) {
         let first = self.store.entries_to_gossip(log).next();
         if let Some(slot) = first.filter(|_| self.gossip_queue.status(log).is_none()) {
             let class = self.store.get(slot).nature().class;
@@ -468,6 +474,6 @@ impl States {
 }
 
 /// Whether the slot is that of another member that is up.
-fn can_supply(members: &Members, slot: u32) -> bool {
-    slot != LOCAL_SLOT && slot != NONE && members.table.at(slot).is_some_and(|member| member.state.is_up())
+fn can_supply(members: &Members, slot: MemberSlot) -> bool {
+    slot != LOCAL_SLOT && slot != MemberSlot::NONE && members.table.at(slot).is_some_and(|member| member.state.is_up())
 }

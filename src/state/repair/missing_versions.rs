@@ -4,6 +4,7 @@
 //! again, and not the ones after it. An urgent write is applied while earlier writes of its owner are still on their
 //! way. All memory is allocated at the start. If the table is full, versions that are already held are requested again.
 
+use crate::bounded::MemberSlot;
 use crate::state::messages::state_fetch::StateRange;
 use crate::types::NodeId;
 use crate::wire::{LogDigest, UNLISTED};
@@ -24,7 +25,7 @@ pub(in crate::state) struct IncompleteLog {
     /// generation.
     pub life: u32,
     /// The slot of the member from which the missing versions are requested.
-    pub supplier: u32,
+    pub supplier: MemberSlot,
     /// The version after which the lowest gap began when it was recorded. Nothing up to this version is requested.
     pub held_upto: u64,
     /// The highest known version. Each version after `held_upto` and up to this one is either held or in a gap.
@@ -44,7 +45,7 @@ enum Fallback {
     /// Yes. The supplier may lack the missing versions too, because it has forwarded an urgent write.
     Owner,
     /// The owner, which has this slot, was asked.
-    Asked(u32),
+    Asked(MemberSlot),
 }
 
 impl IncompleteLog {
@@ -113,7 +114,12 @@ impl Gaps {
 
     /// Records that the versions after `after` and up to `upto` are missing, except for those that are already recorded
     /// as held. `supplier` is the member that has them. Returns `false` if the table is full.
-    pub fn add_missing(&mut self, (owner, life): (NodeId, u32), (after, upto): (u64, u64), supplier: u32) -> bool {
+    pub fn add_missing(
+        &mut self,
+        (owner, life): (NodeId, u32),
+        (after, upto): (u64, u64),
+        supplier: MemberSlot,
+    ) -> bool {
         let Some(index) = self.find(owner, life) else {
             if after >= upto {
                 // The peer lists a log of which it holds nothing.
@@ -236,14 +242,14 @@ impl Gaps {
     }
 
     /// Removes all logs that were to be requested from a member. The next comparison finds the missing versions again.
-    pub fn forget_all_from(&mut self, supplier: u32) {
+    pub fn forget_all_from(&mut self, supplier: MemberSlot) {
         while let Some(index) = self.logs.iter().position(|log| log.supplier == supplier) {
             self.forget(index);
         }
     }
 
     /// Requests all logs from the member `to` that were to be requested from the member `from`.
-    pub fn change_supplier(&mut self, from: u32, to: u32) {
+    pub fn change_supplier(&mut self, from: MemberSlot, to: MemberSlot) {
         debug_assert_ne!(from, to, "another member is asked");
         self.logs.iter_mut().filter(|log| log.supplier == from).for_each(|log| log.supplier = to);
     }
@@ -259,7 +265,7 @@ impl Gaps {
     /// Replaces the supplier `from` by the owner in each log that [`Gaps::note_urgent`] has marked. `slot_of` returns
     /// the slot of an owner that may be asked. This happens once for each log, because a new supplier resets the count
     /// of fruitless requests.
-    pub fn ask_owners(&mut self, from: u32, slot_of: impl Fn(NodeId) -> Option<u32>) {
+    pub fn ask_owners(&mut self, from: MemberSlot, slot_of: impl Fn(NodeId) -> Option<MemberSlot>) {
         for log in self.logs.iter_mut().filter(|log| log.supplier == from && log.fallback == Fallback::Owner) {
             if let Some(owner) = slot_of(log.owner) {
                 (log.supplier, log.fallback) = (owner, Fallback::Asked(owner));
@@ -268,12 +274,12 @@ impl Gaps {
     }
 
     /// Whether anything is to be requested from a member.
-    pub fn has_any_from(&self, supplier: u32) -> bool {
+    pub fn has_any_from(&self, supplier: MemberSlot) -> bool {
         self.logs.iter().any(|log| log.supplier == supplier)
     }
 
     /// Returns the versions to request from a member: log by log, the lowest versions first.
-    pub fn ranges(&mut self, supplier: u32) -> impl Iterator<Item = StateRange> + '_ {
+    pub fn ranges(&mut self, supplier: MemberSlot) -> impl Iterator<Item = StateRange> + '_ {
         self.gaps.sort_unstable_by_key(|gap| (gap.log, gap.after));
         let logs = &self.logs;
         self.gaps.iter().filter_map(move |gap| {
@@ -288,7 +294,7 @@ mod tests {
     use super::*;
     use crate::types::Rng;
 
-    const SUPPLIER: u32 = 3;
+    const SUPPLIER: MemberSlot = MemberSlot::new(3);
 
     fn owner(n: u64) -> NodeId {
         // A listing omits the lowest bits of an id. They must not all be zero here.
@@ -360,9 +366,9 @@ mod tests {
         gaps.forget(0);
         assert_eq!(missing(&mut gaps), [(0, 30), (0, 20)]);
         assert_eq!((gaps.find(owner(1), 1), gaps.find(owner(3), 1)), (None, Some(0)));
-        gaps.change_supplier(SUPPLIER, 9);
+        gaps.change_supplier(SUPPLIER, MemberSlot::new(9));
         assert!(!gaps.has_any_from(SUPPLIER));
-        gaps.forget_all_from(9);
+        gaps.forget_all_from(MemberSlot::new(9));
         assert!(gaps.is_empty() && gaps.gaps.is_empty());
     }
 

@@ -1,6 +1,7 @@
 //! Sends a peer the pages that it lacks according to a listing or a survey. Also sends one-shot requests for entries.
 //! Most missing versions are instead requested by `fetch`, which retries.
 
+use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::state::States;
@@ -72,7 +73,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        log: u32,
+        log: LogSlot,
         after: u64,
     ) -> bool {
         let now = cx.now();

@@ -10,6 +10,7 @@ use core::net::SocketAddr;
 use arrayvec::ArrayVec;
 
 use super::sync_session::GRAIN_PART;
+use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -50,7 +51,7 @@ struct Transfer {
     /// The address of the member that asked.
     addr: SocketAddr,
     /// The slot of the member that asked, in the member table.
-    slot: u32,
+    slot: MemberSlot,
     /// The boot id of the member that asked.
     boot: BootId,
     /// The nonce of the request. `None` for requests for everything after a version (state-wants), which have none.
@@ -61,7 +62,7 @@ struct Transfer {
     /// The requested versions that were not sent yet. The first range begins where the last datagram ended.
     ranges: ArrayVec<StateRange, RANGES_MAX>,
     /// The slot of the last entry in the last datagram. It shows where to continue in a long log, without a search.
-    last_entry: Option<u32>,
+    last_entry: Option<EntrySlot>,
     /// If the first entry of the first range is too long for one datagram: the number of its chunks that were sent.
     chunks_sent: u8,
 }
@@ -141,7 +142,7 @@ impl Serving {
 }
 
 impl Transfer {
-    fn new(now: Instant, sender: &Sender, slot: u32, (nonce, datagrams_left): (Option<u32>, u8)) -> Self {
+    fn new(now: Instant, sender: &Sender, slot: MemberSlot, (nonce, datagrams_left): (Option<u32>, u8)) -> Self {
         let (addr, boot) = (sender.addr, sender.boot);
         let ranges = ArrayVec::new_const();
         Self { addr, slot, boot, nonce, requested_at: now, datagrams_left, ranges, last_entry: None, chunks_sent: 0 }

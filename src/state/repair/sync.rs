@@ -4,6 +4,7 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Receiver, Sender};
 use crate::events::Event;
 use crate::members::Members;
@@ -36,7 +37,7 @@ pub(in crate::state) struct SyncStatus {
     fruitless: u32,
     /// A peer whose listing may have writes of another process with this node's name. This node has requested these
     /// writes from the peer, to find out whether they exist.
-    pub namesake_witness: Option<u32>,
+    pub namesake_witness: Option<MemberSlot>,
     /// The earliest time at which this node begins another comparison.
     next_comparison_at: Instant,
     /// The owner of a log that differed in the last comparison although both sides held it up to the same version.
@@ -68,7 +69,7 @@ impl SyncStatus {
     }
 
     /// Whether `peer` is the [`Self::namesake_witness`]. If so, clears that field, so that only one answer is accepted.
-    pub(in crate::state) fn take_namesake_witness(&mut self, peer: Option<u32>) -> bool {
+    pub(in crate::state) fn take_namesake_witness(&mut self, peer: Option<MemberSlot>) -> bool {
         self.namesake_witness.take_if(|slot| Some(*slot) == peer).is_some()
     }
 }
@@ -83,7 +84,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        slot: u32,
+        slot: MemberSlot,
         header: &Header,
         is_ack: bool,
     ) {
@@ -114,7 +115,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        slot: u32,
+        slot: MemberSlot,
         (theirs, counter): (u16, u32),
         is_ack: bool,
     ) {

@@ -13,6 +13,7 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, Message, Outgoing, Receiver, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -51,7 +52,7 @@ const CATCH_UP_PAUSE_PART: u32 = 4;
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Comparison {
     /// The slot of the peer.
-    peer: u32,
+    peer: MemberSlot,
     /// The instance of the peer.
     boot: BootId,
     step: Step,
@@ -99,7 +100,7 @@ impl SentPages {
 
 impl States {
     /// Begins a comparison: sends a peer the sums of all [buckets](crate::state), and waits for its listing.
-    pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, peer: u32) {
+    pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
         let boot = members.table.get(peer).boot;
         // If several comparisons could not remove a difference, lost datagrams are not the cause. Probably one of the
         // two nodes has no room for the entries.
@@ -138,7 +139,7 @@ impl States {
     }
 
     /// Returns how long to wait for an answer of a member before it counts as lost (RFC 6298 §2).
-    pub(in crate::state) fn answer_timeout(&self, cx: &Context, members: &Members, peer: u32) -> Span {
+    pub(in crate::state) fn answer_timeout(&self, cx: &Context, members: &Members, peer: MemberSlot) -> Span {
         let interval = cx.params.gossip_interval;
         let rtt = members.table.contact(peer).rtt;
         let timeout = rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling);
@@ -154,7 +155,7 @@ impl States {
     }
 
     /// Returns the comparison that is in progress, if it is with this peer.
-    fn comparison_with(&self, peer: Option<u32>) -> Option<Comparison> {
+    fn comparison_with(&self, peer: Option<MemberSlot>) -> Option<Comparison> {
         self.comparison.filter(|comparison| peer == Some(comparison.peer))
     }
 
@@ -164,7 +165,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        peer: Option<u32>,
+        peer: Option<MemberSlot>,
         differs: bool,
         pages: &[StateWant],
     ) {
@@ -185,7 +186,7 @@ impl States {
 
     /// Notes that a page of a peer has arrived. If the comparison is exchanging entries, it now waits for further
     /// pages. After the final ping, further pages do not prolong the wait for the ack.
-    pub(in crate::state) fn on_page_from(&mut self, cx: &mut Context, members: &Members, peer: Option<u32>) {
+    pub(in crate::state) fn on_page_from(&mut self, cx: &mut Context, members: &Members, peer: Option<MemberSlot>) {
         self.fetching.note_page_from(peer);
         if let Some(comparison) = self.comparison_with(peer).filter(|comparison| comparison.step == Step::Exchanging) {
             self.await_answer(cx, members, Comparison { timeouts: 0, ..comparison });
@@ -201,7 +202,7 @@ impl States {
     }
 
     /// Notes that a peer has sent an entry that was missing here.
-    pub(in crate::state) fn on_new_entry_from(&mut self, peer: Option<u32>) {
+    pub(in crate::state) fn on_new_entry_from(&mut self, peer: Option<MemberSlot>) {
         let is_exchanging =
             |comparison: &&mut Comparison| peer == Some(comparison.peer) && comparison.step == Step::Exchanging;
         if let Some(comparison) = self.comparison.as_mut().filter(is_exchanging) {
@@ -213,7 +214,7 @@ impl States {
     /// datagrams of the comparison were lost. If this node has sent the peer pages from only a few logs, it sends them
     /// again. Otherwise the comparison begins again, or waits until the repair budget also suffices for the pages that
     /// follow. After several attempts without a result, the comparison ends.
-    pub(super) fn on_differing_ack(&mut self, cx: &mut Context, members: &Members, peer: u32) {
+    pub(super) fn on_differing_ack(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
         let now = cx.now();
         let Some(comparison) = self.comparison_with(Some(peer)).filter(|comparison| comparison.step == Step::Pinged)
         else {
@@ -241,7 +242,7 @@ impl States {
         }
     }
 
-    fn send_again(&mut self, cx: &mut Context, members: &Members, peer: u32, message: Message) {
+    fn send_again(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot, message: Message) {
         let receiver = Receiver::Member(peer, members.table.get(peer).boot);
         let queued = cx.push_answer(Outgoing { to: members.table.addr(peer), receiver, message });
         cx.counters.budget_held += u64::from(!queued);
@@ -249,7 +250,7 @@ impl States {
 
     /// Ends the comparison with a peer, because both nodes have the same fingerprint. If this node has just joined, it
     /// does not compare its state with any further members.
-    pub(super) fn on_equal_fingerprint(&mut self, cx: &mut Context, peer: u32) {
+    pub(super) fn on_equal_fingerprint(&mut self, cx: &mut Context, peer: MemberSlot) {
         let caught_up = core::mem::take(&mut self.catch_up_left) > 0;
         let compared = self.comparison.is_some_and(|comparison| comparison.peer == peer);
         if caught_up || compared {
@@ -283,7 +284,7 @@ impl States {
         let now = cx.now();
         let Some(left) = self.catch_up_left.checked_sub(1) else { return };
         self.catch_up_left = left;
-        let mut peer = [0];
+        let mut peer = [MemberSlot::NONE];
         if members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 && cx.budgets.repair.spend(now, 1) {
             self.begin_comparison(cx, members, peer[0]);
         } else {

@@ -4,6 +4,7 @@
 //! [`AccountCopy`] of each. Only the latest copy of an account is merged, and only once. The others are *outdated*.
 
 use super::values::Held;
+use crate::bounded::EntrySlot;
 use crate::state::States;
 use crate::state::encoding::AccountCopy;
 use crate::types::MergeRule;
@@ -34,7 +35,7 @@ impl Held<'_> {
 
 impl States {
     /// Whether a contribution consists only of outdated copies. `is_evidence` selects the slots that may outdate them.
-    pub(super) fn has_only_outdated_copies(&self, held: &Held<'_>, is_evidence: impl Fn(u32) -> bool) -> bool {
+    pub(super) fn has_only_outdated_copies(&self, held: &Held<'_>, is_evidence: impl Fn(EntrySlot) -> bool) -> bool {
         let is_outdated = |copy| self.others(held).any(|other| is_evidence(other.slot) && other.outdates(held, &copy));
         held.has_only_copies() && held.copies(&held.stamp).all(is_outdated)
     }

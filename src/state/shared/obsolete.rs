@@ -5,6 +5,7 @@
 //! the superseding contribution reaches a fixed age.
 
 use super::values::Held;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
@@ -30,7 +31,7 @@ fn stays_until_folded(held: &Held<'_>) -> bool {
 impl States {
     /// Schedules an immediate check of the contributions that may have become obsolete, because the one in the slot
     /// `settled` has just settled.
-    pub(in crate::state) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: u32) {
+    pub(in crate::state) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: EntrySlot) {
         let (now, store) = (cx.now(), &self.store);
         let (key, value) = store.key_value(settled);
         let Some(new) = Contribution::read(value) else { return };
@@ -46,7 +47,7 @@ impl States {
     }
 
     /// Schedules an immediate check of all contributions in a log, because its owner has gone.
-    pub(in crate::state) fn schedule_contribution_checks(&mut self, cx: &mut Context, log: u32) {
+    pub(in crate::state) fn schedule_contribution_checks(&mut self, cx: &mut Context, log: LogSlot) {
         let now = cx.now();
         for slot in self.store.entries_after(log, 0).filter(|slot| self.store.get(*slot).is_shared()) {
             self.deadlines.set(now, slot, now);
@@ -55,7 +56,12 @@ impl States {
     }
 
     /// Removes a settled contribution if it is obsolete, or schedules its removal. Returns `false` if it does neither.
-    pub(in crate::state) fn clean_up_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+    pub(in crate::state) fn clean_up_contribution(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: EntrySlot,
+    ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
@@ -95,13 +101,13 @@ impl States {
     }
 
     /// Whether this node still writes to the log of an entry.
-    fn is_in_open_log(&self, cx: &Context, members: &Members, slot: u32) -> bool {
+    fn is_in_open_log(&self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
         let log = self.stamp_of(slot).log();
         self.writers.is_open(log) || log == Self::named_log(cx, members)
     }
 
     /// Whether all members should have an entry: it has settled, and its log has no gap before it.
-    pub(super) fn is_at_all_members(&self, cx: &Context, slot: u32) -> bool {
+    pub(super) fn is_at_all_members(&self, cx: &Context, slot: EntrySlot) -> bool {
         self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
     }
 
@@ -110,7 +116,7 @@ impl States {
     pub(in crate::state) fn drop_targets(
         &mut self,
         cx: &mut Context,
-        going: &[u32],
+        going: &[EntrySlot],
         successor: Option<&Contribution<'_>>,
     ) {
         while let Some(mut slot) = self.named_only_by(going, successor, going) {
@@ -125,7 +131,12 @@ impl States {
 
     /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
     /// `successor`. The slots in `going` are skipped.
-    fn named_only_by(&self, namers: &[u32], successor: Option<&Contribution<'_>>, going: &[u32]) -> Option<u32> {
+    fn named_only_by(
+        &self,
+        namers: &[EntrySlot],
+        successor: Option<&Contribution<'_>>,
+        going: &[EntrySlot],
+    ) -> Option<EntrySlot> {
         let namer = namers
             .iter()
             .filter_map(|slot| self.held_at(*slot))
@@ -145,7 +156,7 @@ impl States {
     }
 
     /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
-    pub(in crate::state) fn drop_obsolete(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::state) fn drop_obsolete(&mut self, cx: &mut Context, slot: EntrySlot) {
         let now = cx.now();
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
@@ -161,7 +172,12 @@ impl States {
     }
 
     /// Removes the contributions that an expired one had superseded, so that they do not become live again.
-    pub(in crate::state) fn remove_replaced_by_expired(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+    pub(in crate::state) fn remove_replaced_by_expired(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        expired: EntrySlot,
+    ) {
         let entry = *self.store.get(expired);
         self.retract_unseen_targets(cx, members, expired);
         for _ in 0..REMOVED_WITH_EXPIRED_MAX {
@@ -181,7 +197,7 @@ impl States {
     }
 
     /// Returns the slot of any contribution that the one in the slot `expired` has superseded or beaten by its clock.
-    fn replaced_by_expired(&self, expired: u32) -> Option<u32> {
+    fn replaced_by_expired(&self, expired: EntrySlot) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
         let wins_by_time = by.head.rule == MergeRule::Latest && !self.is_superseded(&by);
@@ -195,7 +211,7 @@ impl States {
 
     /// Writes a [retraction](super) for the targets of an expired contribution that have not arrived here, so that they
     /// stay superseded if they do. Only the reachable member with the lowest id writes it.
-    fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: u32) {
+    fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
         let Some(held) = self.held_at(expired) else { return };
         let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
             states.is_unseen(stamp) && !states.others(held).any(|other| other.supersedes(stamp))
@@ -221,7 +237,7 @@ impl States {
 
     /// Whether an entry can be forgotten like a tombstone: it is one, or it is an [unset](super) whose targets are
     /// gone.
-    pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: u32) -> bool {
+    pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
         let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
             return self.store.get(slot).is_tombstone();
         };
@@ -244,7 +260,7 @@ impl States {
     }
 
     /// Replaces a contribution in an open log of this node by a tombstone. Returns whether that was possible.
-    fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: u32) -> bool {
+    fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let Some(key) = Key::new(self.store.key(slot)) else { return false };
         let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
         let written = self.write_to_log(cx, members, self.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);

@@ -7,6 +7,7 @@ use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
 use crate::state::States;
@@ -74,7 +75,7 @@ pub struct SharedContribution<'a> {
 /// A decoded [contribution](super), with its place in the store.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Held<'a> {
-    pub slot: u32,
+    pub slot: EntrySlot,
     pub stamp: Stamp,
     pub key: &'a [u8],
     /// The latest write of this [account](super) that a concurrent unset has removed. Only [`States::judged`] sets it.
@@ -103,7 +104,7 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 impl States {
     /// Decodes the contribution in a slot. Returns `None` for other entries, for tombstones, for entries that are
     /// [held back](States::is_held_back), and for those of a checkpoint that is not installed.
-    pub(in crate::state) fn held_at(&self, slot: u32) -> Option<Held<'_>> {
+    pub(in crate::state) fn held_at(&self, slot: EntrySlot) -> Option<Held<'_>> {
         let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
         if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
             return None;
@@ -125,9 +126,13 @@ impl States {
 
     /// Returns the next contribution from the slot `from` on that `is_wanted` accepts. Only the first accepted
     /// contribution of each key is returned, so a scan of the store visits each key once.
-    pub(in crate::state) fn next_key_with(&self, from: u32, is_wanted: impl Fn(&Held<'_>) -> bool) -> Option<Held<'_>> {
+    pub(in crate::state) fn next_key_with(
+        &self,
+        from: EntrySlot,
+        is_wanted: impl Fn(&Held<'_>) -> bool,
+    ) -> Option<Held<'_>> {
         let slots =
-            core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot + 1));
+            core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot.next()));
         let mut wanted = slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted);
         wanted
             .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
@@ -162,7 +167,7 @@ impl States {
     /// Returns two bits for each contribution in the batch that begins at `first`: whether it is superseded, and
     /// whether an unset has removed an earlier part of its [account](super).
     fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
-        let mut batch = ArrayVec::<(LogId, u32, u16), BATCH>::new();
+        let mut batch = ArrayVec::<(LogId, EntrySlot, u16), BATCH>::new();
         batch.extend(
             self.contributions_to(key)
                 .skip(first)
@@ -232,7 +237,7 @@ impl States {
     }
 
     /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
-    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
         let rule = self.held_at(slot).map(|held| held.head.rule);
         let merges =

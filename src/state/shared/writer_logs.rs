@@ -16,6 +16,7 @@
 use arrayvec::ArrayVec;
 
 use super::SharedOp;
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -248,12 +249,13 @@ impl States {
     }
 
     /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
-    pub(in crate::state) fn writer_slot(&self, members: &Members, log: u32) -> Option<u32> {
+    pub(in crate::state) fn writer_slot(&self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
         let record = self.store.log(log);
         let Some(writer) = self.writer_of(record.id()) else {
             return members.table.find(record.owner).filter(|_| record.owner_is_up);
         };
-        let is_up = |slot: &u32| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
+        let is_up =
+            |slot: &MemberSlot| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
         members.table.find(writer.id).filter(is_up)
     }
 
@@ -274,7 +276,7 @@ impl States {
 
     /// Returns the public stamp of an entry. For a writer log, it has the member's id and generation instead of the
     /// log's, and the version is one less, because the header is hidden.
-    pub(in crate::state) fn shown_stamp(&self, slot: u32) -> Stamp {
+    pub(in crate::state) fn shown_stamp(&self, slot: EntrySlot) -> Stamp {
         let stamp = self.stamp_of(slot);
         let version = stamp.version - 1;
         self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.life, version })

@@ -1,5 +1,6 @@
 //! Sends changes of the state to other members: urgent ones by eager push, and all in gossip rounds and piggybacked.
 
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::config::Sends;
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
@@ -25,18 +26,18 @@ pub(in crate::state) struct WrittenPage {
     /// The last version that the page covers.
     pub upto: u64,
     /// The slot of the last entry in the page.
-    pub last: Option<u32>,
+    pub last: Option<EntrySlot>,
 }
 
 /// The part of a log that fits into a page.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct PageExtent {
     /// The slot of the first entry of the page.
-    first: Option<u32>,
+    first: Option<EntrySlot>,
     /// The last version that the page covers. Nothing fits if this is the version after which the page begins.
     pub upto: u64,
     /// The slot of an entry that a memory error has damaged. The page ends before it.
-    corrupt: Option<u32>,
+    corrupt: Option<EntrySlot>,
 }
 
 /// The reason for which changes are written into a datagram.
@@ -108,7 +109,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        receiver: u32,
+        receiver: MemberSlot,
         room_left: usize,
     ) {
         for class in Class::ALL {
@@ -125,7 +126,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        receiver: u32,
+        receiver: MemberSlot,
         (class, occasion): (Class, Occasion),
         room_left: usize,
     ) -> bool {
@@ -139,7 +140,7 @@ impl States {
                 self.gossip_queue.remove(log);
                 continue;
             };
-            if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver + 1 {
+            if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver.number() + 1 {
                 // The receiver has written these entries, or has sent the latest of them to this node. So it should
                 // have them already, and they count as sent.
                 self.count_sends(log, base, upto);
@@ -194,7 +195,7 @@ impl States {
     /// Returns the range of versions that this node still has to send: those after the first number and up to the
     /// second. If versions of the log are missing here, gossip rounds send nothing of it. An eager push sends the
     /// entries after the last missing version, since a receiver can apply them without the earlier ones.
-    fn versions_to_gossip(&mut self, cx: &Context, log: u32, occasion: Occasion) -> Option<(u64, u64)> {
+    fn versions_to_gossip(&mut self, cx: &Context, log: LogSlot, occasion: Occasion) -> Option<(u64, u64)> {
         let &Log { owner, life, complete, owner_is_up, .. } = self.store.log(log);
         let (mut after, mut upto) = (0, complete);
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
@@ -216,7 +217,7 @@ impl States {
     /// If the changes of a log do not all fit into one datagram, stops sending the older ones in gossip rounds. A
     /// member that lacks them requests them, as fast as it can receive them (see `fetch`). Returns whether there were
     /// such changes.
-    fn skip_older_changes(&mut self, cx: &mut Context, members: &Members, log: u32) -> bool {
+    fn skip_older_changes(&mut self, cx: &mut Context, members: &Members, log: LogSlot) -> bool {
         let now = cx.now();
         let store = &self.store;
         let room = cx.params.max_datagram - members.overhead() - STATE_PAGE_HEAD;
@@ -234,12 +235,12 @@ impl States {
     pub(in crate::state) fn first_of_last_that_fit(
         &self,
         now: Instant,
-        from: Option<u32>,
+        from: Option<EntrySlot>,
         upto: u64,
         room: usize,
-    ) -> Option<u32> {
+    ) -> Option<EntrySlot> {
         let store = &self.store;
-        let len = |slot: u32| self.wire_entry(now, slot).wire_len(store.previous_version(slot));
+        let len = |slot: EntrySlot| self.wire_entry(now, slot).wire_len(store.previous_version(slot));
         let (mut first, mut next, mut total) = (from?, from, 0);
         while let Some(slot) = next.filter(|slot| store.get(*slot).version() <= upto) {
             total += len(slot);
@@ -254,7 +255,7 @@ impl States {
 
     /// Counts one more transmission for each entry after the version `base` and up to `upto`. Returns the number of
     /// these entries.
-    fn count_sends(&mut self, log: u32, base: u64, upto: u64) -> u64 {
+    fn count_sends(&mut self, log: LogSlot, base: u64, upto: u64) -> u64 {
         let mut entries = 0;
         let mut next = self.store.first_after(log, base);
         while let Some(slot) = next {
@@ -280,9 +281,9 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        log: u32,
+        log: LogSlot,
         (base, upto): (u64, u64),
-        at_base: Option<u32>,
+        at_base: Option<EntrySlot>,
     ) -> Option<WrittenPage> {
         let now = cx.now();
         let room = writer.remaining().checked_sub(STATE_PAGE_HEAD)?;
@@ -297,7 +298,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        log: u32,
+        log: LogSlot,
         base: u64,
         extent: PageExtent,
     ) -> Option<WrittenPage> {
@@ -336,15 +337,16 @@ impl States {
     pub(in crate::state) fn page_extent(
         &self,
         now: Instant,
-        log: u32,
+        log: LogSlot,
         (base, upto): (u64, u64),
-        at_base: Option<u32>,
+        at_base: Option<EntrySlot>,
         room: usize,
     ) -> PageExtent {
         let (mut left, mut before) = (room, base);
         let (store, &Log { owner, life, .. }) = (&self.store, self.store.log(log));
-        let is_there =
-            |slot: &u32| store.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base));
+        let is_there = |slot: &EntrySlot| {
+            store.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base))
+        };
         let (in_front, first) = match at_base.filter(is_there) {
             Some(at_base) => (Some(at_base), store.next_in_log(at_base)),
             None => store.neighbours(log, base),
@@ -380,7 +382,7 @@ impl States {
 
     /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never
     /// expires.
-    pub(in crate::state) fn wire_entry(&self, now: Instant, slot: u32) -> StateEntry<'_> {
+    pub(in crate::state) fn wire_entry(&self, now: Instant, slot: EntrySlot) -> StateEntry<'_> {
         let entry = self.store.get(slot);
         let lasting = entry.stage() == EntryStage::Settled && !entry.has_ttl() && !entry.is_tombstone();
         let age_ms = (!lasting).then(|| u32::try_from(entry.born.age(now).as_millis()).unwrap_or(u32::MAX));
@@ -440,7 +442,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        receiver: u32,
+        receiver: MemberSlot,
         writer: &mut Writer<'_>,
     ) {
         self.write_changes(cx, members, writer, receiver, (Class::Urgent, Occasion::EagerPush), 0);

@@ -5,7 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
 use crate::members::Members;
@@ -82,7 +82,7 @@ impl States {
         &self,
         now: Instant,
         writer: &mut Writer<'_>,
-        slot: u32,
+        slot: EntrySlot,
         (base, first): (u64, u8),
     ) -> (u8, bool) {
         let record = self.store.log(self.store.get(slot).log());
@@ -135,7 +135,10 @@ impl States {
             return;
         }
         let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
-        if is_other && now.since(self.assembly.active_at) < self.answer_timeout(cx, members, sender.slot.unwrap_or(0)) {
+        if is_other
+            && now.since(self.assembly.active_at)
+                < self.answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
+        {
             // The reassembly buffer is busy with another page, so request this one later.
             self.add_missing(now, sender, (owner, life), (complete, versions.1));
             return;
@@ -169,7 +172,7 @@ impl States {
         members: &Members,
         sender: Sender,
         piece: &StatePiece<'_>,
-    ) -> Option<u32> {
+    ) -> Option<LogSlot> {
         let ((owner, life), (_, upto)) = (piece.log(), piece.versions());
         let held = self.store.find_log(owner, life);
         if self.is_own_present_log(cx, members, owner, life) {
@@ -183,7 +186,7 @@ impl States {
 
     /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
     /// page also shows which earlier entries are gone, and advances the watermark.
-    fn needs_long_page(&mut self, log: u32, versions: (u64, u64)) -> bool {
+    fn needs_long_page(&mut self, log: LogSlot, versions: (u64, u64)) -> bool {
         let &Log { owner, life, complete, .. } = self.store.log(log);
         let gaps = &mut self.fetching.gaps;
         match gaps.find(owner, life) {

@@ -3,6 +3,7 @@
 //! Usually such a page has nothing new. But it can show that another process has written under this node's name, that
 //! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -94,7 +95,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         sender: Sender,
-        log: u32,
+        log: LogSlot,
         page: &WholePage<'_>,
     ) {
         self.on_page_from(cx, members, sender.slot);
@@ -108,7 +109,7 @@ impl States {
     /// Records which entries of this node's own damaged log have been restored: those after the version `base` and up
     /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
     /// damaged ([`Log::lost`]) until all of it has arrived.
-    fn note_restored(&mut self, sender: Sender, log: u32, (base, upto): (u64, u64)) {
+    fn note_restored(&mut self, sender: Sender, log: LogSlot, (base, upto): (u64, u64)) {
         let &Log { owner, life, .. } = self.store.log(log);
         self.request_damaged_log(sender, log);
         let gaps = &mut self.fetching.gaps;
@@ -122,7 +123,7 @@ impl States {
     }
 
     /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
-    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: u32) {
+    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: LogSlot) {
         let &Log { owner, life, complete, .. } = self.store.log(log);
         if self.fetching.gaps.find(owner, life).is_none() {
             // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
@@ -154,7 +155,7 @@ impl States {
     }
 
     /// Handles one entry that a page omits. `was_dropped` says whether its version is not above the floor of the page.
-    fn handle_omitted_entry(&mut self, cx: &mut Context, members: &Members, slot: u32, was_dropped: bool) {
+    fn handle_omitted_entry(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, was_dropped: bool) {
         let entry = *self.store.get(slot);
         let age = entry.born.age(cx.now());
         // The sender may see an entry expire a little earlier than this node.

@@ -6,6 +6,7 @@
 //! its header shows whether the fingerprints are equal now. This ping does not serve failure detection: if no ack
 //! comes, nobody is suspected.
 
+use crate::bounded::MemberSlot;
 use crate::config::Sends;
 use crate::context::{Context, Message};
 use crate::members::Members;
@@ -62,7 +63,7 @@ impl States {
     }
 
     /// Asks some members for changes in a gossip round.
-    pub(crate) fn pull_state_from(&mut self, cx: &mut Context, members: &Members, peers: &[u32]) {
+    pub(crate) fn pull_state_from(&mut self, cx: &mut Context, members: &Members, peers: &[MemberSlot]) {
         self.pull_rounds_left = self.pull_rounds_left.saturating_sub(1);
         for slot in peers {
             cx.counters.state_asks += 1;

@@ -13,6 +13,7 @@
 use arrayvec::ArrayVec;
 
 use super::gossip::MAYBE_REMOVED;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -33,7 +34,7 @@ const PLAUSIBLE_AHEAD: u64 = 1 << 40;
 
 /// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
 /// a shared key: it can replace several contributions from earlier generations of its writer.
-pub(in crate::state) type Replaced = ArrayVec<u32, 16>;
+pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
 
 /// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
@@ -119,7 +120,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         (owner, life): (NodeId, u32),
-    ) -> Option<u32> {
+    ) -> Option<LogSlot> {
         if self.is_void(LogId { owner, life }) {
             cx.counters.state_void += 1;
             self.forget_gaps_of(owner, life);
@@ -134,7 +135,14 @@ impl States {
         log
     }
 
-    fn apply_to_log(&mut self, cx: &mut Context, members: &Members, sender: Sender, log: u32, page: &WholePage<'_>) {
+    fn apply_to_log(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        log: LogSlot,
+        page: &WholePage<'_>,
+    ) {
         let (now, head) = (cx.now(), page.head());
         let record = self.store.log(log);
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
@@ -171,7 +179,7 @@ impl States {
 
     /// Whether a page's floor is higher only because an entry has expired at the sender a little earlier than here. The
     /// log need not be fetched again then.
-    fn is_about_to_end(&self, log: u32, floor: u64) -> bool {
+    fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
         let record = self.store.log(log);
         floor > record.floor
             && record.id().kind() != LogKind::Named
@@ -186,7 +194,7 @@ impl States {
         &self,
         cx: &mut Context,
         members: &Members,
-        held: Option<u32>,
+        held: Option<LogSlot>,
         (owner, life): (NodeId, u32),
         upto: u64,
     ) -> bool {
@@ -215,7 +223,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         sender: Sender,
-        log: u32,
+        log: LogSlot,
         page: &WholePage<'_>,
         needed: u64,
     ) {
@@ -267,7 +275,7 @@ impl States {
     fn apply_removals(
         &mut self,
         cx: &mut Context,
-        log: u32,
+        log: LogSlot,
         page: &WholePage<'_>,
         reused_versions: &mut ReusedVersions,
     ) {
@@ -309,7 +317,7 @@ impl States {
     }
 
     /// Whether a page has a later write of the same key that will be applied.
-    fn is_replaced_by(&self, slot: u32, log: u32, page: &WholePage<'_>) -> bool {
+    fn is_replaced_by(&self, slot: EntrySlot, log: LogSlot, page: &WholePage<'_>) -> bool {
         let store = &self.store;
         let (held, shared, complete) = (store.key(slot), store.get(slot).is_shared(), store.log(log).complete);
         page.entries()
@@ -324,7 +332,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         sender: Sender,
-        log: u32,
+        log: LogSlot,
         page: &WholePage<'_>,
         (reused_versions, watermark): (&ReusedVersions, Watermark),
     ) -> bool {
@@ -365,7 +373,7 @@ impl States {
             self.advance_watermark(cx, members, log, head.upto);
         }
         if any_new {
-            self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot + 1);
+            self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot.number() + 1);
             self.sync.reset_wait();
             self.on_new_entry_from(sender.slot);
             // The page has brought something new. Begin the next gossip round early, so that a change spreads as fast
@@ -382,7 +390,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        log: u32,
+        log: LogSlot,
         entry: &StateEntry<'_>,
         source: &PageSource,
     ) -> EntryResult {
@@ -454,7 +462,7 @@ impl States {
     /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
     /// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
     /// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
-    pub(in crate::state) fn replaced_by(&self, log: u32, draft: &Draft<'_>) -> Option<Replaced> {
+    pub(in crate::state) fn replaced_by(&self, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
         let store = &self.store;
         let record = store.log(log);
         let (owner, life) = (record.owner, record.life);
@@ -495,7 +503,7 @@ impl States {
     }
 
     /// Returns the stamp of the entry in a slot: its owner, generation and version.
-    pub(in crate::state) fn stamp_of(&self, slot: u32) -> Stamp {
+    pub(in crate::state) fn stamp_of(&self, slot: EntrySlot) -> Stamp {
         let entry = self.store.get(slot);
         let log = self.store.log(entry.log());
         Stamp { owner: log.owner, life: log.life, version: entry.version() }

@@ -5,6 +5,7 @@
 //! If that never happens, the entry cannot be forwarded and is dropped, and its predecessor stays valid.
 
 use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::encoding::Contribution;
@@ -20,7 +21,7 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        slot: u32,
+        slot: EntrySlot,
         from: Option<Sender>,
     ) {
         let now = cx.now();
@@ -60,7 +61,7 @@ impl States {
     }
 
     /// Handles a contribution that has become visible: it was stored, or is no longer held back.
-    fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: u32, is_received: bool) {
+    fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, is_received: bool) {
         self.emit_conflict(cx, slot);
         self.note_contribution(cx, members);
         if is_received && cx.is_member() {
@@ -69,14 +70,14 @@ impl States {
     }
 
     /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
-    pub(in crate::state) fn is_held_back(&self, slot: u32) -> bool {
+    pub(in crate::state) fn is_held_back(&self, slot: EntrySlot) -> bool {
         let (entry, log) = (self.store.get(slot), self.store.log(self.store.get(slot).log()));
         entry.version() > log.complete && log.id().kind().is_of_writer()
     }
 
     /// Raises the [watermark](crate::state) of a log to `to`. Held-back entries up to that version now replace their
     /// predecessors.
-    pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: u32, to: u64) {
+    pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: LogSlot, to: u64) {
         let record = self.store.log(log);
         if to <= record.complete {
             return;
@@ -90,8 +91,9 @@ impl States {
             if !entry.is_shared() {
                 continue;
             }
-            let is_former =
-                |other: &u32| self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version();
+            let is_former = |other: &EntrySlot| {
+                self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version()
+            };
             let former = self.store.contributions(self.store.key(slot)).find(is_former);
             if let Some(former) = former {
                 self.drop_targets(cx, &[former], None);
@@ -115,7 +117,7 @@ impl States {
 
     /// Queues a log for gossip rounds, as if it had not been sent before. If the log already waits in a more urgent
     /// class, it stays in that class.
-    pub(in crate::state) fn queue_for_gossip(&mut self, log: u32, class: Class) {
+    pub(in crate::state) fn queue_for_gossip(&mut self, log: LogSlot, class: Class) {
         let class = class as usize;
         let class = self.gossip_queue.status(log).map_or(class, |(other, _)| other.min(class));
         self.gossip_queue.put(log, class, 0);
@@ -126,11 +128,11 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        log: u32,
+        log: LogSlot,
         draft: &Draft<'_>,
         born: Born,
         mut replaced: Replaced,
-    ) -> Result<u32, Full> {
+    ) -> Result<EntrySlot, Full> {
         let record = self.store.log(log);
         let new = Stamp { owner: record.owner, life: record.life, version: draft.version };
         debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
@@ -156,9 +158,9 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        slot: u32,
-        (old_log, old_version): (u32, u64),
-        (new_log, new_born): (u32, Born),
+        slot: EntrySlot,
+        (old_log, old_version): (LogSlot, u64),
+        (new_log, new_born): (LogSlot, Born),
     ) {
         let now = cx.now();
         self.deadlines.cancel(slot);
@@ -182,7 +184,7 @@ impl States {
     }
 
     /// Removes an entry that a page of its log shows to be gone, and reports that.
-    pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: u32) {
+    pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
         self.emit_changed(cx, slot, true);
         self.drop_targets(cx, &[slot], None);
         self.drop_entry(cx.now(), slot);
@@ -190,7 +192,7 @@ impl States {
 
     /// Removes an entry. Its hash leaves the fingerprint at once, unlike that of an entry that a later write has
     /// replaced.
-    pub(in crate::state) fn drop_entry(&mut self, now: Instant, slot: u32) {
+    pub(in crate::state) fn drop_entry(&mut self, now: Instant, slot: EntrySlot) {
         let root = self.root();
         self.deadlines.cancel(slot);
         self.store.remove(slot);

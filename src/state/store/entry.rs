@@ -2,6 +2,7 @@
 //! entry is intact.
 
 use super::born::Born;
+use crate::bounded::LogSlot;
 use crate::types::Class;
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence};
 
@@ -88,10 +89,10 @@ impl Entry {
     }
 
     /// Returns a new entry for a log. Its stage is [`EntryStage::Settling`], and it is not linked into the log yet.
-    pub(in crate::state) fn new(log: u32, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
+    pub(in crate::state) fn new(log: LogSlot, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
         debug_assert!(draft.version > 0 && draft.version <= RawSequence::MAX);
         debug_assert!(!draft.key.is_empty() && draft.key.len() <= KEY_MAX);
-        let [a, b, c, _] = log.to_le_bytes();
+        let [a, b, c, _] = log.number().to_le_bytes();
         let has_ttl = if draft.ttl_ms > 0 { HAS_TTL } else { 0 };
         Self {
             check: draft.check,
@@ -113,14 +114,14 @@ impl Entry {
 
     /// Returns the slot of the entry's log.
     #[must_use]
-    pub const fn log(&self) -> u32 {
+    pub const fn log(&self) -> LogSlot {
         let [a, b, c] = self.log;
-        u32::from_le_bytes([a, b, c, 0])
+        LogSlot::new(u32::from_le_bytes([a, b, c, 0]))
     }
 
     /// Returns the slot of the log and the version, which identify the write.
     #[must_use]
-    pub const fn write_id(&self) -> (u32, u64) {
+    pub const fn write_id(&self) -> (LogSlot, u64) {
         (self.log(), self.version())
     }
 

@@ -60,6 +60,7 @@ pub struct Log {
     pub owner_down_since: Instant,
 }
 
+// The fields that a comparison of logs reads fill the first 32 bytes, so the alignment keeps them in one cache line.
 const _: () = assert!(size_of::<Log>() == 96 && core::mem::offset_of!(Log, ephemeral_sum) == 32);
 
 impl Log {

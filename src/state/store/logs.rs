@@ -2,22 +2,23 @@
 
 use super::Store;
 use super::log::Log;
+use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
 
 impl Store {
     /// Returns the slot of the log of an owner's generation.
     #[must_use]
-    pub fn find_log(&self, owner: NodeId, life: u32) -> Option<u32> {
+    pub fn find_log(&self, owner: NodeId, life: u32) -> Option<LogSlot> {
         self.owner_index.find(owner, |at| {
-            let log = &self.records.logs[at as usize];
+            let log = &self.records.logs[at.index()];
             (log.owner, log.life) == (owner, life)
         })
     }
 
     /// Returns the slots of all logs whose owners have ids from `first` to `last`, in no particular order.
-    pub fn logs_in(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
-        let inside = move |at: &u32| (first..=last).contains(&self.records.logs[*at as usize].owner);
+    pub fn logs_in(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        let inside = move |at: &LogSlot| (first..=last).contains(&self.records.logs[at.index()].owner);
         // Skip the search if there are no logs at all.
         let near = (self.log_count > 0).then(|| self.owner_index.near(first, last));
         near.into_iter().flatten().filter(inside)
@@ -25,22 +26,22 @@ impl Store {
 
     /// Returns the slots of the logs whose owner ids have the same prefix as `owner`. A [listing](crate::state) has
     /// only this prefix.
-    pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = u32> + '_ {
+    pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
         let (first, last) = LogDigest::alike(owner);
-        let alike = move |at: &u32| (first..=last).contains(&self.records.logs[*at as usize].owner);
+        let alike = move |at: &LogSlot| (first..=last).contains(&self.records.logs[at.index()].owner);
         self.owner_index.alike(owner, UNLISTED.count_ones()).filter(alike)
     }
 
     /// Returns the log at a slot.
     #[must_use]
-    pub fn log(&self, at: u32) -> &Log {
-        &self.records.logs[at as usize]
+    pub fn log(&self, at: LogSlot) -> &Log {
+        &self.records.logs[at.index()]
     }
 
     /// Returns a mutable reference to the log at a slot.
-    pub fn log_mut(&mut self, at: u32) -> &mut Log {
+    pub fn log_mut(&mut self, at: LogSlot) -> &mut Log {
         self.track_log(at);
-        let log = &mut self.records.logs[at as usize];
+        let log = &mut self.records.logs[at.index()];
         debug_assert!(log.in_use);
         log
     }
@@ -48,22 +49,22 @@ impl Store {
     /// Adds an empty log for a generation of an owner that has none yet, and returns its slot. Returns `None` if no
     /// slot is free.
     #[must_use]
-    pub fn add_log(&mut self, owner: NodeId, life: u32, now: Instant) -> Option<u32> {
+    pub fn add_log(&mut self, owner: NodeId, life: u32, now: Instant) -> Option<LogSlot> {
         debug_assert_eq!(self.find_log(owner, life), None);
         debug_assert!(life > 0, "generations are counted from 1");
         let at = match self.free_log {
             0 if self.records.logs.len() == self.records.logs.capacity() => return None,
             0 => {
                 self.records.logs.push(Log::NONE);
-                self.records.logs.len() as u32 - 1
+                LogSlot::new(self.records.logs.len() as u32 - 1)
             }
             free => {
                 self.free_log = self.records.logs[free as usize - 1].first;
-                free - 1
+                LogSlot::new(free - 1)
             }
         };
-        debug_assert!(!self.records.logs[at as usize].in_use);
-        self.records.logs[at as usize] = Log { owner, life, owner_down_since: now, in_use: true, ..Log::NONE };
+        debug_assert!(!self.records.logs[at.index()].in_use);
+        self.records.logs[at.index()] = Log { owner, life, owner_down_since: now, in_use: true, ..Log::NONE };
         self.owner_index.insert(owner, at);
         self.log_count += 1;
         self.bucket_logs[state_bucket_of(owner)] += 1;
@@ -71,27 +72,27 @@ impl Store {
     }
 
     /// Removes a log that has no entries, not even superseded ones.
-    pub fn release_log(&mut self, at: u32) {
-        let log = self.records.logs[at as usize];
+    pub fn release_log(&mut self, at: LogSlot) {
+        let log = self.records.logs[at.index()];
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_loss(at);
         self.owner_index.remove_slot(log.owner, at, |at| self.records.owner(at));
-        self.records.logs[at as usize] = Log { first: self.free_log, ..Log::NONE };
-        self.free_log = at + 1;
+        self.records.logs[at.index()] = Log { first: self.free_log, ..Log::NONE };
+        self.free_log = at.number() + 1;
         self.log_count -= 1;
         self.bucket_logs[state_bucket_of(log.owner)] -= 1;
     }
 
     /// Returns the first slot at or after `at` that has a log.
     #[must_use]
-    pub fn first_log_from(&self, at: u32) -> Option<u32> {
-        (at..self.records.logs.len() as u32).find(|at| self.records.logs[*at as usize].in_use)
+    pub fn first_log_from(&self, at: LogSlot) -> Option<LogSlot> {
+        (at.number()..self.records.logs.len() as u32).map(LogSlot::new).find(|at| self.records.logs[at.index()].in_use)
     }
 
     /// Returns the slots of all logs, in ascending order.
-    pub fn logs(&self) -> impl Iterator<Item = u32> + Clone + '_ {
-        (0..self.records.logs.len() as u32).filter(|at| self.records.logs[*at as usize].in_use)
+    pub fn logs(&self) -> impl Iterator<Item = LogSlot> + Clone + '_ {
+        (0..self.records.logs.len() as u32).map(LogSlot::new).filter(|at| self.records.logs[at.index()].in_use)
     }
 
     /// Returns the number of logs in a [bucket](crate::state).

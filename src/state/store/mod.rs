@@ -28,7 +28,7 @@ pub(crate) use log_id::{LogId, LogKind};
 pub use stamp::Stamp;
 pub(crate) use tracking::CopiedLog;
 
-use crate::bounded::{Arena, Index, boxed_slice};
+use crate::bounded::{Arena, EntrySlot, Index, LogSlot, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, KEY_MAX, MAX_MAX_DATAGRAM, STATE_BUCKETS, TTL_LEN, key_hash, shared_hash};
@@ -62,8 +62,8 @@ struct Records {
 
 impl Records {
     /// Returns the time to live of an entry in milliseconds (0 for none), its key, and its value.
-    fn content(&self, slot: u32) -> (u32, &[u8], &[u8]) {
-        let entry = &self.entries[slot as usize];
+    fn content(&self, slot: EntrySlot) -> (u32, &[u8], &[u8]) {
+        let entry = &self.entries[slot.index()];
         debug_assert!(entry.is_held(), "a superseded entry has no key and no value");
         let text = self.arena.get(entry.text_offset);
         let (ttl_ms, text) = match text.split_first_chunk::<TTL_LEN>().filter(|_| entry.has_ttl()) {
@@ -74,18 +74,18 @@ impl Records {
         (ttl_ms, key, value)
     }
 
-    fn owner(&self, log: u32) -> NodeId {
-        self.logs[log as usize].owner
+    fn owner(&self, log: LogSlot) -> NodeId {
+        self.logs[log.index()].owner
     }
 
     /// Returns the hash by which [`Store::key_index`] will find an entry that is about to be stored.
-    fn draft_hash(&self, log: u32, draft: &Draft<'_>) -> NodeId {
+    fn draft_hash(&self, log: LogSlot, draft: &Draft<'_>) -> NodeId {
         draft.key_hash(self.owner(log))
     }
 
     /// Returns the hash by which [`Store::key_index`] finds an entry.
-    fn entry_hash(&self, slot: u32) -> NodeId {
-        let (entry, (_, key, _)) = (&self.entries[slot as usize], self.content(slot));
+    fn entry_hash(&self, slot: EntrySlot) -> NodeId {
+        let (entry, (_, key, _)) = (&self.entries[slot.index()], self.content(slot));
         if entry.is_shared() { shared_hash(key) } else { key_hash(self.owner(entry.log()), key) }
     }
 }
@@ -108,9 +108,9 @@ pub struct Store {
     records: Records,
     /// Finds the slots of entries by the hash of owner and key. For contributions to shared keys this is the hash of
     /// the key alone.
-    key_index: Index,
+    key_index: Index<EntrySlot>,
     /// Finds the slots of logs by the id of their owner.
-    owner_index: Index,
+    owner_index: Index<LogSlot>,
     /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
     free_entry: u32,
     /// The head of the free list of log slots, in the same form.
@@ -256,15 +256,14 @@ impl Store {
         self.shared_count > 0
     }
 
-    /// Returns the number of slots that have ever had an entry.
-    #[must_use]
-    pub fn slots_used(&self) -> u32 {
-        self.records.entries.len() as u32
+    /// Returns the slots that have ever had an entry. The store may change during the walk.
+    pub fn used_slots(&self) -> impl Iterator<Item = EntrySlot> + use<> {
+        (0..self.records.entries.len() as u32).map(EntrySlot::new)
     }
 
     /// Returns the increments of `shared_count` and `extra_count` for an entry. A contribution is extra if `is_other`
     /// accepts any contribution to the same key.
-    fn counts_of(&self, slot: u32, is_other: impl Fn(u32) -> bool) -> (u32, u32) {
+    fn counts_of(&self, slot: EntrySlot, is_other: impl Fn(EntrySlot) -> bool) -> (u32, u32) {
         let entry = self.get(slot);
         if entry.is_shared() {
             return (1, self.contributions(self.key(slot)).any(is_other).into());
@@ -293,83 +292,83 @@ impl Store {
 
     /// Returns the entry at a slot, if the slot has ever been used.
     #[must_use]
-    pub fn try_get(&self, slot: u32) -> Option<&Entry> {
-        self.records.entries.get(slot as usize)
+    pub fn try_get(&self, slot: EntrySlot) -> Option<&Entry> {
+        self.records.entries.get(slot.index())
     }
 
     /// Returns the entry at a slot. Panics if the slot was never used.
     #[must_use]
-    pub fn get(&self, slot: u32) -> &Entry {
-        &self.records.entries[slot as usize]
+    pub fn get(&self, slot: EntrySlot) -> &Entry {
+        &self.records.entries[slot.index()]
     }
 
     /// Returns a mutable reference to the entry at a slot.
-    pub fn get_mut(&mut self, slot: u32) -> &mut Entry {
-        &mut self.records.entries[slot as usize]
+    pub fn get_mut(&mut self, slot: EntrySlot) -> &mut Entry {
+        &mut self.records.entries[slot.index()]
     }
 
     /// Returns the first slot at or after `slot` that holds a key.
     #[must_use]
-    pub fn first_held_from(&self, slot: u32) -> Option<u32> {
-        let holds = |slot: &u32| self.records.entries[*slot as usize].is_held();
-        (slot..self.records.entries.len() as u32).find(holds)
+    pub fn first_held_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        let holds = |slot: &EntrySlot| self.records.entries[slot.index()].is_held();
+        (slot.number()..self.records.entries.len() as u32).map(EntrySlot::new).find(holds)
     }
 
     /// Returns the key and the value of an entry that is held.
     #[must_use]
-    pub fn key_value(&self, slot: u32) -> (&[u8], &[u8]) {
+    pub fn key_value(&self, slot: EntrySlot) -> (&[u8], &[u8]) {
         let (_, key, value) = self.records.content(slot);
         (key, value)
     }
 
     /// Returns the key of an entry that is held.
     #[must_use]
-    pub fn key(&self, slot: u32) -> &[u8] {
+    pub fn key(&self, slot: EntrySlot) -> &[u8] {
         self.key_value(slot).0
     }
 
     /// Returns the value of an entry that is held. It is empty if the entry is a tombstone.
     #[must_use]
-    pub fn value(&self, slot: u32) -> &[u8] {
+    pub fn value(&self, slot: EntrySlot) -> &[u8] {
         self.key_value(slot).1
     }
 
     /// Returns the number of bytes that an entry takes in the arena: its key, its value, and its time to live if it has
     /// one.
     #[must_use]
-    pub fn stored_len(&self, slot: u32) -> usize {
+    pub fn stored_len(&self, slot: EntrySlot) -> usize {
         debug_assert!(self.get(slot).is_held());
         self.records.arena.len_at(self.get(slot).text_offset)
     }
 
     /// Returns the time to live of an entry that is held, counted from its write. Returns `None` if it does not expire.
     #[must_use]
-    pub fn ttl(&self, slot: u32) -> Option<Span> {
-        let has_ttl = self.records.entries[slot as usize].has_ttl();
+    pub fn ttl(&self, slot: EntrySlot) -> Option<Span> {
+        let has_ttl = self.records.entries[slot.index()].has_ttl();
         has_ttl.then(|| Span::millis(u64::from(self.records.content(slot).0)))
     }
 
     /// Returns an entry that is held, in the form in which entries are sent.
     #[must_use]
-    pub fn draft(&self, slot: u32) -> Draft<'_> {
-        let entry = &self.records.entries[slot as usize];
+    pub fn draft(&self, slot: EntrySlot) -> Draft<'_> {
+        let entry = &self.records.entries[slot.index()];
         let (ttl_ms, key, value) = self.records.content(slot);
         Draft { version: entry.version(), check: entry.check, nature: entry.nature(), ttl_ms, key, value }
     }
 
     /// Returns the slot of a key that only its owner writes, whichever generation wrote it.
     #[must_use]
-    pub fn find(&self, owner: NodeId, key: &[u8]) -> Option<u32> {
+    pub fn find(&self, owner: NodeId, key: &[u8]) -> Option<EntrySlot> {
         self.key_index.find(key_hash(owner, key), |slot| {
-            let entry = &self.records.entries[slot as usize];
+            let entry = &self.records.entries[slot.index()];
             !entry.is_shared() && self.records.owner(entry.log()) == owner && self.key(slot) == key
         })
     }
 
     /// Returns the slots of all contributions to a shared key and of their tombstones, in no particular order.
-    pub fn contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = u32> + 'a {
+    pub fn contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
         let id = shared_hash(key);
-        let is = move |slot: &u32| self.get(*slot).is_shared() && self.key(*slot) == key;
+        let is = move |slot: &EntrySlot| self.get(*slot).is_shared() && self.key(*slot) == key;
         self.key_index.near(id, id).filter(is)
     }
 
@@ -395,7 +394,7 @@ impl Store {
     ///
     /// # Errors
     /// If there is no room. Nothing has changed then.
-    pub fn insert(&mut self, log: u32, draft: &Draft<'_>, born: Born) -> Result<u32, Full> {
+    pub fn insert(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
         self.check_room(draft.text_len())?;
         debug_assert!(
             draft.nature.shared || self.find(self.records.owner(log), draft.key).is_none(),
@@ -413,7 +412,7 @@ impl Store {
     ///
     /// # Errors
     /// If there is no room. Nothing has changed then.
-    pub fn replace(&mut self, slot: u32, log: u32, draft: &Draft<'_>, born: Born) -> Result<u32, Full> {
+    pub fn replace(&mut self, slot: EntrySlot, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
         let hash = self.records.draft_hash(log, draft);
         debug_assert_eq!(self.records.entry_hash(slot), hash, "both entries have the same key");
         self.check_room_replacing(1, self.stored_len(slot), draft.text_len())?;
@@ -426,19 +425,19 @@ impl Store {
     /// Stores an entry for which there is room. The caller must update the index of keys. `old_text` is the offset of a
     /// key and a value that are no longer needed. They are overwritten if the new ones have the same length, and
     /// removed otherwise.
-    fn store(&mut self, log: u32, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> u32 {
+    fn store(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> EntrySlot {
         let slot = self.take_slot();
         let Records { entries, arena, .. } = &mut self.records;
         let ttl = draft.ttl_ms.to_le_bytes();
         let ttl = if draft.ttl_ms > 0 { &ttl[..] } else { &[] };
         let text = [ttl, draft.key, draft.value];
-        let overwritten = old_text.filter(|offset| arena.overwrite(*offset, slot, &text));
+        let overwritten = old_text.filter(|offset| arena.overwrite(*offset, slot.number(), &text));
         let offset = overwritten.unwrap_or_else(|| {
             old_text.into_iter().for_each(|offset| arena.remove(offset));
             let moved = |owner: u32, to: u32| entries[owner as usize].text_offset = to;
-            arena.insert(slot, &text, moved).expect("there is room for it")
+            arena.insert(slot.number(), &text, moved).expect("there is room for it")
         });
-        entries[slot as usize] = Entry::new(log, offset, draft, born);
+        entries[slot.index()] = Entry::new(log, offset, draft, born);
         self.link(slot);
         self.track_stored(slot);
         self.held_count += 1;
@@ -451,11 +450,11 @@ impl Store {
     }
 
     /// Returns a free slot for an entry. If there is none, frees the slot of a superseded entry early.
-    fn take_slot(&mut self) -> u32 {
+    fn take_slot(&mut self) -> EntrySlot {
         match self.free_entry {
             0 if self.records.entries.len() < self.records.entries.capacity() => {
                 self.records.entries.push(Entry::NONE);
-                self.records.entries.len() as u32 - 1
+                EntrySlot::new(self.records.entries.len() as u32 - 1)
             }
             0 => {
                 // No slot is free. There are more slots than entries, so at least one slot has a ghost.
@@ -463,27 +462,27 @@ impl Store {
                 let ghost = from.iter().chain(before).position(|entry| entry.stage() == EntryStage::Superseded);
                 let ghost = ghost.expect("there are more slots than entries that may be held") as u32 + self.next_ghost;
                 self.next_ghost = ghost % self.records.entries.len() as u32;
-                self.release_ghost(self.next_ghost);
+                self.release_ghost(EntrySlot::new(self.next_ghost));
                 self.take_slot()
             }
             free => {
                 let entry = &self.records.entries[free as usize - 1];
                 debug_assert_eq!(entry.stage(), EntryStage::Free);
                 self.free_entry = entry.next;
-                free - 1
+                EntrySlot::new(free - 1)
             }
         }
     }
 
     /// Makes the slot of an entry free for another one.
-    fn free_slot(&mut self, slot: u32) {
-        self.records.entries[slot as usize] = Entry::free(self.free_entry);
-        self.free_entry = slot + 1;
+    fn free_slot(&mut self, slot: EntrySlot) {
+        self.records.entries[slot.index()] = Entry::free(self.free_entry);
+        self.free_entry = slot.number() + 1;
     }
 
     /// Removes the key and the value of an entry. A settled entry stays in its slot as a
     /// [ghost](EntryStage::Superseded). Returns whether it does.
-    pub fn supersede(&mut self, slot: u32) -> bool {
+    pub fn supersede(&mut self, slot: EntrySlot) -> bool {
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
         self.shared_count = self.shared_count.saturating_sub(shared);
         self.extra_count = self.extra_count.saturating_sub(extra);
@@ -496,18 +495,18 @@ impl Store {
 
     /// Unlinks an entry that is removed or replaced. The caller must update the key index and free the bytes in the
     /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
-    fn retire(&mut self, slot: u32) -> (bool, u32) {
+    fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
         self.track_removed(slot);
         self.unlink(slot);
         self.held_count -= 1;
-        let entry = &mut self.records.entries[slot as usize];
+        let entry = &mut self.records.entries[slot.index()];
         let (stage, log, text) = (entry.stage(), entry.log(), entry.text_offset);
         self.settling_count -= u32::from(stage == EntryStage::Settling);
         let is_ghost = stage == EntryStage::Settled;
         if is_ghost {
             entry.set_stage(EntryStage::Superseded);
-            self.records.logs[log as usize].ghosts += 1;
+            self.records.logs[log.index()].ghosts += 1;
         } else {
             self.free_slot(slot);
         }
@@ -516,7 +515,7 @@ impl Store {
     }
 
     /// Removes an entry, and its hash from the state fingerprint at once.
-    pub fn remove(&mut self, slot: u32) {
+    pub fn remove(&mut self, slot: EntrySlot) {
         if self.supersede(slot) {
             self.release_ghost(slot);
         }
@@ -524,28 +523,28 @@ impl Store {
 
     /// Removes an entry that a memory error has damaged. Neither its key nor its hash can be trusted, so the whole
     /// index is searched for its slot, and the sum of its log is computed anew.
-    pub fn remove_corrupt(&mut self, slot: u32) {
+    pub fn remove_corrupt(&mut self, slot: EntrySlot) {
         let records = &self.records;
         debug_assert!(self.get(slot).is_held());
         self.key_index.remove_anywhere(slot, |other| records.entry_hash(other));
         self.unlink(slot);
-        self.records.arena.remove(self.records.entries[slot as usize].text_offset);
+        self.records.arena.remove(self.records.entries[slot.index()].text_offset);
         self.held_count -= 1;
-        let entry = self.records.entries[slot as usize];
+        let entry = self.records.entries[slot.index()];
         self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
         let log = entry.log();
         self.free_slot(slot);
         self.track_loss(log);
-        let mut record = self.records.logs[log as usize];
+        let mut record = self.records.logs[log.index()];
         let before = record.sum();
         (record.sum, record.ephemeral_sum) = (0, 0);
         let counts = |entry: &&Entry| {
             entry.log() == log && matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
         };
         self.records.entries.iter().filter(counts).for_each(|entry| record.update_sums(entry, u64::wrapping_add));
-        self.records.logs[log as usize] = record;
+        self.records.logs[log.index()] = record;
         self.apply_sum_change(log, before);
-        let held = (0..self.slots_used()).filter(|slot| self.get(*slot).is_held());
+        let held = self.used_slots().filter(|slot| self.get(*slot).is_held());
         let counts = held.map(|slot| self.counts_of(slot, |other| other < slot));
         (self.shared_count, self.extra_count) = counts.fold((0, 0), |sums, one| (sums.0 + one.0, sums.1 + one.1));
     }
@@ -553,8 +552,8 @@ impl Store {
     /// Flips one bit of an entry, as a memory error would. The bits up to [`PROTECTED_BITS`] are those of the entry
     /// itself, and the bits of its key and value follow.
     #[cfg(feature = "sim")]
-    pub fn flip(&mut self, slot: u32, bit: usize) {
-        let entry = &mut self.records.entries[slot as usize];
+    pub fn flip(&mut self, slot: EntrySlot, bit: usize) {
+        let entry = &mut self.records.entries[slot.index()];
         match bit {
             0..64 => entry.check ^= 1 << bit,
             64..72 => entry.key_len ^= 1 << (bit - 64),

@@ -8,6 +8,7 @@
 use super::Store;
 use super::entry::EntryStage;
 use super::log::Log;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::wire::{state_bucket_of, state_bucket_range};
 
 impl Store {
@@ -24,27 +25,27 @@ impl Store {
     }
 
     /// Frees the slot of a [ghost](EntryStage::Superseded), and removes its hash from the state fingerprint.
-    pub fn release_ghost(&mut self, slot: u32) {
-        debug_assert_eq!(self.records.entries[slot as usize].stage(), EntryStage::Superseded);
+    pub fn release_ghost(&mut self, slot: EntrySlot) {
+        debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Superseded);
         self.update_sums(slot, u64::wrapping_sub);
-        let log = self.records.entries[slot as usize].log();
-        self.records.logs[log as usize].ghosts -= 1;
+        let log = self.records.entries[slot.index()].log();
+        self.records.logs[log.index()].ghosts -= 1;
         self.free_slot(slot);
     }
 
     /// Marks an entry as [settled](crate::state), and adds its hash to the state fingerprint.
-    pub fn settle(&mut self, slot: u32) {
-        debug_assert_eq!(self.records.entries[slot as usize].stage(), EntryStage::Settling);
-        self.records.entries[slot as usize].set_stage(EntryStage::Settled);
+    pub fn settle(&mut self, slot: EntrySlot) {
+        debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Settling);
+        self.records.entries[slot.index()].set_stage(EntryStage::Settled);
         self.settling_count -= 1;
         self.update_sums(slot, u64::wrapping_add);
     }
 
     /// Adds the hash of an entry to the sums of its log and its bucket and to the state fingerprint, or subtracts it.
     /// `apply` is the addition or the subtraction.
-    fn update_sums(&mut self, slot: u32, apply: fn(u64, u64) -> u64) {
-        let entry = self.records.entries[slot as usize];
-        let log = &mut self.records.logs[entry.log() as usize];
+    fn update_sums(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
+        let entry = self.records.entries[slot.index()];
+        let log = &mut self.records.logs[entry.log().index()];
         let before = log.sum();
         log.update_sums(&entry, apply);
         self.apply_sum_change(entry.log(), before);
@@ -52,8 +53,8 @@ impl Store {
 
     /// Updates the sum of a log's bucket and the state fingerprint, after the sum of the log has changed. `before` is
     /// the former sum of the log.
-    pub(super) fn apply_sum_change(&mut self, log: u32, before: u64) {
-        let log = &self.records.logs[log as usize];
+    pub(super) fn apply_sum_change(&mut self, log: LogSlot, before: u64) {
+        let log = &self.records.logs[log.index()];
         let change = log.sum().wrapping_sub(before);
         let sum = &mut self.bucket_sums[state_bucket_of(log.owner)];
         *sum = sum.wrapping_add(change);
@@ -74,7 +75,7 @@ impl Store {
         let before = sum_of_logs(self);
         let mut wrong = false;
         while let Some((log, sums)) = first_wrong(self) {
-            let record = &mut self.records.logs[log as usize];
+            let record = &mut self.records.logs[log.index()];
             (record.sum, record.ephemeral_sum) = sums;
             wrong = true;
         }
@@ -95,13 +96,13 @@ impl Store {
 
     /// Computes `sum` and `ephemeral_sum` of a log from its entries. Returns them if they differ from the stored ones,
     /// and `None` if the stored ones are right or cannot be checked.
-    fn corrected_sums(&self, log: u32) -> Option<(u64, u64)> {
-        let record = &self.records.logs[log as usize];
+    fn corrected_sums(&self, log: LogSlot) -> Option<(u64, u64)> {
+        let record = &self.records.logs[log.index()];
         if record.ghosts > 0 {
             return None;
         }
         let mut computed = Log { owner_is_up: record.owner_is_up, ..Log::NONE };
-        let settled = |slot: &u32| self.records.entries[*slot as usize].stage() == EntryStage::Settled;
+        let settled = |slot: &EntrySlot| self.records.entries[slot.index()].stage() == EntryStage::Settled;
         let entries = self.entries_after(log, 0).filter(settled).map(|slot| self.get(slot));
         entries.for_each(|entry| computed.update_sums(entry, u64::wrapping_add));
         let sums = (computed.sum, computed.ephemeral_sum);
@@ -111,8 +112,8 @@ impl Store {
     /// Flips one bit in one of the stored sums, as a memory error would. The sums have 64 bits each, in this order: the
     /// state fingerprint, the sum of the log's bucket, and the two sums of the log.
     #[cfg(feature = "sim")]
-    pub fn flip_sum(&mut self, log: u32, bit: usize) {
-        let record = &mut self.records.logs[log as usize];
+    pub fn flip_sum(&mut self, log: LogSlot, bit: usize) {
+        let record = &mut self.records.logs[log.index()];
         let sum = match bit / 64 {
             0 => &mut self.root,
             1 => &mut self.bucket_sums[state_bucket_of(record.owner)],
@@ -127,7 +128,7 @@ impl Store {
     #[must_use]
     pub fn recomputed_root(&self) -> u64 {
         let counts = |entry: &&super::entry::Entry| {
-            let owner_is_up = self.records.logs[entry.log() as usize].owner_is_up;
+            let owner_is_up = self.records.logs[entry.log().index()].owner_is_up;
             matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
                 && (owner_is_up || !entry.is_ephemeral())
         };
@@ -136,8 +137,8 @@ impl Store {
 
     /// Sets whether the owner of a log is up, in the generation that wrote the log. Only then do its ephemeral entries
     /// count in the state fingerprint.
-    pub fn set_owner_up(&mut self, log: u32, is_up: bool) {
-        let record = &mut self.records.logs[log as usize];
+    pub fn set_owner_up(&mut self, log: LogSlot, is_up: bool) {
+        let record = &mut self.records.logs[log.index()];
         let before = record.sum();
         record.set_owner_up(is_up);
         self.apply_sum_change(log, before);

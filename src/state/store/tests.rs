@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::{Class, Instant, Rng, Span};
 use crate::wire::{Nature, state_bucket_of};
 
@@ -13,7 +14,7 @@ const KEYS: [&[u8]; 6] = [b"a", b"b", b"load", b"zone", &[b'k'; KEY_MAX], b"z"];
 
 #[derive(Clone, Debug)]
 struct Held {
-    slot: u32,
+    slot: EntrySlot,
     key: &'static [u8],
     value: Vec<u8>,
     nature: Nature,
@@ -30,12 +31,12 @@ impl Held {
 
 #[derive(Default)]
 struct Model {
-    at: u32,
+    at: LogSlot,
     owner_is_up: bool,
     entries: BTreeMap<u64, Held>,
     /// The slots of superseded entries that still count in the fingerprint. For each one: the hash of the entry, and
     /// whether the entry was durable.
-    ghosts: BTreeMap<u32, (u64, bool)>,
+    ghosts: BTreeMap<EntrySlot, (u64, bool)>,
     /// The version of the first entry that gossip rounds still send.
     first_to_gossip: Option<u64>,
 }
@@ -212,7 +213,7 @@ impl Both {
 
     /// The store was full, and has given the slot of a superseded entry to a new one. Removes the superseded entry from
     /// the test's model of the store too.
-    fn remove_pushed_out(&mut self, to: u32) {
+    fn remove_pushed_out(&mut self, to: EntrySlot) {
         let mut gone = 0;
         for log in self.logs.values_mut() {
             let before = log.ghosts.len();

@@ -4,7 +4,7 @@
 
 use super::Store;
 use super::stamp::Stamp;
-use crate::bounded::{SetQueue, boxed_slice};
+use crate::bounded::{EntrySlot, LogSlot, SetQueue, boxed_slice};
 use crate::config::Limits;
 use crate::types::NodeId;
 
@@ -47,7 +47,7 @@ pub struct Tracker {
     /// Whether the copy has to begin again, because further pages and removals cannot express a change.
     pub is_spoiled: bool,
     /// The logs that may differ from their copies.
-    pub touched: SetQueue,
+    pub touched: SetQueue<LogSlot>,
     /// The copied entries that are gone.
     pub removals: Vec<Removal>,
     /// The copied part of each log, by slot.
@@ -58,21 +58,21 @@ pub struct Tracker {
 
 impl Tracker {
     /// Returns the copied part of the log at a slot.
-    pub fn log(&mut self, log: u32) -> &mut CopiedLog {
-        if self.logs.len() <= log as usize {
-            self.logs.resize(log as usize + 1, CopiedLog::default());
+    pub fn log(&mut self, log: LogSlot) -> &mut CopiedLog {
+        if self.logs.len() <= log.index() {
+            self.logs.resize(log.index() + 1, CopiedLog::default());
         }
-        &mut self.logs[log as usize]
+        &mut self.logs[log.index()]
     }
 
     /// Whether the copy has the entry at a slot.
-    pub fn is_copied(&self, slot: u32) -> bool {
-        self.entries[slot as usize / 64] >> (slot % 64) & 1 == 1
+    pub fn is_copied(&self, slot: EntrySlot) -> bool {
+        self.entries[slot.index() / 64] >> (slot.index() % 64) & 1 == 1
     }
 
     /// Notes whether the copy has the entry at a slot. Returns whether it had it before.
-    pub fn set_copied(&mut self, slot: u32, is_copied: bool) -> bool {
-        let (word, bit) = (&mut self.entries[slot as usize / 64], 1 << (slot % 64));
+    pub fn set_copied(&mut self, slot: EntrySlot, is_copied: bool) -> bool {
+        let (word, bit) = (&mut self.entries[slot.index() / 64], 1 << (slot.index() % 64));
         let before = *word & bit != 0;
         *word = if is_copied { *word | bit } else { *word & !bit };
         before
@@ -107,34 +107,34 @@ impl Store {
         tracker.logs.clear();
         tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
         for (log, _) in (0..).zip(&self.records.logs).filter(|(_, record)| record.in_use) {
-            tracker.touched.push(log);
+            tracker.touched.push(LogSlot::new(log));
         }
     }
 
     /// Whether a log slot is in use. Panics if it was never used.
     #[must_use]
-    pub fn has_log(&self, log: u32) -> bool {
+    pub fn has_log(&self, log: LogSlot) -> bool {
         self.log(log).in_use
     }
 
     /// Returns the slot of a write, if it is held. Takes constant time, unlike a search in its log.
     #[must_use]
-    pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<u32> {
+    pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<EntrySlot> {
         let log = self.find_log(write.owner, write.life)?;
         self.key_index.find(key_hash, |slot| self.get(slot).write_id() == (log, write.version))
     }
 
     /// Notes that the watermark, the floor or the flags of a log may change.
-    pub(super) fn track_log(&mut self, log: u32) {
+    pub(super) fn track_log(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.touched.push(log);
         }
     }
 
     /// Notes that an entry was stored.
-    pub(super) fn track_stored(&mut self, slot: u32) {
+    pub(super) fn track_stored(&mut self, slot: EntrySlot) {
         let Some(tracker) = &mut self.tracker else { return };
-        let entry = &self.records.entries[slot as usize];
+        let entry = &self.records.entries[slot.index()];
         if entry.is_ephemeral() {
             return;
         }
@@ -147,9 +147,9 @@ impl Store {
     }
 
     /// Notes that an entry is about to be removed or replaced.
-    pub(super) fn track_removed(&mut self, slot: u32) {
+    pub(super) fn track_removed(&mut self, slot: EntrySlot) {
         let Some(tracker) = &mut self.tracker else { return };
-        let entry = &self.records.entries[slot as usize];
+        let entry = &self.records.entries[slot.index()];
         tracker.changes += u64::from(!entry.is_ephemeral());
         if !tracker.is_copying || !tracker.set_copied(slot, false) {
             return;
@@ -157,14 +157,14 @@ impl Store {
         if tracker.removals.len() == REMOVALS_MAX {
             tracker.is_spoiled = true;
         } else {
-            let log = &self.records.logs[entry.log() as usize];
+            let log = &self.records.logs[entry.log().index()];
             let write = Stamp { owner: log.owner, life: log.life, version: entry.version() };
             tracker.removals.push(Removal { write, key_hash: self.records.entry_hash(slot) });
         }
     }
 
     /// Notes that a log is released, or that one of its entries is lost to a memory error.
-    pub(super) fn track_loss(&mut self, log: u32) {
+    pub(super) fn track_loss(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.is_spoiled |= core::mem::take(tracker.log(log)).has_page;
         }

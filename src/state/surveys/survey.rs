@@ -6,6 +6,7 @@
 //! whether the writes are on disk. Both need the section `survey_of_logs`, which `disk::stored_surveys` answers.
 
 use super::survey_answers::Answers;
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -63,7 +64,7 @@ struct SurveyRequest {
     /// The snapshot that will put the writes on this node's own disk. `None` until it has received them.
     own_ticket: Option<Ticket>,
     /// The slot of the member with which the next round of requests begins.
-    next_slot: u32,
+    next_slot: MemberSlot,
     /// The number of gossip intervals since the survey began.
     intervals: u32,
     /// The number of requests that were sent.
@@ -141,7 +142,7 @@ impl States {
             version,
             asks_for_disk,
             own_ticket: None,
-            next_slot: 0,
+            next_slot: MemberSlot::FIRST,
             intervals: 0,
             sent: 0,
         });
@@ -171,8 +172,8 @@ impl States {
             if asked == ASKED_PER_INTERVAL {
                 break;
             }
-            let slot = request.next_slot % end.max(1);
-            request.next_slot = slot + 1;
+            let slot = MemberSlot::new(request.next_slot.number() % end.max(1));
+            request.next_slot = slot.next();
             let is_up = slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot);
             if is_up && !self.has_confirmed(slot, request.version) {
                 let Some(question) = self.question_for(members, slot, &request) else { continue };
@@ -196,7 +197,7 @@ impl States {
     }
 
     /// Returns the question for a member, or `None` if it is known that the member cannot store the writes.
-    fn question_for(&self, members: &Members, slot: u32, request: &SurveyRequest) -> Option<Message> {
+    fn question_for(&self, members: &Members, slot: MemberSlot, request: &SurveyRequest) -> Option<Message> {
         let (nonce, knows_logs) = (request.nonce, answers_about_logs(members, slot));
         if request.asks_for_disk {
             (knows_logs && self.survey.answers.mark(slot) != NO_FOLDER).then(|| Question { nonce }.into())
@@ -208,7 +209,7 @@ impl States {
     }
 
     /// Whether a member has answered that it holds all writes up to a version.
-    fn has_confirmed(&self, slot: u32, version: u64) -> bool {
+    fn has_confirmed(&self, slot: MemberSlot, version: u64) -> bool {
         let answers = &self.survey.answers;
         answers.mark(slot) == 0 && answers.get(slot).is_some_and(|progress| progress.complete >= version)
     }
@@ -266,7 +267,7 @@ impl States {
 
     /// Removes the answer of the member at a slot, because the member has come up. It may have restarted, and then it
     /// has lost everything that it held. Or it may be another member than the one that had the slot before.
-    pub(in crate::state) fn forget_answer(&mut self, slot: u32) {
+    pub(in crate::state) fn forget_answer(&mut self, slot: MemberSlot) {
         self.survey.answers.remove(slot);
     }
 
@@ -388,7 +389,7 @@ impl States {
 }
 
 /// Whether the member at a slot and this node both know the survey of logs.
-fn answers_about_logs(members: &Members, slot: u32) -> bool {
+fn answers_about_logs(members: &Members, slot: MemberSlot) -> bool {
     [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
 }
 
@@ -399,6 +400,9 @@ fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
 }
 
 /// Returns the slots of the other members that are up.
-fn surveyed_slots(members: &Members) -> impl Iterator<Item = u32> + '_ {
-    (1..members.table.end()).filter(|slot| members.table.at(*slot).is_some() && members.is_reachable(*slot))
+fn surveyed_slots(members: &Members) -> impl Iterator<Item = MemberSlot> + '_ {
+    members
+        .table
+        .used_slots(LOCAL_SLOT.next())
+        .filter(|slot| members.table.at(*slot).is_some() && members.is_reachable(*slot))
 }

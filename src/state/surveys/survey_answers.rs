@@ -3,6 +3,7 @@
 //! An answer has 32 bytes. But members that hold the same data give equal answers, so each different answer is stored
 //! once, and each member has only the number of its answer.
 
+use crate::bounded::MemberSlot;
 use crate::wire::Progress;
 
 /// The code for a member that has not answered. Codes from [`FIRST_STORED`] on are indexes of stored answers plus that
@@ -83,12 +84,12 @@ impl Answers {
     /// hold the write, or if the survey only asks for fingerprints, the member then counts as one that has not
     /// answered.
     #[must_use]
-    pub fn set(&mut self, slot: u32, progress: &Progress) -> bool {
-        if slot as usize >= self.numbers.len() {
+    pub fn set(&mut self, slot: MemberSlot, progress: &Progress) -> bool {
+        if slot.index() >= self.numbers.len() {
             return false;
         }
         self.remove(slot);
-        self.numbers[slot as usize] = match self.index_for(progress) {
+        self.numbers[slot.index()] = match self.index_for(progress) {
             Some(index) => {
                 self.stored[index].givers += 1;
                 index as u16 + FIRST_STORED
@@ -116,21 +117,21 @@ impl Answers {
     }
 
     /// Adds a mark from 1 to 3 to the answer that was just stored for a slot.
-    pub fn set_mark(&mut self, slot: u32, mark: u8) {
-        if let Some(number) = self.numbers.get_mut(slot as usize) {
+    pub fn set_mark(&mut self, slot: MemberSlot, mark: u8) {
+        if let Some(number) = self.numbers.get_mut(slot.index()) {
             *number |= u16::from(mark) << MARK_SHIFT;
         }
     }
 
     /// Returns the mark of the answer of the member at a slot, or 0 if it has none.
     #[must_use]
-    pub fn mark(&self, slot: u32) -> u8 {
-        self.numbers.get(slot as usize).map_or(0, |number| (number >> MARK_SHIFT) as u8)
+    pub fn mark(&self, slot: MemberSlot) -> u8 {
+        self.numbers.get(slot.index()).map_or(0, |number| (number >> MARK_SHIFT) as u8)
     }
 
     /// Removes the answer of the member at a slot.
-    pub fn remove(&mut self, slot: u32) {
-        let Some(number) = self.numbers.get_mut(slot as usize) else { return };
+    pub fn remove(&mut self, slot: MemberSlot) {
+        let Some(number) = self.numbers.get_mut(slot.index()) else { return };
         if let Some(index) = (core::mem::replace(number, NOT_ANSWERED) & NUMBER).checked_sub(FIRST_STORED) {
             self.stored[usize::from(index)].givers -= 1;
         }
@@ -139,8 +140,8 @@ impl Answers {
     /// Returns the answer of the member at a slot, or `None` if it has not answered. If only the fact is stored that
     /// the member holds the write, the fingerprints are 0.
     #[must_use]
-    pub fn get(&self, slot: u32) -> Option<Progress> {
-        match *self.numbers.get(slot as usize)? & NUMBER {
+    pub fn get(&self, slot: MemberSlot) -> Option<Progress> {
+        match *self.numbers.get(slot.index())? & NUMBER {
             NOT_ANSWERED => None,
             HOLDS_WRITE => Some(Progress { complete: self.version, ..Progress::default() }),
             number => Some(self.stored[usize::from(number - FIRST_STORED)].progress),
@@ -161,12 +162,12 @@ mod tests {
         let mut answers = Answers::new(1_000);
         answers.begin(7);
         answers.extend_to(999);
-        assert!((0..999).all(|slot| answers.set(slot, &answer(7, u64::from(slot % 3)))));
-        assert!(!answers.set(999, &answer(7, 0)), "this slot was not asked");
-        assert!((0..999).all(|slot| answers.get(slot) == Some(answer(7, u64::from(slot % 3)))));
+        assert!((0..999).all(|slot| answers.set(MemberSlot::new(slot), &answer(7, u64::from(slot % 3)))));
+        assert!(!answers.set(MemberSlot::new(999), &answer(7, 0)), "this slot was not asked");
+        assert!((0..999).all(|slot| answers.get(MemberSlot::new(slot)) == Some(answer(7, u64::from(slot % 3)))));
         assert_eq!(answers.stored.len(), 3);
-        answers.remove(5);
-        assert_eq!((answers.get(5), answers.get(8)), (None, Some(answer(7, 2))));
+        answers.remove(MemberSlot::new(5));
+        assert_eq!((answers.get(MemberSlot::new(5)), answers.get(MemberSlot::new(8))), (None, Some(answer(7, 2))));
     }
 
     #[test]
@@ -176,13 +177,24 @@ mod tests {
             let mut answers = Answers::new(1_000);
             answers.begin(version);
             answers.extend_to(1_000);
-            assert!((0..1_000).all(|slot| answers.set(slot, &answer(9, u64::from(slot)))));
+            assert!((0..1_000).all(|slot| answers.set(MemberSlot::new(slot), &answer(9, u64::from(slot)))));
             let (last, next) = (room as u32 - 1, room as u32);
-            assert_eq!((answers.get(last), answers.get(next)), (Some(answer(9, u64::from(last))), later));
-            assert!(answers.set(next, &answer(6, 1_000)) && answers.get(next).is_none(), "it lacks the write");
+            assert_eq!(
+                (answers.get(MemberSlot::new(last)), answers.get(MemberSlot::new(next))),
+                (Some(answer(9, u64::from(last))), later)
+            );
+            assert!(
+                answers.set(MemberSlot::new(next), &answer(6, 1_000)) && answers.get(MemberSlot::new(next)).is_none(),
+                "it lacks the write"
+            );
             // A member gives another answer, so there is room for one more.
-            assert!(answers.set(0, &answer(9, 1)) && answers.set(next, &answer(6, 1_000)));
-            assert_eq!((answers.get(0), answers.get(next)), (Some(answer(9, 1)), Some(answer(6, 1_000))));
+            assert!(
+                answers.set(MemberSlot::new(0), &answer(9, 1)) && answers.set(MemberSlot::new(next), &answer(6, 1_000))
+            );
+            assert_eq!(
+                (answers.get(MemberSlot::new(0)), answers.get(MemberSlot::new(next))),
+                (Some(answer(9, 1)), Some(answer(6, 1_000)))
+            );
         }
     }
 }
