@@ -290,12 +290,12 @@ fn write_shared(all: &mut Hosts, host: usize) {
 /// the replicated state.
 fn ask_or_average(all: &mut Hosts, host: usize) {
     let about = all.any_host();
-    let (owner, life) = (all.parties[about].id, all.parties[about].incarnation.life());
+    let (owner, generation) = (all.parties[about].id, all.parties[about].incarnation.generation());
     let value = (all.dice.below(4) > 0).then(|| f64::from(all.dice.below(100)));
     let name = [&b"load"[..], b"users", b"free"][all.dice.below(3) as usize];
     let (input, what) = match all.dice.below(20) {
         0..3 => (Input::ResetState, "resets"),
-        3..8 => (Input::Survey { owner, life, version: 1 }, "surveys"),
+        3..8 => (Input::Survey { owner, life: generation, version: 1 }, "surveys"),
         8 => (Input::EndSurvey, "surveys ended"),
         _ => (Input::Contribute { name, value }, "contributions"),
     };

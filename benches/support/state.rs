@@ -35,16 +35,18 @@ impl Page<'_> {
     /// Adds the page to a datagram. Returns `false` if the page does not fit. The datagram then contains only a part of
     /// the page and must not be used.
     fn write(&self, peers: &[Peer], writer: &mut bruit::wire::Writer<'_>) -> bool {
-        let (owner, life) = (peers[self.owner].id, peers[self.owner].incarnation.life());
+        let (owner, generation) = (peers[self.owner].id, peers[self.owner].incarnation.generation());
         let upto = self.base + self.keys.len() as u64;
-        if !(StateHead { owner, life, base: self.base, upto, floor: 0, partial: false, lost: false }).write(writer) {
+        if !(StateHead { owner, life: generation, base: self.base, upto, floor: 0, partial: false, lost: false })
+            .write(writer)
+        {
             return false;
         }
         (self.base + 1..).zip(self.keys).all(|(version, key)| {
             let key = key_of(*key);
             let nature = Nature { class: Class::Normal, durable: self.shared, shared: self.shared, removed: false };
             let draft = Draft { version, check: 0, nature, ttl_ms: 0, key: key.as_bytes(), value: self.value };
-            let draft = Draft { check: draft.hash(owner, life), ..draft };
+            let draft = Draft { check: draft.hash(owner, generation), ..draft };
             StateEntry { draft, age_ms: self.age_ms }.write(version - 1, writer)
         })
     }

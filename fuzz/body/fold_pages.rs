@@ -57,10 +57,10 @@ impl Pages {
         }
     }
 
-    fn log(&self, u: &mut Unstructured<'_>, first_life: u32) -> Result<Stamp> {
+    fn log(&self, u: &mut Unstructured<'_>, first_generation: u32) -> Result<Stamp> {
         let era = if self.is_wild && u.ratio(1, 16)? { *u.choose(&[0, u32::MAX])? } else { u.int_in_range(1..=12)? };
         let owner = NodeId::from_u64(u.int_in_range(0..=7_u64)? << 61 | u64::from(era));
-        Ok(Stamp { owner, life: first_life + u.int_in_range(0..=1)?, version: u.int_in_range(1..=6)? })
+        Ok(Stamp { owner, life: first_generation + u.int_in_range(0..=1)?, version: u.int_in_range(1..=6)? })
     }
 
     pub fn checkpoint(&self, u: &mut Unstructured<'_>) -> Result<Stamp> {
@@ -87,8 +87,8 @@ impl Pages {
 
     /// Returns a page. Mostly it continues what the node holds of its log.
     pub fn page(&mut self, u: &mut Unstructured<'_>, node: &Node) -> Result<Record> {
-        let Stamp { owner, life, .. } = self.stamp(u)?;
-        let held = node.watermark(owner, life);
+        let Stamp { owner, life: generation, .. } = self.stamp(u)?;
+        let held = node.watermark(owner, generation);
         let base = match u.int_in_range(0..=15)? {
             0 | 1 => 0,
             2 | 3 => held + u.int_in_range(1..=3)?,
@@ -97,7 +97,7 @@ impl Pages {
         };
         let base = base.min(RawSequence::MAX - 9);
         let mut contents = Vec::new();
-        if base == 0 && (VALUES..CHECKPOINTS).contains(&life) && u.ratio(7, 8)? {
+        if base == 0 && (VALUES..CHECKPOINTS).contains(&generation) && u.ratio(7, 8)? {
             let writer = if u.ratio(1, 8)? { CAST[0] } else { *u.choose(&CAST[1..])? };
             let boot = if writer == CAST[0] { node.me().boot } else { writer.boot };
             let header = [&writer.id().as_u64().to_le_bytes()[..], &boot.as_u64().to_le_bytes(), &[1, 0, 0, 0]];
@@ -106,11 +106,11 @@ impl Pages {
         for _ in 0..u.int_in_range(0..=4)? {
             let (key, rule) = key_and_rule(u)?;
             let is_total = matches!(rule, MergeRule::Counter | MergeRule::Max | MergeRule::Min);
-            if life < VALUES || is_total == (life >= TOTALS) || u.ratio(1, 4)? {
+            if generation < VALUES || is_total == (generation >= TOTALS) || u.ratio(1, 4)? {
                 contents.push((key.to_vec(), self.contribution(u, rule)?, u.ratio(31, 32)?));
             }
         }
-        if life >= CHECKPOINTS && u.ratio(2, 3)? {
+        if generation >= CHECKPOINTS && u.ratio(2, 3)? {
             contents.extend(self.manifest_and_seal(u)?.map(|(key, value)| (key.to_vec(), value, false)));
         } else if self.is_wild && u.ratio(1, 32)? {
             contents.push((b"\0reset".to_vec(), vec![1], u.arbitrary()?));
@@ -124,13 +124,13 @@ impl Pages {
             let age_ms = if ttl_ms > 0 || removed || u.arbitrary()? { Some(u.int_in_range(0..=200)?) } else { None };
             let value = if removed { Vec::new() } else { value };
             let entry = Written { version, check: 0, nature, ttl_ms, age_ms, key, value };
-            entries.push(Written { check: entry.entry().draft.hash(owner, life), ..entry });
+            entries.push(Written { check: entry.entry().draft.hash(owner, generation), ..entry });
         }
         let upto = base + (entries.len() as u64 + u64::from(u.ratio(1, 8)?)).max(1);
         let floor = if u.ratio(1, 4)? { (upto + 1).saturating_sub(u.int_in_range(0..=4)?).min(upto) } else { 0 };
         let (partial, lost) = (self.is_wild && u.ratio(1, 16)?, self.is_wild && u.ratio(1, 16)?);
-        self.note(Stamp { owner, life, version: upto });
-        Ok(Record::StatePage { head: StateHead { owner, life, base, upto, floor, partial, lost }, entries })
+        self.note(Stamp { owner, life: generation, version: upto });
+        Ok(Record::StatePage { head: StateHead { owner, life: generation, base, upto, floor, partial, lost }, entries })
     }
 
     fn contribution(&self, u: &mut Unstructured<'_>, rule: MergeRule) -> Result<Vec<u8>> {

@@ -164,8 +164,8 @@ impl Stage {
             2 => self.node.write_shared_beside(self.now, &write, u.ratio(1, 4)?.then_some(ttl)),
             _ => self.node.handle_input(self.now, Input::WriteShared(write)),
         };
-        let (owner, life, version) = self.node.last_write();
-        self.pages.note(Stamp { owner, life, version });
+        let (owner, generation, version) = self.node.last_write();
+        self.pages.note(Stamp { owner, life: generation, version });
         Ok(())
     }
 

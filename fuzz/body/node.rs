@@ -269,8 +269,8 @@ impl Stage {
     /// be the node under test.
     fn page_of_somebody(&self, u: &mut Unstructured<'_>) -> Result<Record> {
         let owner = u.choose(&CAST)?.id();
-        let life = self.node.member(owner).map_or(1, |member| member.incarnation.life().max(1));
-        generate::state_page(u, owner, life)
+        let generation = self.node.member(owner).map_or(1, |member| member.incarnation.generation().max(1));
+        generate::state_page(u, owner, generation)
     }
 
     /// Asks or tells the node where the rumors of an origin begin or end.
@@ -540,12 +540,12 @@ impl Stage {
 
     /// Hands an input to the node, which may refuse it.
     fn input(&mut self, input: Input<'_>) {
-        let (life, before) = self.own_watermark();
+        let (generation, before) = self.own_watermark();
         let written = self.node.counters().state_written;
         let _refused = self.node.handle_input(self.now, input);
         let written = self.node.counters().state_written - written;
         let (now_in, complete) = self.own_watermark();
-        if now_in == life {
+        if now_in == generation {
             // Each write of the node takes one version, and nothing else does. Only the first write may skip versions,
             // to exceed those that other nodes have of this owner.
             assert!(
@@ -558,7 +558,7 @@ impl Stage {
     /// Returns the node's generation, and the version of its last write in this generation.
     fn own_watermark(&self) -> (u32, u64) {
         let me = self.node.me();
-        (me.incarnation.life(), self.node.watermark(me.id, me.incarnation.life()))
+        (me.incarnation.generation(), self.node.watermark(me.id, me.incarnation.generation()))
     }
 
     /// Takes out all datagrams and all changes of the member table, as the contract of [`Node`] requires.

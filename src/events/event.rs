@@ -71,7 +71,7 @@ pub enum Event {
         incarnation: Incarnation,
     },
     /// An operator has removed this node from the cluster although it was running. The node stays a member, with a new
-    /// generation (see [`Incarnation::life`]).
+    /// generation (see [`Incarnation::generation`]).
     SelfRemoved {
         /// This node's new incarnation.
         incarnation: Incarnation,

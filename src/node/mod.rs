@@ -262,9 +262,12 @@ impl Node {
             Input::Write(write) => self.states.on_write(&mut self.cx, &self.members, &write),
             Input::WriteShared(write) => self.states.on_write_shared(&mut self.cx, &self.members, &write, None),
             Input::ResetState => self.states.on_reset_command(&mut self.cx, &self.members),
-            Input::Survey { owner, life, version } => {
-                self.states.on_survey_command(&mut self.cx, &self.members, Stamp { owner, life, version }, false)
-            }
+            Input::Survey { owner, life: generation, version } => self.states.on_survey_command(
+                &mut self.cx,
+                &self.members,
+                Stamp { owner, life: generation, version },
+                false,
+            ),
             Input::EndSurvey => {
                 self.states.on_end_survey(&mut self.cx);
                 Ok(())

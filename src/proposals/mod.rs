@@ -422,7 +422,7 @@ impl Proposals {
         let (clock, gone_for) = (self.clock, self.gone_for);
         let member = &mut self.watched[at];
         let (was_up, is_up) = (member.state.is_up(), state.is_up());
-        let returned = is_up && (!was_up || incarnation.life() != member.incarnation.life());
+        let returned = is_up && (!was_up || incarnation.generation() != member.incarnation.generation());
         let changed = if was_up || is_up {
             (state, incarnation) != (member.state, member.incarnation)
         } else {

@@ -93,7 +93,7 @@ pub(crate) struct RawMember {
 #[repr(C)]
 pub(crate) struct RawLog {
     pub owner: U64,
-    pub life: U32,
+    pub generation: U32,
     pub floor: RawSequence,
     pub partial: u8,
     pub lost: u8,
@@ -104,7 +104,7 @@ pub(crate) struct RawLog {
 #[repr(C)]
 pub(crate) struct RawRemoval {
     pub owner: U64,
-    pub life: U32,
+    pub generation: U32,
     pub version: RawSequence,
     pub key_hash: U64,
 }
@@ -113,7 +113,7 @@ pub(crate) struct RawRemoval {
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawOwn {
-    pub life: U32,
+    pub generation: U32,
     pub was_handed_over: u8,
     /// The id of the encryption key that was configured for sending when the node started, or 0.
     pub configured_key: u8,

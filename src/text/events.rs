@@ -101,7 +101,7 @@ impl fmt::Display for Event {
             Self::JoinRefused { reason: JoinRefusal::NameTaken, by } => {
                 write!(f, "{by} knows a live node of this name; give one of the two another name")
             }
-            Self::Up(member) => write!(f, "{member} is up (generation {})", member.incarnation.life()),
+            Self::Up(member) => write!(f, "{member} is up (generation {})", member.incarnation.generation()),
             Self::Suspected(member) => write!(f, "{member} is suspected"),
             Self::Refuted(member) => write!(f, "{member} has proved that it is alive"),
             Self::Failed(member) => write!(f, "{member} has failed"),

@@ -54,11 +54,12 @@ impl FromStr for Incarnation {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let parts = text.split_once('.').and_then(|(life, refutation)| Some((number(life)?, number(refutation)?)));
-        let (life, refutation) = parts.ok_or_else(|| {
+        let parts =
+            text.split_once('.').and_then(|(generation, refutation)| Some((number(generation)?, number(refutation)?)));
+        let (generation, refutation) = parts.ok_or_else(|| {
             ParseError::new(text, "incarnation", "the generation, a point and the refutation, such as 3.0")
         })?;
-        Ok(Self::new(life, refutation))
+        Ok(Self::new(generation, refutation))
     }
 }
 

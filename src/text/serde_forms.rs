@@ -158,5 +158,5 @@ serde_form! {
 serde_form! {
     Stamp, (u64, u32, u64),
     |stamp| (stamp.owner.as_u64(), stamp.life, stamp.version),
-    |(owner, life, version)| Some(Self { owner: NodeId::from_u64(owner), life, version })
+    |(owner, generation, version)| Some(Self { owner: NodeId::from_u64(owner), life: generation, version })
 }

@@ -172,7 +172,7 @@ hex_display!(NodeId, BootId, ClusterKey);
 pub const PLAUSIBLE_LIVES: u32 = 1 << 20;
 
 /// The generations that nodes skip. In the replicated state, these numbers identify the logs of shared keys.
-pub(crate) const RESERVED_LIVES: core::ops::Range<u32> = PLAUSIBLE_LIVES - (1 << 15)..PLAUSIBLE_LIVES;
+pub(crate) const RESERVED_GENERATIONS: core::ops::Range<u32> = PLAUSIBLE_LIVES - (1 << 15)..PLAUSIBLE_LIVES;
 
 /// The incarnation of a node, by which claims about the node are ordered: first by generation, which is higher for each
 /// new instance of a name, then by the number of refutations within that generation.
@@ -189,8 +189,8 @@ impl Incarnation {
 
     /// Returns the incarnation with this generation (high half) and refutation (low half).
     #[must_use]
-    pub const fn new(life: u32, refutation: u32) -> Self {
-        Self(((life as u64) << 32) | refutation as u64)
+    pub const fn new(generation: u32, refutation: u32) -> Self {
+        Self(((generation as u64) << 32) | refutation as u64)
     }
 
     /// Returns the incarnation as one number, as datagrams contain it: the generation in the high half, the refutation
@@ -210,8 +210,15 @@ impl Incarnation {
     /// new generation if it was removed from the cluster, if it gets another address, or if another process has used
     /// its name.
     #[must_use]
-    pub const fn life(self) -> u32 {
+    pub const fn generation(self) -> u32 {
         (self.0 >> 32) as u32
+    }
+
+    /// Another name for [`generation`](Self::generation).
+    #[deprecated(note = "use `generation`")]
+    #[must_use]
+    pub const fn life(self) -> u32 {
+        self.generation()
     }
 
     /// Returns the number of refutations within this generation.
@@ -230,21 +237,24 @@ impl Incarnation {
     /// Returns the first incarnation of the next generation, or `None` at the end of the range.
     #[must_use]
     pub fn next_life(self) -> Option<Self> {
-        let life = self.life().checked_add(1)?;
-        Some(Self::new(if RESERVED_LIVES.contains(&life) { RESERVED_LIVES.end } else { life }, 0))
+        let generation = self.generation().checked_add(1)?;
+        Some(Self::new(
+            if RESERVED_GENERATIONS.contains(&generation) { RESERVED_GENERATIONS.end } else { generation },
+            0,
+        ))
     }
 
     /// Returns whether a claim with the incarnation `self` is plausible if `known` is the last known incarnation of the
     /// node. Its generation may be at most [`PLAUSIBLE_LIVES`] higher.
     #[must_use]
     pub fn plausible_after(self, known: Self) -> bool {
-        self.life() <= known.life().saturating_add(PLAUSIBLE_LIVES)
+        self.generation() <= known.generation().saturating_add(PLAUSIBLE_LIVES)
     }
 }
 
 impl fmt::Display for Incarnation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.life(), self.refutation())
+        write!(f, "{}.{}", self.generation(), self.refutation())
     }
 }
 

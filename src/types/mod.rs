@@ -21,7 +21,7 @@ pub(crate) use errors::in_range;
 pub use errors::{ConfigError, DropReason, Refusal};
 pub(crate) use excerpt::{Excerpt, debug_with_excerpt};
 pub(crate) use flow::{Flow, FlowReport, Mass};
-pub(crate) use ids::RESERVED_LIVES;
+pub(crate) use ids::RESERVED_GENERATIONS;
 pub use ids::{BootId, ClusterKey, Incarnation, NAME_MAX, Name, NodeId, PLAUSIBLE_LIVES};
 pub use merge_rule::MergeRule;
 pub(crate) use part::{LOOPS_MAX, Part};

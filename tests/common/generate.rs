@@ -79,8 +79,8 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
         Kind::StateListing => state_listing(u)?,
         Kind::StateWants => Record::StateWant(StateWant { owner: node_id(u)?, life: small(u)?, after: sequence(u)? }),
         Kind::StatePage => {
-            let (owner, life) = (node_id(u)?, small(u)?.max(1));
-            state_page(u, owner, life)?
+            let (owner, generation) = (node_id(u)?, small(u)?.max(1));
+            state_page(u, owner, generation)?
         }
         Kind::StateWalk => Record::StateWalk {
             nonce: u.arbitrary()?,
@@ -166,9 +166,9 @@ fn rumor_page(u: &mut Unstructured<'_>) -> Result<Record> {
 
 /// Generates a page with what one owner has written to the replicated state. Versions rise, keys may occur repeatedly,
 /// and the checksum is mostly right.
-pub fn state_page(u: &mut Unstructured<'_>, owner: NodeId, life: u32) -> Result<Record> {
+pub fn state_page(u: &mut Unstructured<'_>, owner: NodeId, generation: u32) -> Result<Record> {
     let base = if u.ratio(3, 4)? { 0 } else { sequence(u)?.min(RawSequence::MAX - 1) };
-    let mut head = StateHead { owner, life, base, upto: base, floor: 0, partial: false, lost: false };
+    let mut head = StateHead { owner, life: generation, base, upto: base, floor: 0, partial: false, lost: false };
     let mut entries = Vec::new();
     for _ in 0..u.int_in_range(0..=5)? {
         // If a version is more than 65,535 above the previous one, the datagram contains the whole version instead of

@@ -197,7 +197,9 @@ impl Record {
             Self::StateSpan { nonce, from, to, part, parts } => {
                 writer.push(kind, &RawStateSpan::new(*nonce, (*from, *to), (*part, *parts)))
             }
-            Self::Survey { nonce, owner, life } => writer.push(kind, &RawSurvey::new(*nonce, *owner, *life)),
+            Self::Survey { nonce, owner, life: generation } => {
+                writer.push(kind, &RawSurvey::new(*nonce, *owner, *generation))
+            }
             Self::Surveyed { nonce, progress } => writer.push(kind, &RawSurveyed::new(*nonce, progress)),
             Self::Averages { tone, numbers } => write_averages(*tone, numbers, writer),
             Self::Unknown(_) => false,

@@ -17,13 +17,13 @@ fn each_call_returns_what_belongs_to_it() {
     assert_eq!(node.join(NOW, &[]), Ok(()));
     let id = node.publish(NOW, publication).expect("a member may publish");
     assert_eq!((id.origin, id.sequence, Some(id)), (me, 1, node.published()));
-    let life = node.me().incarnation.life();
-    assert_eq!(node.write(NOW, own), Ok(Stamp { owner: me, life, version: 1 }));
+    let generation = node.me().incarnation.generation();
+    assert_eq!(node.write(NOW, own), Ok(Stamp { owner: me, life: generation, version: 1 }));
     let shared = SharedWrite { key: b"shared", op: SharedOp::Add(1), rule: None, class: Class::Normal, wall_ms: 0 };
     let write = node.write_shared(NOW, shared).expect("a member may write");
     // The write follows the header of a log of this process.
     assert_eq!(((write.owner, write.life, write.version), write.version), (node.last_write(), 2));
-    assert_eq!(node.watermark(me, life), 1);
+    assert_eq!(node.watermark(me, generation), 1);
     assert_eq!(node.survey(NOW, write), Ok(()));
     assert_eq!(node.coverage().map(|coverage| (coverage.held, coverage.version)), Some((1, 2)));
     node.end_survey(NOW);

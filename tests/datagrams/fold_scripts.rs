@@ -42,11 +42,12 @@ fn arbitrary_logs_and_folds_cause_no_panic() {
 fn contribute(node: &mut Node, stamp: Stamp, names: &[Stamp], ttl_ms: u32) {
     let mut value = vec![0, 0, names.len() as u8, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     value.extend(names.iter().flat_map(|named| named.to_bytes()));
-    let Stamp { owner, life, version } = stamp;
+    let Stamp { owner, life: generation, version } = stamp;
     let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
     let entry = Written { version, check: 0, nature, ttl_ms, age_ms: Some(0), key: b"k".to_vec(), value };
-    let entries = vec![Written { check: entry.entry().draft.hash(owner, life), ..entry }];
-    let head = StateHead { owner, life, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
+    let entries = vec![Written { check: entry.entry().draft.hash(owner, generation), ..entry }];
+    let head =
+        StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
     feed(node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
 }
 
@@ -85,10 +86,10 @@ fn a_contribution_that_names_its_successor_takes_it_along() {
     let at = |version| Stamp { owner: NodeId::from_u64(1), life: 0xf8000, version };
     contribute(&mut node, at(1), &[at(3)], 0);
     contribute(&mut node, at(3), &[], 0);
-    let Stamp { owner, life, .. } = at(2);
-    let head = StateHead { owner, life, base: 1, upto: 2, floor: 0, partial: false, lost: false };
+    let Stamp { owner, life: generation, .. } = at(2);
+    let head = StateHead { owner, life: generation, base: 1, upto: 2, floor: 0, partial: false, lost: false };
     feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries: Vec::new() }], MIN_MAX_DATAGRAM).0);
-    assert_eq!((node.watermark(owner, life), node.shared_contributions(b"k").count()), (3, 0));
+    assert_eq!((node.watermark(owner, generation), node.shared_contributions(b"k").count()), (3, 0));
 }
 
 /// Returns the node `anna` with a small store, before its start.
@@ -139,17 +140,17 @@ fn every_entry_that_is_accepted_is_restored() {
         let mut node = small();
         node.join(NOW, &[]).expect("a fresh node may join");
         crate::anna::introduce(&mut node, CAST[1]);
-        let (owner, life) = (CAST[2].id(), 1);
+        let (owner, generation) = (CAST[2].id(), 1);
         let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
         let entry =
             Written { version: 1, check: 0, nature, ttl_ms: 0, age_ms: None, key: vec![1], value: vec![1; *len] };
-        let entries = vec![Written { check: entry.entry().draft.hash(owner, life), ..entry }];
-        let head = StateHead { owner, life, base: 0, upto: 1, floor: 0, partial: false, lost: false };
+        let entries = vec![Written { check: entry.entry().draft.hash(owner, generation), ..entry }];
+        let head = StateHead { owner, life: generation, base: 0, upto: 1, floor: 0, partial: false, lost: false };
         feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
         let mut restored = small();
         restored.restore(NOW, 0, &store(&mut node, NOW)).expect("its own snapshot");
-        assert_eq!(restored.watermark(owner, life), node.watermark(owner, life));
-        node.watermark(owner, life) == 1
+        assert_eq!(restored.watermark(owner, generation), node.watermark(owner, generation));
+        node.watermark(owner, generation) == 1
     });
     assert!((1..30).contains(&accepted.count()), "the lengths lie on both sides of the limit");
 }

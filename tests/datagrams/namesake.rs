@@ -33,27 +33,27 @@ fn listing() -> Record {
     Record::StateListing { head, logs: vec![LogDigest::of(owner, 3, (70_008, 9), head.salt())] }
 }
 
-fn life(node: &Node) -> u32 {
-    node.me().incarnation.life()
+fn generation(node: &Node) -> u32 {
+    node.me().incarnation.generation()
 }
 
 #[test]
 fn a_requested_page_raises_the_generation() {
     let [anna, ..] = CAST;
     let mut node = with_one_member();
-    assert_eq!(life(&node), 1);
+    assert_eq!(generation(&node), 1);
     say(&mut node, golden::state_page(&anna));
-    assert_eq!(life(&node), 1, "an unrequested page must not raise the generation");
+    assert_eq!(generation(&node), 1, "an unrequested page must not raise the generation");
     // The listing has only a part of each owner's id, so it could mean another owner. So the node first requests the
     // entries, which come with the whole id. It raises its generation only if this is its own id.
     say(&mut node, listing());
-    assert_eq!(life(&node), 1);
+    assert_eq!(generation(&node), 1);
     let all = StateWant { owner: LogDigest::alike(anna.id()).0, life: 3, after: 0 };
     assert!(heard(&mut node).contains(&Record::StateWant(all)));
     say(&mut node, golden::state_page(&anna));
-    assert_eq!(life(&node), 4);
+    assert_eq!(generation(&node), 4);
     say(&mut node, golden::state_page(&anna));
-    assert_eq!(life(&node), 4, "only one page is requested");
+    assert_eq!(generation(&node), 4, "only one page is requested");
 }
 
 #[test]
@@ -62,5 +62,5 @@ fn listings_of_others_change_nothing() {
     let [of_carla] = golden::records(Kind::StateListing).try_into().expect("one listing");
     say(&mut node, of_carla);
     say(&mut node, golden::state_page(&CAST[0]));
-    assert_eq!(life(&node), 1);
+    assert_eq!(generation(&node), 1);
 }

@@ -18,9 +18,9 @@ fn tell(node: &mut Node, from: Actor, counter: u64, records: &[Record]) {
 }
 
 /// Returns the profile of a member with one tag of this length.
-fn tagged(actor: Actor, life: u32, tag: u8) -> Member {
+fn tagged(actor: Actor, generation: u32, tag: u8) -> Member {
     let profile = golden::profile(&actor);
-    let claim = Claim { incarnation: Incarnation::new(life, 0), state: State::Alive, ..profile.claim };
+    let claim = Claim { incarnation: Incarnation::new(generation, 0), state: State::Alive, ..profile.claim };
     let tags = [&[1, b'k', tag][..], &vec![b'v'; usize::from(tag)]].concat();
     Member { claim, tags, ..profile }
 }

@@ -91,7 +91,7 @@ fn implausible_incarnations_are_refused() {
         assert!(sum(&world, |c| c.claims_implausible) >= 6, "{state:?}: the forged claims were not examined");
         assert!(world.all_see(4), "{state:?}");
         restart_and_be_seen(&mut world, hosts[1], hosts[0]);
-        assert_eq!(own_incarnation(&world, hosts[1]).life(), 2, "{state:?}");
+        assert_eq!(own_incarnation(&world, hosts[1]).generation(), 2, "{state:?}");
     }
 }
 
@@ -169,7 +169,7 @@ fn late_leaves_spare_the_next_generation() {
     let seed = world.addr(hosts[0]);
     world.restart(leaver, None, &[seed]).expect("a good spec");
     run_until_all_see(&mut world, 5, RESTART_WITHIN);
-    let life = own_incarnation(&world, leaver).life();
+    let generation = own_incarnation(&world, leaver).generation();
     assert!(world.release() >= 4, "the leave was not caught");
     for _ in 0..200 {
         world.run_for(Span::millis(10));
@@ -177,7 +177,7 @@ fn late_leaves_spare_the_next_generation() {
     }
     let late = sum(&world, |c| c.dropped(DropReason::SenderOtherLife) + c.dropped(DropReason::UnknownSender));
     assert!(late > 0, "the late leaves were not dropped as datagrams of another generation");
-    assert_eq!((own_incarnation(&world, leaver).life(), conflicts(&world)), (life, 0));
+    assert_eq!((own_incarnation(&world, leaver).generation(), conflicts(&world)), (generation, 0));
 }
 
 /// If other members make a false claim about a node, the node refutes it. The claim never changes the node's own record
@@ -191,7 +191,7 @@ fn claims_only_make_the_subject_refute() {
     for state in State::ALL {
         for ahead in [0_u32, 1, 7] {
             let own = own_incarnation(&world, me);
-            let said = Incarnation::new(own.life(), own.refutation() + ahead);
+            let said = Incarnation::new(own.generation(), own.refutation() + ahead);
             let planted = claim(&world, me, said, *state, other);
             send_claims(&mut world, other, me, &[planted]);
             world.run_for(Span::secs(3));
@@ -363,13 +363,13 @@ fn quick_restarts_replace_the_old_generation() {
     let mut world = World::new(13);
     let hosts = cluster(&mut world, 8, &params(Profile::Lan, 16));
     let id: NodeId = world.id(hosts[5]);
-    for life in 2..6 {
+    for generation in 2..6 {
         restart_and_be_seen(&mut world, hosts[5], hosts[0]);
         world.run_for(Span::millis(300));
         let start = boot(&world, hosts[5]);
         for (host, node) in world.running() {
-            assert_eq!(node.member(id).map(|m| m.boot), Some(start), "life {life} at {}", world.name(host));
-            assert_eq!(incarnation_at(&world, host, id).map(Incarnation::life), Some(life));
+            assert_eq!(node.member(id).map(|m| m.boot), Some(start), "life {generation} at {}", world.name(host));
+            assert_eq!(incarnation_at(&world, host, id).map(Incarnation::generation), Some(generation));
         }
     }
     assert_eq!((conflicts(&world), failures(&world)), (0, 0));

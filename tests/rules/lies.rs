@@ -19,12 +19,18 @@ struct Invented {
 }
 
 /// Sends an invented write to `to`, in a datagram of the member `liar`.
-fn send_invented(world: &mut World, liar: HostId, to: HostId, Invented { owner, key, at: (life, version) }: Invented) {
+fn send_invented(
+    world: &mut World,
+    liar: HostId,
+    to: HostId,
+    Invented { owner, key, at: (generation, version) }: Invented,
+) {
     let owner = world.id(owner);
     let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
     let mut draft = Draft { version, check: 0, nature, ttl_ms: 0, key: key.as_bytes(), value: b"a lie" };
-    draft.check = draft.hash(owner, life);
-    let head = StateHead { owner, life, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
+    draft.check = draft.hash(owner, generation);
+    let head =
+        StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
     forge(world, liar, to, |writer| {
         head.write(writer) && StateEntry { draft, age_ms: Some(0) }.write(version - 1, writer)
     });
@@ -55,16 +61,16 @@ fn owners_outlive_invented_writes() {
         (2, 1 << 30, "the next generation, and far ahead"),
         (PLAUSIBLE_LIVES, 7, "a late generation"),
     ];
-    for (life, version, because) in cases {
+    for (generation, version, because) in cases {
         let mut world = World::new(3);
         let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
         let [liar, owner, misled, _] = hosts[..] else { panic!("four hosts") };
         write(&mut world, owner, "first");
         world.run_for(Span::secs(2));
-        send_invented(&mut world, liar, misled, Invented { owner, key: "key", at: (life, version) });
+        send_invented(&mut world, liar, misled, Invented { owner, key: "key", at: (generation, version) });
         world.run_for(Span::secs(10));
         assert!(all_hold(&world, owner, "first"), "{because}");
-        assert_eq!(own_incarnation(&world, owner).life(), life + 1, "{because}");
+        assert_eq!(own_incarnation(&world, owner).generation(), generation + 1, "{because}");
         write(&mut world, owner, "second");
         join_one(&mut world, "late", &params(Profile::Lan, 8));
         world.run_for(Span::secs(5));
@@ -92,29 +98,30 @@ fn senders_of_impossible_versions_are_named() {
     let refused: u64 = world.running().map(|(_, node)| node.refused().versions_implausible).sum();
     assert_eq!((refused, sum(&world, |c| c.claims_implausible)), (1, 1), "nobody else has heard of it");
     assert!(all_hold(&world, owner, "first"));
-    assert_eq!(own_incarnation(&world, owner).life(), 1);
+    assert_eq!(own_incarnation(&world, owner).generation(), 1);
 }
 
 /// A member invents an address, a zone and tags of another one, in a generation that this one has not begun.
 #[test]
 fn invented_profiles_are_replaced() {
     let elsewhere: SocketAddr = ([10, 99, 99, 99], 77).into();
-    for life in [2, 1_000] {
+    for generation in [2, 1_000] {
         let mut world = World::new(5);
         let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
         let [liar, subject, misled, _] = hosts[..] else { panic!("four hosts") };
         let (id, boot, name) = (world.id(subject), boot(&world, subject), world.name(subject).to_owned());
-        let claim = claim(&world, subject, Incarnation::new(life, 3), State::Alive, liar);
+        let claim = claim(&world, subject, Incarnation::new(generation, 3), State::Alive, liar);
         let tags = b"\x04role\x03lie";
         let profile = WireProfile { claim, boot, addr: elsewhere, protocol: (1, 2), name: &name, zone: "lie", tags };
         forge(&mut world, liar, misled, |writer| profile.write(writer));
         let is_true = |world: &World| {
-            let of = |node: &bruit::Node| node.member(id).map(|m| (m.addr, m.zone.to_owned(), m.incarnation.life()));
-            let expected = Some((world.addr(subject), String::new(), life + 1));
+            let of =
+                |node: &bruit::Node| node.member(id).map(|m| (m.addr, m.zone.to_owned(), m.incarnation.generation()));
+            let expected = Some((world.addr(subject), String::new(), generation + 1));
             world.running().all(|(_, node)| of(node) == expected)
         };
-        assert!(world.run_until(Span::secs(5), is_true).is_some(), "{life}");
+        assert!(world.run_until(Span::secs(5), is_true).is_some(), "{generation}");
         world.run_for(Span::secs(10));
-        assert!(is_true(&world) && world.all_see(4) && failures(&world) == 0, "{life}");
+        assert!(is_true(&world) && world.all_see(4) && failures(&world) == 0, "{generation}");
     }
 }

@@ -60,7 +60,7 @@ fn restarts_during_a_partition_are_learned() {
     for host in right {
         let own = own_incarnation(&world, *host);
         assert!(left.iter().all(|l| incarnation_at(&world, *l, world.id(*host)) == Some(own)));
-        assert!(own.life() >= 2);
+        assert!(own.generation() >= 2);
     }
 }
 
@@ -105,11 +105,11 @@ fn removed_live_nodes_are_told_and_rejoin() {
         let left = world.run_until(Span::secs(2), |w| w.sees(*host, id).is_none_or(|s| s == State::Left));
         assert!(left.is_some(), "{} still lists it", world.name(*host));
     }
-    let life = own_incarnation(&world, victim).life();
+    let generation = own_incarnation(&world, victim).generation();
     world.network.heal();
     run_until_all_see(&mut world, 6, Span::secs(60));
     assert!(world.events(victim).any(|(_, e)| matches!(e, Event::SelfRemoved { .. })), "it was not told");
-    assert!(own_incarnation(&world, victim).life() > life);
+    assert!(own_incarnation(&world, victim).generation() > generation);
 }
 
 /// A node that has not joined yet can still do so, so it must not answer that it has left.
@@ -222,7 +222,7 @@ fn address_changes_cause_no_conflict() {
     assert!(world.all_see(10));
     let movers: Vec<_> = hosts[3..8].iter().map(|h| world.id(*h)).collect();
     let others =
-        events(&world, |e| matches!(e, Event::Failed(m) if !movers.contains(&m.id) || m.incarnation.life() > 1));
+        events(&world, |e| matches!(e, Event::Failed(m) if !movers.contains(&m.id) || m.incarnation.generation() > 1));
     assert_eq!((conflicts(&world), others), (0, 0), "only earlier generations may have failed");
 }
 

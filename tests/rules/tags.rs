@@ -34,7 +34,7 @@ fn all_members_learn_of_new_tags() {
     assert_eq!((ups(&world) - ups_before, failures(&world)), (5, 0), "each other member reports one event");
     assert!(world.running().all(|(_, node)| node.state(world.now(), id, b"load").is_some()), "its keys remain");
     let second = own_incarnation(&world, host);
-    assert_eq!(second.life(), first.life() + 1);
+    assert_eq!(second.generation(), first.generation() + 1);
 
     world.set_tags(host, &tags).expect("they are the same");
     assert_eq!(own_incarnation(&world, host), second, "the same tags are no change");

@@ -18,7 +18,7 @@ use bruit::{
 /// runs.
 const RUNS: u64 = if cfg!(debug_assertions) { 25 } else { 200 };
 /// How often the third node starts in each run.
-const LIVES: u64 = 500;
+const GENERATIONS: u64 = 500;
 /// The maximum number of datagrams that are kept to be delivered a second time. If there are more, a random one is
 /// dropped.
 const COPIES: usize = 24;
@@ -66,12 +66,12 @@ struct Letter {
 /// test checks at the end that each of these happened often enough.
 #[derive(Debug, Default)]
 struct Tally {
-    lives: u64,
+    generations: u64,
     leaves: u64,
     lost: u64,
     refused: u64,
     again: u64,
-    of_other_lives: u64,
+    of_other_generations: u64,
 }
 
 struct Trio {
@@ -97,7 +97,7 @@ fn place(addr: SocketAddr) -> usize {
     (0..NAMES.len()).find(|place| self::addr(*place) == addr).expect("nobody else was ever named")
 }
 
-fn of_other_lives(counters: &Counters) -> u64 {
+fn of_other_generations(counters: &Counters) -> u64 {
     counters.dropped(DropReason::SenderOtherLife) + counters.dropped(DropReason::OtherLife)
 }
 
@@ -162,10 +162,14 @@ impl Trio {
         let Some(held) = self.held.get_mut(at) else { return };
         let Some(node) = &self.nodes[at] else { return };
         if let Some(member) = node.member(NodeId::from_name(NAMES[RETURNS])) {
-            let (seed, state, life) = (self.seed, member.state, member.incarnation.life());
-            assert!(life >= *held, "seed {seed}: {} is back at life {life}, after {held}", NAMES[at]);
-            assert!(state != State::Left || life <= self.left, "seed {seed}: {} believes that {life} left", NAMES[at]);
-            *held = life;
+            let (seed, state, generation) = (self.seed, member.state, member.incarnation.generation());
+            assert!(generation >= *held, "seed {seed}: {} is back at life {generation}, after {held}", NAMES[at]);
+            assert!(
+                state != State::Left || generation <= self.left,
+                "seed {seed}: {} believes that {generation} left",
+                NAMES[at]
+            );
+            *held = generation;
         }
     }
 
@@ -244,14 +248,14 @@ impl Trio {
         self.until_together();
         self.some_steps(8);
         if self.dice.below(3) > 0 {
-            self.left = self.nodes[RETURNS].as_ref().map_or(0, |node| node.me().incarnation.life());
+            self.left = self.nodes[RETURNS].as_ref().map_or(0, |node| node.me().incarnation.generation());
             self.tally.leaves += 1;
             self.give(RETURNS, Input::Leave);
             self.some_steps(12);
         }
         let gone = self.nodes[RETURNS].take();
-        self.tally.of_other_lives += gone.map_or(0, |node| of_other_lives(node.counters()));
-        self.tally.lives += 1;
+        self.tally.of_other_generations += gone.map_or(0, |node| of_other_generations(node.counters()));
+        self.tally.generations += 1;
         self.some_steps(8);
     }
 }
@@ -261,17 +265,23 @@ fn late_datagrams_never_block_a_restart() {
     let mut all = Tally::default();
     for seed in 0..RUNS {
         let mut trio = Trio::new(seed);
-        (0..LIVES).for_each(|_| trio.live());
-        let stayed: u64 = trio.nodes.iter().flatten().map(|node| of_other_lives(node.counters())).sum();
+        (0..GENERATIONS).for_each(|_| trio.live());
+        let stayed: u64 = trio.nodes.iter().flatten().map(|node| of_other_generations(node.counters())).sum();
         let run = trio.tally;
-        all.lives += run.lives;
+        all.generations += run.generations;
         all.leaves += run.leaves;
         all.lost += run.lost;
         all.refused += run.refused;
         all.again += run.again;
-        all.of_other_lives += run.of_other_lives + stayed;
+        all.of_other_generations += run.of_other_generations + stayed;
     }
-    let lives = RUNS * LIVES;
-    assert!(all.lives == lives && all.leaves > lives / 2 && all.refused > lives / 4 && all.lost > lives / 4, "{all:?}");
-    assert!(all.again > 2 * lives && all.of_other_lives > 2 * lives, "{all:?}");
+    let generations = RUNS * GENERATIONS;
+    assert!(
+        all.generations == generations
+            && all.leaves > generations / 2
+            && all.refused > generations / 4
+            && all.lost > generations / 4,
+        "{all:?}"
+    );
+    assert!(all.again > 2 * generations && all.of_other_generations > 2 * generations, "{all:?}");
 }

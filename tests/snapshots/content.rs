@@ -28,17 +28,17 @@ fn only_durable_keys_are_kept() {
     assert_eq!(value(&restored, "hits").as_deref(), Some("3"));
     assert_eq!(restored.counters().state_new, 0, "restored entries do not count as received");
     restored.join(START, &[]).expect("it is new");
-    assert_eq!(restored.me().incarnation.life(), 2);
+    assert_eq!(restored.me().incarnation.generation(), 2);
 }
 
 #[test]
 fn a_founder_without_keys_raises_its_generation() {
     let mut bytes = snapshot(&mut Setup::of(0).founder(), START);
-    for life in 2..5 {
+    for generation in 2..5 {
         let mut node = Setup::of(0).restored(&bytes, Span::ZERO);
         assert_eq!(node.snapshot_due(), None, "it is no member yet");
         node.join(START, &[]).expect("it is new");
-        assert_eq!(node.me().incarnation.life(), life);
+        assert_eq!(node.me().incarnation.generation(), generation);
         bytes = snapshot(&mut node, START);
     }
 }

@@ -143,7 +143,7 @@ fn check(dir: &Path, names: &[&'static str]) {
     net.start(2);
     net.run_until("united", Span::secs(10), |net| net.are_united(&[0, 1, 2]));
     assert_eq!(net.node(0).member(NodeId::from_name("n2")).map(|member| member.addr), Some(addr(2)));
-    assert_eq!((net.node(0).me().incarnation.life(), &net.hosts[0].notices[..]), (3, &[][..]));
+    assert_eq!((net.node(0).me().incarnation.generation(), &net.hosts[0].notices[..]), (3, &[][..]));
     net.write_shared(2, shared("counter", MergeRule::Counter, SharedOp::Add(1)));
     net.run_for(Span::secs(3));
     assert_eq!([0, 1].map(|host| value(net.node(host), "counter")), [Some("43".into()), Some("43".into())]);

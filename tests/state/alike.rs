@@ -43,7 +43,7 @@ fn agree(world: &mut Cluster, hosts: &[HostId], keys: usize) {
     assert!(agreed.is_some_and(|took| took < Span::secs(10)), "{agreed:?}");
     for host in hosts {
         // An owner would start a new generation if it took the entries of the other for its own.
-        assert_eq!(world.node(*host).expect("it runs").me().incarnation.life(), 1);
+        assert_eq!(world.node(*host).expect("it runs").me().incarnation.generation(), 1);
     }
 }
 

@@ -60,9 +60,10 @@ fn join_and_write(world: &mut Cluster, hosts: &[HostId], name: &str, write: &Sha
     let writer = world.start(&spec, &[seed]).expect("a good name");
     world.run_until(Span::secs(10), |world| joined(world, writer)).expect("it joins");
     world.write_shared(writer, *write).unwrap_or_else(|refusal| panic!("{name}: {refusal}"));
-    let (owner, life, version) = world.node(writer).expect("it runs").last_write();
-    let held =
-        |world: &Cluster, host: &HostId| world.node(*host).is_some_and(|node| node.watermark(owner, life) >= version);
+    let (owner, generation, version) = world.node(writer).expect("it runs").last_write();
+    let held = |world: &Cluster, host: &HostId| {
+        world.node(*host).is_some_and(|node| node.watermark(owner, generation) >= version)
+    };
     world.run_until(Span::secs(10), |world| hosts.iter().all(|host| held(world, host))).expect("all hold it");
     writer
 }

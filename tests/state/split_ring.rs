@@ -17,11 +17,12 @@ fn time_to_repair(seed: u64) -> Span {
         if missing.contains(&passing.to) && passing.has(Kind::StatePage) { Fate::Drop } else { Fate::Pass }
     })));
     write(&mut world, ring[0], own("k", "v")).expect("there is room");
-    let (owner, life, version) = world.node(ring[0]).expect("it runs").last_write();
+    let (owner, generation, version) = world.node(ring[0]).expect("it runs").last_write();
     world.run_for(Span::secs(1));
     world.meddle(None);
-    let repaired = world
-        .run_until(Span::secs(60), |world| world.running().all(|(_, node)| node.watermark(owner, life) >= version));
+    let repaired = world.run_until(Span::secs(60), |world| {
+        world.running().all(|(_, node)| node.watermark(owner, generation) >= version)
+    });
     repaired.unwrap_or_else(|| panic!("seed {seed}: no repair"))
 }
 

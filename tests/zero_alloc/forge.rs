@@ -207,10 +207,10 @@ fn claim(dice: &mut Rng, subject: &Party, accuser: NodeId) -> Claim {
     let truth = subject.incarnation;
     let incarnation = match dice.below(60) {
         0 => Incarnation::from_u64(dice.next_u64()),
-        1 => Incarnation::new(truth.life().saturating_sub(1), truth.refutation()),
-        2 => Incarnation::new(truth.life().saturating_add(1), 0),
-        3..10 => Incarnation::new(truth.life(), truth.refutation().saturating_add(1)),
-        10..20 => Incarnation::new(truth.life(), truth.refutation().saturating_sub(1)),
+        1 => Incarnation::new(truth.generation().saturating_sub(1), truth.refutation()),
+        2 => Incarnation::new(truth.generation().saturating_add(1), 0),
+        3..10 => Incarnation::new(truth.generation(), truth.refutation().saturating_add(1)),
+        10..20 => Incarnation::new(truth.generation(), truth.refutation().saturating_sub(1)),
         20.. => truth,
     };
     // Claims that a member has left or is dead are rare. Otherwise no members would remain.
@@ -311,8 +311,11 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
             head.write(&digests, writer)
         }
         Kind::StateWants => (0..1 + dice.below(6)).all(|_| {
-            let LogHeld { owner, life, .. } = log(dice, parties);
-            writer.push(kind, &RawStateWant::new(&StateWant { owner, life, after: u64::from(dice.below(40)) }))
+            let LogHeld { owner, life: generation, .. } = log(dice, parties);
+            writer.push(
+                kind,
+                &RawStateWant::new(&StateWant { owner, life: generation, after: u64::from(dice.below(40)) }),
+            )
         }),
         Kind::StatePage => state_page(dice, parties, writer),
         Kind::StateWalk => {
@@ -329,8 +332,8 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
                 && writer.extend(kind, &second)
         }
         Kind::Survey => {
-            let LogHeld { owner, life, .. } = log(dice, parties);
-            writer.push(kind, &RawSurvey::new(nonce, owner, life))
+            let LogHeld { owner, life: generation, .. } = log(dice, parties);
+            writer.push(kind, &RawSurvey::new(nonce, owner, generation))
         }
         Kind::Surveyed => {
             let progress =
@@ -413,24 +416,26 @@ struct LogHeld {
 /// forged sender pretends to hold its entries.
 fn log(dice: &mut Rng, parties: &[Party]) -> LogHeld {
     let owner = party(dice, parties);
-    let life = owner.incarnation.life().max(1) - dice.below(2).min(owner.incarnation.life().saturating_sub(1));
+    let generation =
+        owner.incarnation.generation().max(1) - dice.below(2).min(owner.incarnation.generation().saturating_sub(1));
     let complete = u64::from(dice.below(40));
     let floor = if dice.below(4) == 0 { complete.min(u64::from(dice.below(40))) } else { 0 };
-    LogHeld { owner: owner.id, life, complete, floor }
+    LogHeld { owner: owner.id, life: generation, complete, floor }
 }
 
 fn point(dice: &mut Rng, parties: &[Party]) -> StatePoint {
-    let LogHeld { owner, life, complete, .. } = log(dice, parties);
-    pick(dice, &[StatePoint::START, StatePoint { owner, life, after: complete }])
+    let LogHeld { owner, life: generation, complete, .. } = log(dice, parties);
+    pick(dice, &[StatePoint::START, StatePoint { owner, life: generation, after: complete }])
 }
 
 /// Writes a page of the replicated state with random entries. One entry in eight has a wrong hash.
 fn state_page(dice: &mut Rng, parties: &[Party], writer: &mut Writer<'_>) -> bool {
     const KEYS: [&[u8]; 4] = [b"load", b"zone", b"addr", b"role"];
-    let LogHeld { owner, life, complete, floor } = log(dice, parties);
+    let LogHeld { owner, life: generation, complete, floor } = log(dice, parties);
     let base = if dice.below(2) == 0 { 0 } else { complete };
     let entries = u64::from(dice.below(5));
-    let head = StateHead { owner, life, base, upto: base + entries + 1, floor, partial: false, lost: false };
+    let head =
+        StateHead { owner, life: generation, base, upto: base + entries + 1, floor, partial: false, lost: false };
     head.write(writer)
         && (0..entries).all(|nth| {
             let removed = dice.below(4) == 0;
@@ -438,7 +443,7 @@ fn state_page(dice: &mut Rng, parties: &[Party], writer: &mut Writer<'_>) -> boo
             let value: &[u8] = if removed { &[] } else { &[0x5a; 70][..dice.below(70) as usize] };
             let ttl_ms = if dice.below(4) == 0 { 1 + dice.below(20_000) } else { 0 };
             let draft = Draft { version: base + nth + 1, check: 0, nature, ttl_ms, key: pick(dice, &KEYS), value };
-            let check = if dice.below(8) == 0 { 0 } else { draft.hash(owner, life) };
+            let check = if dice.below(8) == 0 { 0 } else { draft.hash(owner, generation) };
             let lasts = ttl_ms == 0 && !removed && dice.below(2) == 0;
             let age_ms = (!lasts).then(|| dice.below(10_000));
             StateEntry { draft: Draft { check, ..draft }, age_ms }.write(base + nth, writer)

@@ -269,8 +269,8 @@ impl Hosts {
 
     /// Lets a node ask all members whether they hold its writes.
     pub fn survey_last_write(&mut self, host: usize) {
-        let Some((owner, life, version)) = self.hosts[host].node.as_ref().map(Node::last_write) else { return };
-        let _may_be_refused = self.give(host, Input::Survey { owner, life, version });
+        let Some((owner, generation, version)) = self.hosts[host].node.as_ref().map(Node::last_write) else { return };
+        let _may_be_refused = self.give(host, Input::Survey { owner, life: generation, version });
         self.drain(host);
     }
 

@@ -86,7 +86,9 @@ impl Members {
     /// if a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
     pub(in crate::members) fn is_namesake_in_generation(&self, slot: MemberSlot, claim: &Claim) -> bool {
         let held = self.table.get(slot);
-        claim.state.is_up() && claim.incarnation.life() == held.incarnation.life() && claim.boot != held.boot.short()
+        claim.state.is_up()
+            && claim.incarnation.generation() == held.incarnation.generation()
+            && claim.boot != held.boot.short()
     }
 
     /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it

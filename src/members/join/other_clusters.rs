@@ -140,7 +140,7 @@ impl Members {
         for section in sections {
             let Section::Profiles(profiles) = section else { continue };
             match profiles.into_iter().find(|profile| profile.claim.subject == sender.id) {
-                Some(own) if own.claim.incarnation.life() > last.life() => {
+                Some(own) if own.claim.incarnation.generation() > last.generation() => {
                     self.join.successors.verified = Some(sender.boot);
                     self.send_hello(cx, addr);
                 }

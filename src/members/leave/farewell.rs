@@ -126,7 +126,7 @@ impl Members {
         // The checksum has shown that the farewell comes from the known instance of the sender, and is meant for this
         // instance of this node (rule R3 in `docs/rules.md`). A farewell from another generation of the sender changes
         // nothing, and is only acked.
-        if raw.incarnation().life() == member.incarnation.life() && member.state != State::Left {
+        if raw.incarnation().generation() == member.incarnation.generation() && member.state != State::Left {
             let claim =
                 Claim { state: State::Left, incarnation: raw.incarnation().max(member.incarnation), ..member.claim() };
             cx.counters.claims_news += 1;

@@ -64,7 +64,7 @@ impl Members {
     pub(crate) fn write_cookie(
         &mut self,
         cx: &mut Context,
-        last_logged_life: impl FnOnce() -> Option<u32>,
+        last_logged_generation: impl FnOnce() -> Option<u32>,
         outgoing: &Outgoing,
         (nonce, asker, status): (u64, NodeId, SeedStatus),
         writer: &mut Writer<'_>,
@@ -75,7 +75,7 @@ impl Members {
         // A member's log of keys can outlast all other records of it. The joiner would not receive an empty log, so the
         // cookie reports the log's generation.
         let of_log = || {
-            let incarnation = Incarnation::new(last_logged_life()?, 0);
+            let incarnation = Incarnation::new(last_logged_generation()?, 0);
             Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
         };
         let cookie = Cookie {

@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn each_helper_counts_one_nack() {
         let mut probe = Probe::NONE;
-        probe.begin_indirect(&[MemberSlot::new(5), MemberSlot::new(6), 7], Instant::ZERO);
+        probe.begin_indirect(&[5, 6, 7].map(MemberSlot::new), Instant::ZERO);
         assert!(probe.no_helper_nacked());
         assert!(
             probe.note_nack(MemberSlot::new(6), NackReason::Refused)
@@ -281,12 +281,12 @@ mod tests {
     #[test]
     fn late_nacks_of_the_first_group_count() {
         let mut probe = Probe::NONE;
-        probe.begin_indirect(&[MemberSlot::new(5), MemberSlot::new(6)], Instant::ZERO);
+        probe.begin_indirect(&[5, 6].map(MemberSlot::new), Instant::ZERO);
         assert!(probe.note_nack(MemberSlot::new(5), NackReason::Silent) && !probe.all_helpers_nacked());
         assert_eq!(probe.silent_helpers().collect::<Vec<_>>(), [6].map(MemberSlot::new));
         probe.begin_last(Instant::ZERO);
         // There is only one other member, so the silent helper is asked again.
-        probe.begin_indirect(&[MemberSlot::new(7), MemberSlot::new(6)], Instant::ZERO);
+        probe.begin_indirect(&[7, 6].map(MemberSlot::new), Instant::ZERO);
         assert_eq!((probe.missing_nacks(), probe.all_helpers_nacked()), (2, false), "of the second group");
         assert!(
             probe.note_nack(MemberSlot::new(6), NackReason::Refused)

@@ -319,7 +319,7 @@ impl Members {
             if !member.state.is_up() {
                 continue;
             }
-            if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.life() > member.incarnation.life()) {
+            if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.generation() > member.incarnation.generation()) {
                 unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| self.is_far(*slot)));
             }
             if listed.is_none_or(|c| c.incarnation < member.incarnation) {
@@ -371,7 +371,8 @@ impl Members {
     pub(crate) fn apply_listed_claim(&mut self, cx: &mut Context, claim: Claim, source: UpdateSource) {
         let table = &self.table;
         let held = table.find(claim.subject);
-        let is_newer_generation = held.is_none_or(|held| claim.incarnation.life() > table.get(held).incarnation.life());
+        let is_newer_generation =
+            held.is_none_or(|held| claim.incarnation.generation() > table.get(held).incarnation.generation());
         let lacks_profile =
             is_newer_generation || held.is_some_and(|held| self.is_namesake_in_generation(held, &claim));
         if lacks_profile && claim.state.is_up() && claim.subject != cx.me.id {

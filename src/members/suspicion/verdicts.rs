@@ -30,7 +30,7 @@ const LAST_PROBE_TIMEOUTS: u32 = 3;
 /// A claim with a generation above `own` may come with a false address and tags. Only the profile of a later generation
 /// replaces these, so the node begins one, unless other members would reject that generation as implausible.
 fn refutation_of(claimed: Incarnation, own: Incarnation) -> Option<Incarnation> {
-    let next = claimed.next_life().filter(|next| claimed.life() > own.life() && next.plausible_after(own));
+    let next = claimed.next_life().filter(|next| claimed.generation() > own.generation() && next.plausible_after(own));
     next.or_else(|| claimed.above())
 }
 
@@ -378,7 +378,7 @@ impl Members {
         if is_other_instance {
             // The claim is about another instance with this node's name. Members accept only one instance in each
             // generation, so compare the generations and ignore the refutation numbers.
-            if claim.incarnation.life() >= own.life() {
+            if claim.incarnation.generation() >= own.generation() {
                 self.raise_above_claim(cx, claim, instance);
             }
             return;
@@ -438,7 +438,7 @@ impl Members {
     /// that other members hold. `generation` is at least this node's current generation.
     pub(crate) fn raise_above_generation(&mut self, cx: &mut Context, generation: u32) {
         let (own, theirs) = (self.table.get(LOCAL_SLOT).incarnation, Incarnation::new(generation, 0));
-        if cx.phase() != Phase::Joined || theirs.life() > own.life() && !theirs.plausible_after(own) {
+        if cx.phase() != Phase::Joined || theirs.generation() > own.generation() && !theirs.plausible_after(own) {
             cx.counters.claims_implausible += 1;
             return;
         }
@@ -468,9 +468,9 @@ impl Members {
         self.table.get_mut(LOCAL_SLOT).incarnation = to;
         self.note_changed(LOCAL_SLOT);
         self.update_fingerprint(cx, LOCAL_SLOT);
-        if to.life() > from.life() {
+        if to.generation() > from.generation() {
             // `Node::report_changes` rewrites this node's keys for the new generation, and then announces it.
-            self.changes.note(MembershipChange::Raised(from.life()));
+            self.changes.note(MembershipChange::Raised(from.generation()));
         } else if claimed == State::Suspect {
             self.announce_suspicion(cx, LOCAL_SLOT, None);
         } else {

@@ -51,7 +51,7 @@ impl Members {
     fn slot_for_copy(&mut self, cx: &mut Context, member: &MemberView<'_>) -> Option<MemberSlot> {
         if let Some(slot) = self.table.find(member.id) {
             let held = self.table.get(slot);
-            let is_same = held.boot == member.boot && held.incarnation.life() == member.incarnation.life();
+            let is_same = held.boot == member.boot && held.incarnation.generation() == member.incarnation.generation();
             if is_same {
                 return Some(slot);
             }

@@ -301,7 +301,10 @@ impl Table {
     pub fn set_profile(&mut self, slot: MemberSlot, profile: &Profile<'_>) {
         let before = &self.members[slot.index()];
         debug_assert!(before.taken && before.id == profile.claim.subject, "a slot changes its member only when free");
-        debug_assert!(before.incarnation.life() < profile.claim.incarnation.life(), "generations never decrease");
+        debug_assert!(
+            before.incarnation.generation() < profile.claim.incarnation.generation(),
+            "generations never decrease"
+        );
         self.texts.remove(before.texts_or_next_free);
         self.write(slot, profile);
     }

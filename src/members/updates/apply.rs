@@ -87,7 +87,7 @@ impl Members {
             return;
         };
         let member = self.table.get(slot);
-        if claim.incarnation.life() > member.incarnation.life() {
+        if claim.incarnation.generation() > member.incarnation.generation() {
             self.begin_generation(cx, slot, profile, source);
         } else if profile.boot == member.boot {
             self.apply_known(cx, slot, &claim, source);
@@ -161,7 +161,7 @@ impl Members {
             cx.counters.claims_known += 1;
             return;
         }
-        if claim.incarnation.life() > held.1.life() {
+        if claim.incarnation.generation() > held.1.generation() {
             cx.counters.claims_need_profile += 1;
             if claim.incarnation.plausible_after(held.1) {
                 self.want_profile(cx, claim, source);
@@ -256,12 +256,12 @@ impl Members {
 
     /// Whether a member can plausibly have reached this generation. A jump of more than 2^20 is treated as forged or
     /// corrupt, so that one bad number cannot block a name for ever.
-    pub(crate) fn is_plausible_life(&self, cx: &Context, id: NodeId, life: u32) -> bool {
+    pub(crate) fn is_plausible_generation(&self, cx: &Context, id: NodeId, generation: u32) -> bool {
         let known = match self.table.find(id) {
             Some(slot) => self.table.get(slot).incarnation,
             None => self.forgotten.get(id).map_or(known_before(cx), |entry| entry.floor.max(known_before(cx))),
         };
-        Incarnation::new(life, 0).plausible_after(known)
+        Incarnation::new(generation, 0).plausible_after(known)
     }
 
     /// Applies the profile of a new generation of a member in the table. Only this can change the member's address.
@@ -414,7 +414,7 @@ impl Members {
         let member = self.table.get_mut(slot);
         let (was, was_since, boot) = (member.state, member.settles_or_down_at, member.boot);
         debug_assert_eq!(member.id, claim.subject, "a claim changes only the member that it is about");
-        debug_assert!(claim.incarnation.life() >= member.incarnation.life(), "generations never decrease");
+        debug_assert!(claim.incarnation.generation() >= member.incarnation.generation(), "generations never decrease");
         member.incarnation = claim.incarnation;
         member.state = claim.state;
         if !claim.state.is_up() {

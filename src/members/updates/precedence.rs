@@ -16,8 +16,8 @@ use crate::wire::State::{Alive, Dead, Left, Suspect};
 pub fn supersedes(new: (State, Incarnation), old: (State, Incarnation)) -> bool {
     let ((new_state, new), (old_state, old)) = (new, old);
     match (old_state, new_state) {
-        (Left, Alive | Suspect | Dead | Left) => new.life() > old.life(),
-        (Alive | Suspect | Dead, Left) => new.life() >= old.life(),
+        (Left, Alive | Suspect | Dead | Left) => new.generation() > old.generation(),
+        (Alive | Suspect | Dead, Left) => new.generation() >= old.generation(),
         (Alive, Suspect | Dead) | (Suspect, Dead) => new >= old,
         (Alive, Alive) | (Suspect, Alive | Suspect) | (Dead, Alive | Suspect | Dead) => new > old,
     }
@@ -53,8 +53,8 @@ mod tests {
     #[test]
     fn precedence_matches_the_table() {
         let held = Incarnation::new(5, 5);
-        let claims =
-            [(4, 9), (5, 4), (5, 5), (5, 6), (6, 0)].map(|(life, refutation)| Incarnation::new(life, refutation));
+        let claims = [(4, 9), (5, 4), (5, 5), (5, 6), (6, 0)]
+            .map(|(generation, refutation)| Incarnation::new(generation, refutation));
         let mut table = String::from("held     claim    life-1 ref-1 same ref+1 life+1\n");
         for old in State::ALL {
             for new in State::ALL {

@@ -105,8 +105,8 @@ impl Node {
     /// # Errors
     /// If this node is no member.
     pub fn survey(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
-        let Stamp { owner, life, version } = write;
-        self.handle_input(now, Input::Survey { owner, life, version })
+        let Stamp { owner, life: generation, version } = write;
+        self.handle_input(now, Input::Survey { owner, life: generation, version })
     }
 
     /// Like [`Node::survey`], but a member counts only when it has the write on disk, see [`Node::keep_snapshots`].
@@ -184,8 +184,8 @@ impl Node {
     }
 
     fn last_stamp(&self) -> Stamp {
-        let (owner, life, version) = self.last_write();
-        Stamp { owner, life, version }
+        let (owner, generation, version) = self.last_write();
+        Stamp { owner, life: generation, version }
     }
 }
 

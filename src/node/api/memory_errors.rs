@@ -21,8 +21,8 @@ impl Node {
     /// fingerprint itself, the sum of the bucket (a range of ids) to which the owner belongs, and the two sums of the
     /// owner's log.
     #[doc(hidden)]
-    pub fn flip_state_sum(&mut self, owner: NodeId, life: u32, bit: usize) {
-        let log = self.states.store.find_log(owner, life).expect("the owner has written in this generation");
+    pub fn flip_state_sum(&mut self, owner: NodeId, generation: u32, bit: usize) {
+        let log = self.states.store.find_log(owner, generation).expect("the owner has written in this generation");
         self.states.store.flip_sum(log, bit);
     }
 }

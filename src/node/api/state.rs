@@ -71,8 +71,8 @@ impl Node {
     /// Returns the version up to which this node misses no write of an owner's generation. Writes that were
     /// overwritten, removed or have expired do not count as missing.
     #[must_use]
-    pub fn watermark(&self, owner: NodeId, life: u32) -> u64 {
-        self.states.watermark(owner, life)
+    pub fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
+        self.states.watermark(owner, generation)
     }
 
     /// Returns the number of entries that are held (keys and tombstones), the number of their logs (one for each

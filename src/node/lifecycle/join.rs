@@ -130,7 +130,9 @@ impl Node {
         debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
         let own = self.members.table.get(LOCAL_SLOT).incarnation;
         let held = self.members.join.highest_held.map_or(own, |held| held.max(own));
-        let Some(incarnation) = held.max(self.states.last_written_life(&self.cx, held)).next_life() else { return };
+        let Some(incarnation) = held.max(self.states.last_written_generation(&self.cx, held)).next_life() else {
+            return;
+        };
         debug_assert!(incarnation > held, "no other instance of this name may seem newer");
         self.members.set_phase(&mut self.cx, Phase::Joined);
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members);

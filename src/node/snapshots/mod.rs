@@ -58,7 +58,7 @@ struct Facts {
     /// The number of changes of the membership and of the configured tags.
     changes: u64,
     /// The generation. New tags come with a new one.
-    life: u32,
+    generation: u32,
     clusters: (ClusterKey, Option<ClusterKey>),
     key: Option<KeyId>,
 }
@@ -160,7 +160,7 @@ impl Node {
     fn facts(&self, snapshots: &Snapshots) -> Facts {
         Facts {
             changes: snapshots.changes,
-            life: self.members.table.get(LOCAL_SLOT).incarnation.life(),
+            generation: self.members.table.get(LOCAL_SLOT).incarnation.generation(),
             clusters: (self.cx.me.cluster, self.cx.me.also_accepted),
             key: self.members.sender_key_id(),
         }
@@ -181,12 +181,12 @@ impl Node {
             Stage::Storing(_) => return None,
         }
         let facts = self.facts(snapshots);
-        if facts.life == 0 {
+        if facts.generation == 0 {
             // A node that has never been a member would only replace the snapshot from which it was restored.
             return None;
         }
-        let is_new_life = snapshots.stored_facts.is_none_or(|stored| stored.life != facts.life);
-        if self.states.is_snapshot_awaited() || is_new_life && snapshots.failures == 0 {
+        let is_new_generation = snapshots.stored_facts.is_none_or(|stored| stored.generation != facts.generation);
+        if self.states.is_snapshot_awaited() || is_new_generation && snapshots.failures == 0 {
             Some(snapshots.urgent_at)
         } else {
             (snapshots.stored_facts != Some(facts) || self.states.has_unstored()).then_some(snapshots.next_at)

@@ -41,9 +41,9 @@ impl<'a> Frame<'a> {
             }
             Ok(())
         })?;
-        let has_next_life = |own: &RawOwn| own.life.get() < u32::MAX;
+        let has_next_generation = |own: &RawOwn| own.generation.get() < u32::MAX;
         let (begin, own) =
-            begin.zip(own.filter(has_next_life)).ok_or(RestoreError::Malformed { at: snapshot.len() })?;
+            begin.zip(own.filter(has_next_generation)).ok_or(RestoreError::Malformed { at: snapshot.len() })?;
         Ok(Self { begin, own, configured_tags, tags, pledges, wall_ms })
     }
 }
@@ -143,7 +143,7 @@ impl Node {
     }
 
     fn restore_own(&mut self, own: &RawOwn) {
-        self.members.join.highest_held = Some(Incarnation::new(own.life.get(), 0));
+        self.members.join.highest_held = Some(Incarnation::new(own.generation.get(), 0));
         for short in own.instances.iter().take(usize::from(own.instance_count)) {
             self.members.join.predecessors.note(&self.cx, short.get());
         }

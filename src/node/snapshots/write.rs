@@ -185,7 +185,7 @@ impl Node {
     fn write_last_records(&mut self, snapshots: &mut Snapshots, wall_ms: u64) {
         let shorts = self.members.join.predecessors.with(self.cx.me.boot.short());
         let own = RawOwn {
-            life: self.members.table.get(LOCAL_SLOT).incarnation.life().into(),
+            generation: self.members.table.get(LOCAL_SLOT).incarnation.generation().into(),
             was_handed_over: u8::from(snapshots.is_last && self.has_handed_over()),
             configured_key: snapshots.configured_key.map_or(0, KeyId::get),
             key: self.members.sender_key_id().map_or(0, KeyId::get),

@@ -61,8 +61,11 @@ impl Node {
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now(), *slot));
         let logs: ArrayVec<Stamp, LAST_LOGS> =
             self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();
-        for Stamp { owner, life, version } in logs {
-            self.send_writes(&bridges, StateWant { owner, life, after: version.saturating_sub(LAST_WRITES) });
+        for Stamp { owner, life: generation, version } in logs {
+            self.send_writes(
+                &bridges,
+                StateWant { owner, life: generation, after: version.saturating_sub(LAST_WRITES) },
+            );
         }
     }
 }

@@ -34,7 +34,7 @@ impl Node {
             }
             Message::Cookie { nonce, asker, status } => self.members.write_cookie(
                 &mut self.cx,
-                || self.states.last_life_of(asker),
+                || self.states.last_generation_of(asker),
                 outgoing,
                 (nonce, asker, status),
                 writer,

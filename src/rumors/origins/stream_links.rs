@@ -251,7 +251,7 @@ mod tests {
     fn stream(from: MemberSlot) -> StreamLinks {
         let mut links = StreamLinks::default();
         (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((from, 2))));
-        links.update(1, &[MemberSlot::new(10), MemberSlot::new(11), 12], |_| true);
+        links.update(1, &[10, 11, 12].map(MemberSlot::new), |_| true);
         links
     }
 
@@ -278,7 +278,7 @@ mod tests {
     fn an_update_replaces_only_departed_peers() {
         let mut links = stream(MemberSlot::new(5));
         links.prune(MemberSlot::new(10));
-        links.update(2, &[MemberSlot::new(10), MemberSlot::new(13), 14], |slot| slot != MemberSlot::new(11));
+        links.update(2, &[10, 13, 14].map(MemberSlot::new), |slot| slot != MemberSlot::new(11));
         assert_eq!(links.eager_peers().collect::<Vec<_>>(), [12, 13].map(MemberSlot::new));
         assert!(links.is_up_to_date(2) && !links.is_up_to_date(1));
     }

@@ -298,7 +298,7 @@ mod tests {
     fn each_event_loop_of_a_peer_has_its_turn() {
         let mut queue = PushQueue::new(5);
         assert!(queue.push(10));
-        queue.begin_batch(&[MemberSlot::new(1), MemberSlot::new(2)], &[]);
+        queue.begin_batch(&[1, 2].map(MemberSlot::new), &[]);
         queue.address_loops(|slot| if slot == MemberSlot::new(1) { 3 } else { 1 });
         let mut turns = Vec::new();
         while let Some((slot, _)) = queue.next() {
@@ -359,7 +359,7 @@ mod tests {
         let written = || {
             let mut queue = PushQueue::new(8);
             assert!([1, 2, 3].into_iter().all(|rumor| queue.push(rumor)));
-            queue.begin_batch(&[MemberSlot::new(7), MemberSlot::new(8)], &[]);
+            queue.begin_batch(&[7, 8].map(MemberSlot::new), &[]);
             queue.keep_written_rumors(now, 2, b"12");
             queue.advance(2);
             queue
@@ -370,7 +370,7 @@ mod tests {
         assert_eq!(queue.written_rumors(now), Some((2, &b"12"[..])));
         queue.skip_peer();
         assert!(queue.push(4));
-        queue.begin_batch(&[MemberSlot::new(7), MemberSlot::new(8)], &[]);
+        queue.begin_batch(&[7, 8].map(MemberSlot::new), &[]);
         assert_eq!(queue.written_rumors(now), None, "this is another batch");
 
         let mut queue = written();

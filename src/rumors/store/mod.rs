@@ -30,8 +30,8 @@ pub struct RetainedRumor {
     pub arrived_at: Instant,
     /// The slot of the rumor's origin in the table of origins.
     pub origin: OriginSlot,
-    /// The slot of the member from which this node received the rumor first. [`MemberSlot::NONE`] if this node is the origin, or if
-    /// the sender is not in the member table.
+    /// The slot of the member from which this node received the rumor first. [`MemberSlot::NONE`] if this node is the
+    /// origin, or if the sender is not in the member table.
     sender: MemberSlot,
     /// The offset of the payload in the ring of bytes.
     offset: u32,

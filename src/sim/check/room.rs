@@ -50,7 +50,7 @@ fn foldable_totals(node: &Node) -> u32 {
         let rule = node.shared(view.key).filter(|_| view.shared).map(|(rule, _)| rule);
         let is_up = node
             .member(view.owner)
-            .is_some_and(|writer| writer.state.is_up() && writer.incarnation.life() == view.life);
+            .is_some_and(|writer| writer.state.is_up() && writer.incarnation.generation() == view.life);
         if matches!(rule, Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) && !is_up {
             *counts.entry(view.key).or_default() += 1;
         }

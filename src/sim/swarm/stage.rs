@@ -102,9 +102,9 @@ impl Stage {
     pub fn ask_disks(&mut self, host: HostId) {
         let local = Instant::ZERO + self.world.clock(host);
         let node = self.world.hosts[host.index()].node.as_mut().expect("the process is not down");
-        let (owner, life, version) = node.last_write();
+        let (owner, generation, version) = node.last_write();
         self.asked_version = version;
-        node.survey_stored(local, Stamp { owner, life, version }).expect("the node is a member");
+        node.survey_stored(local, Stamp { owner, life: generation, version }).expect("the node is a member");
         self.world.erased().command(host, Input::Tick).expect("a tick is never refused");
     }
 

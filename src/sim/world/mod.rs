@@ -463,8 +463,8 @@ impl<O: Observer> World<O> {
     ///
     /// # Errors
     /// If the node refuses.
-    pub fn survey(&mut self, host: HostId, (owner, life, version): (NodeId, u32, u64)) -> Result<(), Refusal> {
-        self.erased().command(host, Input::Survey { owner, life, version })
+    pub fn survey(&mut self, host: HostId, (owner, generation, version): (NodeId, u32, u64)) -> Result<(), Refusal> {
+        self.erased().command(host, Input::Survey { owner, life: generation, version })
     }
 
     /// Ends a survey that [`World::survey`] has begun.

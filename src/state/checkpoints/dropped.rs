@@ -88,7 +88,7 @@ impl States {
         // A manifest omits the logs that earlier checkpoints have folded, so an unlisted log need not be lost. After a
         // handover, a member had all logs of this node, and has folded or reported them. A newcomer has only logs that
         // came from members.
-        let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.life() == 0;
+        let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
         let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
         let mut from = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(from) {

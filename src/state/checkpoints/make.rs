@@ -30,7 +30,7 @@ impl States {
             return self.note_other_change(cx, members);
         }
         let kept = self.totals_to_keep(id.era());
-        let log = self.log_of(cx, members, id.owner, id.life);
+        let log = self.log_of(cx, members, id.owner, id.generation);
         let written = log.ok_or(Self::no_log_refusal(cx)).and_then(|log| {
             self.write_totals(cx, members, log, &kept)?;
             let seal = self.write_manifest(cx, members, log, &kept)?;

@@ -141,7 +141,7 @@ impl States {
             LogKind::Named => false,
             LogKind::Checkpoint => installed.id.outranks(log),
             LogKind::Values | LogKind::Totals => {
-                self.store.find_log(log.owner, log.life).is_none()
+                self.store.find_log(log.owner, log.generation).is_none()
                     && installed.line_of(&self.store, log).is_none_or(|line| line.fate == Fate::Folded)
             }
         }
@@ -165,7 +165,7 @@ impl States {
     }
 
     /// Returns the highest generation of a member in the manifest of the installed checkpoint, or 0.
-    pub(super) fn last_folded_life(&self, owner: NodeId) -> u32 {
+    pub(super) fn last_folded_generation(&self, owner: NodeId) -> u32 {
         let Some(installed) = self.folds.installed.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
         let lines = (0..installed.seal.lines).map_while(|index| installed.line(&self.store, index));
         lines.filter(|line| line.upto.owner == owner).map(|line| line.upto.life).max().unwrap_or(0)

@@ -87,7 +87,7 @@ impl States {
         self.writers.end_era(checkpoint.era());
         let Some(id) = self.writers.open_log(Role::Unsets) else { return };
         let entries =
-            self.store.find_log(id.owner, id.life).into_iter().flat_map(|log| self.store.entries_after(log, 0));
+            self.store.find_log(id.owner, id.generation).into_iter().flat_map(|log| self.store.entries_after(log, 0));
         let is_covered =
             |held: &Held<'_>| self.is_pending(checkpoint) && held.named_stamps().any(|named| named.log() == checkpoint);
         if entries.filter_map(|slot| self.held_at(slot)).any(|held| held.has_stamps() && !is_covered(&held)) {

@@ -104,8 +104,8 @@ impl States {
     /// so no comparison would find the gap.
     fn is_stranded(&mut self, cx: &Context, slot: EntrySlot) -> bool {
         let log = self.store.log(self.store.get(slot).log());
-        let (owner, life) = (log.owner, log.life);
-        self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, life).is_none()
+        let (owner, generation) = (log.owner, log.generation);
+        self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, generation).is_none()
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
@@ -169,7 +169,7 @@ impl States {
     /// Whether an entry still matches the hash that its owner gave it.
     pub(in crate::state) fn is_intact(&self, slot: EntrySlot) -> bool {
         let log = self.store.log(self.store.get(slot).log());
-        self.store.draft(slot).is_whole(log.owner, log.life)
+        self.store.draft(slot).is_whole(log.owner, log.generation)
     }
 
     /// Removes an entry that a memory error has damaged. If the entry is another member's, the whole log counts as
@@ -187,9 +187,9 @@ impl States {
         self.forget_gaps(log);
         // The lost entry may have been an account, whose next write would lose the earlier additions. So use a new log.
         self.writers.finish(self.store.log(log).id());
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
+        let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
         let record = self.store.log_mut(log);
-        let is_own = record.owner == cx.me.id && record.life == life;
+        let is_own = record.owner == cx.me.id && record.generation == generation;
         if is_own {
             record.lost = true;
         } else if record.id().kind() != LogKind::Named {

@@ -23,10 +23,10 @@ impl States {
         cx: &mut Context,
         members: &Members,
         owner: NodeId,
-        life: u32,
+        generation: u32,
     ) -> Option<LogSlot> {
         let now = cx.now();
-        if let Some(log) = self.store.find_log(owner, life) {
+        if let Some(log) = self.store.find_log(owner, generation) {
             return Some(log);
         }
         // The search scans all logs, so in a large store it runs only for some of the new logs.
@@ -34,17 +34,17 @@ impl States {
         if count % (count / SEARCHED_LOGS + 1).next_power_of_two() == 0 {
             self.release_old_logs(cx, members);
         }
-        let added = self.store.add_log(owner, life, now);
+        let added = self.store.add_log(owner, generation, now);
         let log = match added {
             None if self.release_an_empty_log(now)
                 || self.release_log_of_member(cx)
-                || self.make_room_for_checkpoint(cx, LogId { owner, life }) =>
+                || self.make_room_for_checkpoint(cx, LogId { owner, generation }) =>
             {
-                self.store.add_log(owner, life, now)?
+                self.store.add_log(owner, generation, now)?
             }
             Some(_) | None => added?,
         };
-        let is_up = self.is_owner_up(cx, members, owner, life);
+        let is_up = self.is_owner_up(cx, members, owner, generation);
         self.store.set_owner_up(log, is_up);
         Some(log)
     }
@@ -67,11 +67,11 @@ impl States {
     }
 
     /// Whether an owner is up in this generation. This node itself always counts as up.
-    fn is_owner_up(&self, cx: &Context, members: &Members, owner: NodeId, life: u32) -> bool {
+    fn is_owner_up(&self, cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
         let slot = if owner == cx.me.id { Some(LOCAL_SLOT) } else { members.table.find(owner) };
         slot.is_some_and(|slot| {
             let member = members.table.get(slot);
-            (slot == LOCAL_SLOT || member.state.is_up()) && member.incarnation.life() == life
+            (slot == LOCAL_SLOT || member.state.is_up()) && member.incarnation.generation() == generation
         })
     }
 
@@ -122,19 +122,19 @@ impl States {
             return;
         }
         let member = members.table.get(slot);
-        let (id, life) = (member.id, member.incarnation.life());
+        let (id, generation) = (member.id, member.incarnation.generation());
         let mut previous = None;
         while let Some(log) = self.next_log_of(id, previous) {
             previous = Some(log);
-            let log_life = self.store.log(log).life;
-            self.store.set_owner_up(log, log_life == life);
+            let log_generation = self.store.log(log).generation;
+            self.store.set_owner_up(log, log_generation == generation);
             let record = self.store.log_mut(log);
-            if log_life == life && core::mem::take(&mut record.partial) {
+            if log_generation == generation && core::mem::take(&mut record.partial) {
                 // This log lacks ephemeral entries that were dropped while the owner seemed to be down. The owner still
                 // has them, so fetch the whole log again.
                 record.begin_refetch();
                 self.forget_gaps(log);
-            } else if log_life < life {
+            } else if log_generation < generation {
                 record.end_refetch();
                 self.drop_ephemeral_entries(log);
             }

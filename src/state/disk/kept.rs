@@ -42,9 +42,9 @@ pub(in crate::state) struct Kept {
 
 impl Kept {
     /// Notes that the present snapshot has entries after a gap in a log.
-    pub(super) fn note_gap(&mut self, owner: NodeId, life: u32, complete: u64) {
-        self.gapped.retain(|(other, its_life, _)| (*other, *its_life) != (owner, life));
-        let _has_enough = self.gapped.try_push((owner, life, complete));
+    pub(super) fn note_gap(&mut self, owner: NodeId, generation: u32, complete: u64) {
+        self.gapped.retain(|(other, its_generation, _)| (*other, *its_generation) != (owner, generation));
+        let _has_enough = self.gapped.try_push((owner, generation, complete));
     }
 }
 
@@ -97,7 +97,10 @@ impl States {
         self.kept.as_ref().is_some_and(|kept| {
             kept.stored < kept.ended
                 || kept.ended_changes != Some(self.store.durable_changes())
-                || kept.gapped.iter().any(|(owner, life, complete)| self.watermark(*owner, *life) != *complete)
+                || kept
+                    .gapped
+                    .iter()
+                    .any(|(owner, generation, complete)| self.watermark(*owner, *generation) != *complete)
         })
     }
 

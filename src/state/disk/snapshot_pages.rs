@@ -46,9 +46,10 @@ impl States {
     pub(crate) fn copy_next(&mut self, cx: &mut Context, members: &Members, out: &mut Vec<u8>) -> bool {
         let Some(tracker) = &mut self.store.tracker else { return false };
         if let Some(removal) = tracker.removals.pop() {
-            let Stamp { owner, life, version } = removal.write;
-            let (owner, life, key_hash) = (owner.as_u64().into(), life.into(), removal.key_hash.as_u64().into());
-            let raw = RawRemoval { owner, life, version: RawSequence::new(version), key_hash };
+            let Stamp { owner, life: generation, version } = removal.write;
+            let (owner, generation, key_hash) =
+                (owner.as_u64().into(), generation.into(), removal.key_hash.as_u64().into());
+            let raw = RawRemoval { owner, generation, version: RawSequence::new(version), key_hash };
             put(out, Kind::Removal, &[raw.as_bytes()]);
             return true;
         }
@@ -77,7 +78,8 @@ impl States {
         copied: &mut CopiedLog,
         out: &mut Vec<u8>,
     ) -> Result<bool, EntrySlot> {
-        let Log { owner, life, complete, complete_before_refetch, floor, partial, lost, .. } = *self.store.log(log);
+        let Log { owner, generation, complete, complete_before_refetch, floor, partial, lost, .. } =
+            *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
         let watermark = complete.max(complete_before_refetch);
         let next = self.next_to_copy(log, copied.complete);
@@ -91,15 +93,15 @@ impl States {
             let version = self.store.get(slot).version();
             self.copy_page(now, (log, Some(slot)), (version - 1, version), copied, out)?;
             if let Some(kept) = &mut self.kept {
-                kept.note_gap(owner, life, complete);
+                kept.note_gap(owner, generation, complete);
             }
             return Ok(true);
         }
         let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
         let wanted = CopiedLog { floor: floor.max(copied.floor), partial, lost, ..*copied };
         if core::mem::replace(copied, wanted) != wanted {
-            let (owner, life, floor) = (owner.as_u64().into(), life.into(), RawSequence::new(wanted.floor));
-            let raw = RawLog { owner, life, floor, partial: partial.into(), lost: lost.into() };
+            let (owner, generation, floor) = (owner.as_u64().into(), generation.into(), RawSequence::new(wanted.floor));
+            let raw = RawLog { owner, generation, floor, partial: partial.into(), lost: lost.into() };
             put(out, Kind::Log, &[raw.as_bytes()]);
         }
         Ok(false)
@@ -137,8 +139,8 @@ impl States {
         out: &mut Vec<u8>,
     ) -> Result<u64, EntrySlot> {
         const HEAD: usize = size_of::<RawStatePage>();
-        let &Log { owner, life, .. } = self.store.log(log);
-        let mut head = StateHead { owner, life, base, upto: last, floor: 0, partial: false, lost: false };
+        let &Log { owner, generation, .. } = self.store.log(log);
+        let mut head = StateHead { owner, life: generation, base, upto: last, floor: 0, partial: false, lost: false };
         let begin = out.len();
         put(out, Kind::Page, &[&[0; 1 + HEAD]]);
         let (mut before, mut count, mut checks, mut visited, mut cursor) = (base, 1, 0_u64, 0, None);
@@ -221,7 +223,7 @@ impl States {
 
     /// Applies the floor and the flags of a log.
     pub(crate) fn restore_log(&mut self, raw: &RawLog) {
-        if let Some(log) = self.store.find_log(NodeId::from_u64(raw.owner.get()), raw.life.get()) {
+        if let Some(log) = self.store.find_log(NodeId::from_u64(raw.owner.get()), raw.generation.get()) {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(raw.floor.get());
             (record.partial, record.lost) = (raw.partial != 0, raw.lost != 0);
@@ -231,7 +233,7 @@ impl States {
     /// Drops an entry that was gone before the snapshot ended.
     pub(crate) fn restore_removal(&mut self, cx: &mut Context, raw: &RawRemoval) {
         let write =
-            Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.life.get(), version: raw.version.get() };
+            Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.generation.get(), version: raw.version.get() };
         if let Some(slot) = self.store.find_write(NodeId::from_u64(raw.key_hash.get()), write) {
             self.emit_changed(cx, slot, true);
             self.drop_entry(cx.now(), slot);
@@ -240,10 +242,10 @@ impl States {
 
     /// Adds the downtime `down` to the ages of a page's restored entries, and makes their deadlines due.
     pub(crate) fn age_page(&mut self, cx: &mut Context, page: &StatePage<'_>, down: Span) {
-        let StateHead { owner, life, .. } = page.head();
+        let StateHead { owner, life: generation, .. } = page.head();
         for entry in page.unchecked_entries() {
             let Some(age_ms) = entry.age_ms else { continue };
-            let write = Stamp { owner, life, version: entry.draft.version };
+            let write = Stamp { owner, life: generation, version: entry.draft.version };
             let Some(slot) = self.store.find_write(entry.draft.key_hash(owner), write) else { continue };
             let age = Span::millis(u64::from(age_ms).saturating_add(down.as_millis()));
             self.store.get_mut(slot).born = Born::ago(cx.now(), age);

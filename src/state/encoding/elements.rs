@@ -44,7 +44,7 @@ pub struct Dot {
     /// The member that added the element.
     pub owner: NodeId,
     /// The generation of this member, which increases with each restart.
-    pub life: u32,
+    pub generation: u32,
     /// The version of the write that added the element.
     pub tag: u32,
 }
@@ -53,7 +53,7 @@ impl Dot {
     /// Returns the log in which the element was added.
     #[must_use]
     pub const fn log(self) -> LogId {
-        LogId { owner: self.owner, life: self.life }
+        LogId { owner: self.owner, generation: self.generation }
     }
 }
 
@@ -67,7 +67,7 @@ pub fn elements_of(writer: NodeId, content: &[u8]) -> impl Iterator<Item = (Dot,
     let own = usize::from(elements.left).saturating_sub(owners.len());
     let owners = owners.filter_map(|id| id.first_chunk()).map(|id| NodeId::from_u64(u64::from_le_bytes(*id)));
     let owners = core::iter::repeat_n(writer, own).chain(owners);
-    elements.zip(owners).map(|((life, tag, element), owner)| (Dot { owner, life, tag }, element))
+    elements.zip(owners).map(|((generation, tag, element), owner)| (Dot { owner, generation, tag }, element))
 }
 
 impl<'a> Elements<'a> {
@@ -126,8 +126,8 @@ impl Iterator for Removals<'_> {
         let ([a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p], rest) = self.rest.split_first_chunk()?;
         self.rest = rest;
         let owner = NodeId::from_u64(u64::from_le_bytes([*a, *b, *c, *d, *e, *f, *g, *h]));
-        let (life, tag) = (u32::from_le_bytes([*i, *j, *k, *l]), u32::from_le_bytes([*m, *n, *o, *p]));
-        Some(Dot { owner, life, tag })
+        let (generation, tag) = (u32::from_le_bytes([*i, *j, *k, *l]), u32::from_le_bytes([*m, *n, *o, *p]));
+        Some(Dot { owner, generation, tag })
     }
 }
 
@@ -148,10 +148,10 @@ impl<'b> ElementsWriter<'b> {
 
     /// Writes an element, and the generation and the version of the write that added it. Returns `None` if it does not
     /// fit, or if a removal was written already, because all elements come first.
-    pub fn add_element(&mut self, (life, tag): (u32, u32), element: &[u8]) -> Option<()> {
+    pub fn add_element(&mut self, (generation, tag): (u32, u32), element: &[u8]) -> Option<()> {
         let len = u8::try_from(element.len()).ok().filter(|_| self.buf[1] == 0)?;
         self.buf[0] = self.buf[0].checked_add(1)?;
-        self.append(&life.to_le_bytes())?;
+        self.append(&generation.to_le_bytes())?;
         self.append(&tag.to_le_bytes())?;
         self.append(&[len])?;
         self.append(element)
@@ -166,7 +166,7 @@ impl<'b> ElementsWriter<'b> {
         // One byte stays free for `EXACT_REMOVALS`.
         self.buf[1] = self.buf[1].checked_add(1).filter(|_| self.len + 16 < self.buf.len())?;
         self.append(&dot.owner.as_u64().to_le_bytes())?;
-        self.append(&dot.life.to_le_bytes())?;
+        self.append(&dot.generation.to_le_bytes())?;
         self.append(&dot.tag.to_le_bytes())
     }
 
@@ -192,8 +192,8 @@ mod tests {
 
     const REMOVED: Dot = dot(3, 4, 5);
 
-    const fn dot(owner: u64, life: u32, tag: u32) -> Dot {
-        Dot { owner: NodeId::from_u64(owner), life, tag }
+    const fn dot(owner: u64, generation: u32, tag: u32) -> Dot {
+        Dot { owner: NodeId::from_u64(owner), generation, tag }
     }
 
     #[test]

@@ -281,7 +281,7 @@ impl States {
                 break;
             };
             let record = self.store.log(log);
-            at = StatePoint { owner: record.owner, life: record.life, after: page.upto };
+            at = StatePoint { owner: record.owner, life: record.generation, after: page.upto };
         }
         if more {
             let message = Message::StateSpan { nonce, from: to, part: part + 1, parts };
@@ -302,11 +302,11 @@ impl States {
                 // The next entry does not fit, or is damaged. If it is the first one in the datagram, another datagram
                 // would not help, so skip the rest of the log.
                 let end_of_log =
-                    StatePoint { owner: record.owner, life: record.life, after: record.complete.max(after + 1) };
+                    StatePoint { owner: record.owner, life: record.generation, after: record.complete.max(after + 1) };
                 return if at == from { end_of_log } else { at };
             }
             let begin_of_log = at;
-            at = StatePoint { owner: record.owner, life: record.life, after: upto };
+            at = StatePoint { owner: record.owner, life: record.generation, after: upto };
             if upto < record.complete {
                 // If the log fits into one datagram, do not split it between two. If the first part were lost, the
                 // receiver would have to request the second one again too.
@@ -341,8 +341,8 @@ impl States {
         let store = &self.store;
         let has_more = |log: &LogSlot| {
             let record = store.log(*log);
-            let same = (record.owner, record.life) == (at.owner, at.life);
-            let later = (record.owner, record.life) > (at.owner, at.life);
+            let same = (record.owner, record.generation) == (at.owner, at.life);
+            let later = (record.owner, record.generation) > (at.owner, at.life);
             let after = if same { at.after } else { 0 };
             // Include an empty log with a floor: it keeps the joiner from accepting removed entries from a returning
             // member.
@@ -355,10 +355,10 @@ impl States {
         loop {
             let last = first.saturating_add(width);
             let next = store.logs_in(NodeId::from_u64(first), NodeId::from_u64(last)).filter(has_more);
-            let next = next.min_by_key(|log| (store.log(*log).owner, store.log(*log).life));
+            let next = next.min_by_key(|log| (store.log(*log).owner, store.log(*log).generation));
             if let Some(log) = next {
                 let record = store.log(log);
-                let same = (record.owner, record.life) == (at.owner, at.life);
+                let same = (record.owner, record.generation) == (at.owner, at.life);
                 return Some((log, if same { at.after } else { 0 }));
             }
             if last == u64::MAX {

@@ -39,7 +39,7 @@ pub(in crate::state) struct PeerCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Asks whether the member holds the log in the slot `log` up to a version.
-    Log { log: LogSlot, owner: NodeId, life: u32, version: u64 },
+    Log { log: LogSlot, owner: NodeId, generation: u32, version: u64 },
     /// Asks for the member's fingerprint.
     Root,
     /// The member holds the same state.
@@ -134,14 +134,14 @@ impl States {
         });
         young.map_or(Step::Root, |log| {
             let record = store.log(log);
-            Step::Log { log, owner: record.owner, life: record.life, version: record.complete }
+            Step::Log { log, owner: record.owner, generation: record.generation, version: record.complete }
         })
     }
 
     /// Returns the question of the check, if it has this nonce.
     pub(in crate::state) fn question_of_check(&self, cx: &Context, nonce: u32) -> Option<RawSurvey> {
         match self.peer_check.filter(|check| check.nonce == nonce)?.step {
-            Step::Log { owner, life, .. } => Some(RawSurvey::new(nonce, owner, life)),
+            Step::Log { owner, generation, .. } => Some(RawSurvey::new(nonce, owner, generation)),
             Step::Root => Some(RawSurvey::new(nonce, cx.me.id, 0)),
             Step::Agreed => None,
         }
@@ -161,8 +161,8 @@ impl States {
         let Some(mut check) = self.peer_check.filter(is_asked) else { return false };
         check.answered_at = Some(now);
         match check.step {
-            Step::Log { owner, life, version, .. } if theirs.complete < version => {
-                self.send_state_pages(cx, sender, StateWant { owner, life, after: theirs.complete });
+            Step::Log { owner, generation, version, .. } if theirs.complete < version => {
+                self.send_state_pages(cx, sender, StateWant { owner, life: generation, after: theirs.complete });
             }
             Step::Log { log, .. } => {
                 (check.step, check.nonce) = (self.step_from(cx, log.next()), nonce.wrapping_add(1));

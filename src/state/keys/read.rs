@@ -38,9 +38,9 @@ debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, 
 
 impl States {
     /// Returns the [watermark](crate::state) of a log. For a folded log, this is its version in the checkpoint.
-    pub(crate) fn watermark(&self, owner: NodeId, life: u32) -> u64 {
-        let held = self.store.find_log(owner, life).map(|log| self.store.log(log).complete);
-        held.unwrap_or_else(|| self.folded_version(LogId { owner, life }))
+    pub(crate) fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
+        let held = self.store.find_log(owner, generation).map(|log| self.store.log(log).complete);
+        held.unwrap_or_else(|| self.folded_version(LogId { owner, generation }))
     }
 
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints and entries that are
@@ -64,7 +64,7 @@ impl States {
         let entry = store.try_get(slot)?;
         let log = store.log(entry.log());
         let is_held = entry.is_held() && self.is_shown(slot);
-        let is_own = log.owner == cx.me.id && log.life == members.table.get(LOCAL_SLOT).incarnation.life();
+        let is_own = log.owner == cx.me.id && log.generation == members.table.get(LOCAL_SLOT).incarnation.generation();
         let is_unreachable = members.zones.unreachable_len() > 0
             && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
         let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral();
@@ -72,10 +72,10 @@ impl States {
             return None;
         }
         let draft = store.draft(slot);
-        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
         Some(StateView {
             owner,
-            life,
+            life: generation,
             version,
             key: draft.key,
             value: draft.value,
@@ -100,14 +100,14 @@ impl States {
     /// Describes the key in a slot for an event.
     pub(in crate::state) fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
         let entry = self.store.get(slot);
-        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
         let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");
-        StateRef { owner, life, version, key, removed, shared: entry.is_shared(), slot }
+        StateRef { owner, life: generation, version, key, removed, shared: entry.is_shared(), slot }
     }
 
     /// Returns the log and the version of the last write of this node.
     pub(crate) fn last_write(&self, cx: &Context, members: &Members) -> (NodeId, u32, u64) {
-        let LogId { owner, life } = self.writers.last.unwrap_or(States::named_log(cx, members));
-        (owner, life, self.watermark(owner, life))
+        let LogId { owner, generation } = self.writers.last.unwrap_or(States::named_log(cx, members));
+        (owner, generation, self.watermark(owner, generation))
     }
 }

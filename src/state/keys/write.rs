@@ -127,7 +127,7 @@ impl States {
         // value could come back from a member that had missed the removal.
         let replaces_durable = replaced.iter().any(|slot| !self.store.get(*slot).is_ephemeral());
         draft.nature.durable |= nature.removed && replaces_durable;
-        draft.check = draft.hash(id.owner, id.life);
+        draft.check = draft.hash(id.owner, id.generation);
         if nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
             return Err(Refusal::NoSuchKey);
         }
@@ -144,8 +144,8 @@ impl States {
         self.schedule_round_within(cx, Span::ZERO);
         self.writers.note_write(id);
         let (unsent, want) =
-            (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.life, after: version - 1 });
-        if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.life)) {
+            (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.generation, after: version - 1 });
+        if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.generation)) {
             // If the list is full, gossip and comparisons bring the writes to the other zones.
             let _is_listed = unsent.try_push(want);
         }
@@ -160,7 +160,7 @@ impl States {
     /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
     pub(crate) fn last_writes(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<'_> {
         let logs = core::iter::once(Self::named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
-        logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.life)?).complete)))
+        logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.generation)?).complete)))
     }
 
     /// Returns the highest generation of this node's name that occurs in the stored logs, contributions or checkpoint,
@@ -168,23 +168,24 @@ impl States {
     ///
     /// `known` is the highest incarnation of the name in the member tables. A generation in a contribution or a
     /// checkpoint is ignored if it is implausibly far above it.
-    pub(crate) fn last_written_life(&self, cx: &Context, known: Incarnation) -> Incarnation {
+    pub(crate) fn last_written_generation(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
-        let in_logs = Incarnation::new(self.last_life_of(me).unwrap_or(0), 0);
+        let in_logs = Incarnation::new(self.last_generation_of(me).unwrap_or(0), 0);
         let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
         let named = held.flat_map(|held| {
             let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
             let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
             held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
         });
-        let lives = named.filter(|log| log.owner == me).map(|log| log.life).chain([self.last_folded_life(me)]);
-        let lives = lives.map(|life| Incarnation::new(life, 0));
-        lives.filter(|life| life.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
+        let generations =
+            named.filter(|log| log.owner == me).map(|log| log.generation).chain([self.last_folded_generation(me)]);
+        let generations = generations.map(|generation| Incarnation::new(generation, 0));
+        generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }
 
     /// Returns the highest generation among the logs of an owner.
-    pub(crate) fn last_life_of(&self, owner: NodeId) -> Option<u32> {
-        self.store.logs_in(owner, owner).map(|log| self.store.log(log).life).max()
+    pub(crate) fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
+        self.store.logs_in(owner, owner).map(|log| self.store.log(log).generation).max()
     }
 
     /// Returns the error for a write that needs a new log when no slot is free.
@@ -203,8 +204,8 @@ impl States {
 
     /// Returns the log of this node's present generation, and adds it if there is none.
     pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<LogSlot, Refusal> {
-        let life = members.table.get(LOCAL_SLOT).incarnation.life();
-        let log = self.log_of(cx, members, cx.me.id, life).ok_or(Self::no_log_refusal(cx))?;
+        let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
+        let log = self.log_of(cx, members, cx.me.id, generation).ok_or(Self::no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
         // node has lost and received back from other members.
         let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
@@ -217,7 +218,7 @@ impl States {
     /// node takes a new generation without a restart.
     pub(crate) fn renew_own_state(&mut self, cx: &mut Context, members: &Members, former: u32) {
         let now = cx.now();
-        debug_assert!(former < members.table.get(LOCAL_SLOT).incarnation.life());
+        debug_assert!(former < members.table.get(LOCAL_SLOT).incarnation.generation());
         let Some(old) = self.store.find_log(cx.me.id, former) else { return };
         self.for_each_own_entry(old, (0, u64::MAX), |states, slot| {
             let entry = states.store.get(slot);

@@ -38,14 +38,14 @@ struct RawStateFetch {
 #[repr(C)]
 struct RawStateRange {
     owner: U64,
-    life: U32,
+    generation: U32,
     after: RawSequence,
     upto: RawSequence,
 }
 
 const _: () = {
     assert!(size_of::<RawStateFetch>() == 8 && size_of::<RawStateRange>() == 24);
-    assert!(offset_of!(RawStateFetch, datagrams) == 4 && offset_of!(RawStateRange, life) == 8);
+    assert!(offset_of!(RawStateFetch, datagrams) == 4 && offset_of!(RawStateRange, generation) == 8);
     assert!(offset_of!(RawStateRange, after) == 12 && offset_of!(RawStateRange, upto) == 18);
 };
 
@@ -55,7 +55,7 @@ pub struct StateRange {
     /// The member that wrote the entries.
     pub owner: NodeId,
     /// The generation of the owner, which increases with each restart.
-    pub life: u32,
+    pub generation: u32,
     /// The version before the first requested one.
     pub after: u64,
     /// The last requested version.
@@ -81,7 +81,7 @@ impl<'a> StateFetch<'a> {
         let head = RawStateFetch { nonce: nonce.into(), datagrams, zero: [0; 3] };
         let raw = |range: StateRange| RawStateRange {
             owner: range.owner.as_u64().into(),
-            life: range.life.into(),
+            generation: range.generation.into(),
             after: RawSequence::new(range.after),
             upto: RawSequence::new(range.upto),
         };
@@ -104,7 +104,7 @@ impl<'a> StateFetch<'a> {
     pub fn ranges(&self) -> impl Iterator<Item = StateRange> + use<'a> {
         self.ranges.iter().map(|raw| StateRange {
             owner: NodeId::from_u64(raw.owner.get()),
-            life: raw.life.get(),
+            generation: raw.generation.get(),
             after: raw.after.get(),
             upto: raw.upto.get(),
         })

@@ -28,7 +28,7 @@ pub const CHUNKS_MAX: usize = (u16::MAX as usize).div_ceil(CHUNK);
 #[repr(C)]
 struct RawStatePiece {
     owner: U64,
-    life: U32,
+    generation: U32,
     base: RawSequence,
     upto: RawSequence,
     whole: U16,
@@ -55,7 +55,7 @@ impl<'a> StatePiece<'a> {
         let (Ok(len), Some(left)) = (u16::try_from(whole), whole.checked_sub(begin)) else { return 0 };
         let raw = RawStatePiece {
             owner: head.owner.as_u64().into(),
-            life: head.life.into(),
+            generation: head.life.into(),
             base: RawSequence::new(head.base),
             upto: RawSequence::new(head.upto),
             whole: len.into(),
@@ -84,7 +84,7 @@ impl<'a> StatePiece<'a> {
     /// Returns the owner whose writes the page contains, and the generation in which it made them.
     #[must_use]
     pub const fn log(&self) -> (NodeId, u32) {
-        (NodeId::from_u64(self.raw.owner.get()), self.raw.life.get())
+        (NodeId::from_u64(self.raw.owner.get()), self.raw.generation.get())
     }
 
     /// Returns the range of versions that the page covers. The first number is the version before the range, the second
@@ -118,7 +118,7 @@ impl<'a> Body<'a> for StatePiece<'a> {
         let end = usize::from(self.raw.first) * CHUNK + self.chunks.len();
         let (base, upto) = self.versions();
         let is_whole = end == self.whole() || end < self.whole() && self.chunks.len() % CHUNK == 0;
-        is_whole && !self.chunks.is_empty() && self.raw.zero == 0 && self.raw.life.get() > 0 && base < upto
+        is_whole && !self.chunks.is_empty() && self.raw.zero == 0 && self.raw.generation.get() > 0 && base < upto
     }
 }
 
@@ -177,7 +177,7 @@ mod tests {
     fn pieces_outside_of_the_page_are_invalid() {
         let raw = |whole: u16, first: u8| RawStatePiece {
             owner: 7.into(),
-            life: 2.into(),
+            generation: 2.into(),
             base: RawSequence::new(4),
             upto: RawSequence::new(5),
             whole: whole.into(),

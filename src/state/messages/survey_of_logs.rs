@@ -47,7 +47,7 @@ struct RawQuestion {
 #[repr(C)]
 struct RawWrite {
     owner: U64,
-    life: U32,
+    generation: U32,
     version: RawSequence,
 }
 
@@ -99,7 +99,7 @@ impl<'a> SurveyOfLogs<'a> {
         let head = RawQuestion { nonce: nonce.into(), flags: if asks_for_disk { STORED } else { 0 }, zero: [0; 3] };
         let raw = |log: &Stamp| RawWrite {
             owner: log.owner.as_u64().into(),
-            life: log.life.into(),
+            generation: log.life.into(),
             version: RawSequence::new(log.version.min(RawSequence::MAX)),
         };
         writer.push_extension(QUESTION_CODE, &head, logs.iter().map(raw)) == logs.len()
@@ -121,7 +121,7 @@ impl<'a> SurveyOfLogs<'a> {
     pub fn logs(&self) -> impl Iterator<Item = Stamp> + use<'a> {
         let stamp = |raw: &RawWrite| Stamp {
             owner: NodeId::from_u64(raw.owner.get()),
-            life: raw.life.get(),
+            life: raw.generation.get(),
             version: raw.version.get(),
         };
         self.writes.iter().map(stamp)

@@ -202,7 +202,7 @@ impl States {
     /// Returns the digest of a log: shortened owner id and generation, watermark, and salted hash.
     fn log_digest(&self, log: LogSlot, salt: u32) -> LogDigest {
         let log = self.store.log(log);
-        LogDigest::of(log.owner, log.life, (log.complete, log.sum()), salt)
+        LogDigest::of(log.owner, log.generation, (log.complete, log.sum()), salt)
     }
 
     /// Compares a peer's listing with the logs that are held here. Requests the entries that are missing here, and
@@ -237,9 +237,9 @@ impl States {
         }
         let requests_any = !response.missing.is_empty() || !response.requests.is_empty();
         let differs = response.needs_listing_back || requests_any || !response.pages.is_empty();
-        for (StateWant { owner, life, after }, upto) in &response.missing {
+        for (StateWant { owner, life: generation, after }, upto) in &response.missing {
             // If there is no room to record these missing versions, the next comparison finds them again.
-            let _is_recorded = self.add_listed_missing(sender, (*owner, *life), (*after, *upto));
+            let _is_recorded = self.add_listed_missing(sender, (*owner, *generation), (*after, *upto));
         }
         // Requests that are queued together share a datagram.
         response.requests.iter().for_each(|want| self.request_state_pages(cx, sender, *want));
@@ -260,7 +260,7 @@ impl States {
         for log in head.buckets().from(0).flat_map(|bucket| self.logs_covered(head, bucket)) {
             let record = store.log(log);
             if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
-                response.send(StateWant { owner: record.owner, life: record.life, after: 0 });
+                response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
             }
         }
     }
@@ -315,8 +315,8 @@ impl States {
         }
         response.mark_listed(log);
         let record = self.store.log(log);
-        let (owner, life, complete) = (record.owner, record.life, record.complete);
-        let is_own = owner == cx.me.id && life >= members.table.get(LOCAL_SLOT).incarnation.life();
+        let (owner, generation, complete) = (record.owner, record.generation, record.complete);
+        let is_own = owner == cx.me.id && generation >= members.table.get(LOCAL_SLOT).incarnation.generation();
         // Request or send only the versions above the lower watermark. If the sender of a page has forgotten
         // tombstones, its floor shows this, and the receiver requests earlier versions too.
         match theirs.complete.cmp(&complete) {
@@ -324,14 +324,16 @@ impl States {
                 self.sync.namesake_witness = peer;
                 response.request_once(request_matching(theirs));
             }
-            Ordering::Greater => response.add_missing(StateWant { owner, life, after: complete }, theirs.complete),
-            Ordering::Less => response.send(StateWant { owner, life, after: theirs.complete }),
+            Ordering::Greater => {
+                response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete)
+            }
+            Ordering::Less => response.send(StateWant { owner, life: generation, after: theirs.complete }),
             Ordering::Equal if complete > 0 => {
                 // Both logs are complete up to the same version, but differ. So an entry that only one of them has was
                 // superseded or removed. Exchange the whole log, so that both nodes drop such entries.
                 cx.counters.state_diverged += 1;
                 self.sync.diverged_owner = Some(owner);
-                let all = StateWant { owner, life, after: 0 };
+                let all = StateWant { owner, life: generation, after: 0 };
                 response.send(all);
                 response.add_whole_log(all, complete);
             }
@@ -341,16 +343,16 @@ impl States {
 
     /// Returns the slots of the logs that match the shortened owner id and generation of a digest.
     fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + '_ {
-        let life = theirs.life;
+        let generation = theirs.life;
         let alike = self.store.logs_listed_as(theirs.owner);
-        alike.filter(move |log| LogDigest::life_of(self.store.log(*log).life) == life)
+        alike.filter(move |log| LogDigest::life_of(self.store.log(*log).generation) == generation)
     }
 
     /// Whether a log that a peer has listed may be of this node's own name, in its present generation or a later one.
     /// If this node does not hold the log, another process with its name has written it.
     fn may_be_own_present_log(&self, cx: &Context, members: &Members, theirs: &LogDigest) -> bool {
         theirs.owner == LogDigest::alike(cx.me.id).0
-            && theirs.is_as_late_as(members.table.get(LOCAL_SLOT).incarnation.life())
+            && theirs.is_as_late_as(members.table.get(LOCAL_SLOT).incarnation.generation())
     }
 
     /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
@@ -362,13 +364,13 @@ impl States {
             let record = self.store.log(log);
             if theirs.complete > record.complete {
                 response.add_missing(
-                    StateWant { owner: record.owner, life: record.life, after: record.complete },
+                    StateWant { owner: record.owner, life: record.generation, after: record.complete },
                     theirs.complete,
                 );
             }
             if record.complete > 0 {
                 response.mark_listed(log);
-                response.send_once(StateWant { owner: record.owner, life: record.life, after: 0 });
+                response.send_once(StateWant { owner: record.owner, life: record.generation, after: 0 });
             }
         }
     }

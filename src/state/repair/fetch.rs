@@ -161,21 +161,21 @@ impl States {
     /// the sender's name and generation. The request does: the sender sees versions that it never wrote, and takes a
     /// higher generation.
     pub(super) fn request_gap_from_owner(&mut self, members: &Members, sender: Sender) {
-        let Some(life) = sender.slot.map(|slot| members.table.get(slot).incarnation.life()) else { return };
-        let Some(log) = self.store.find_log(sender.id, life) else { return };
+        let Some(generation) = sender.slot.map(|slot| members.table.get(slot).incarnation.generation()) else { return };
+        let Some(log) = self.store.find_log(sender.id, generation) else { return };
         let complete = self.store.log(log).complete;
         let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
-        if last > complete && self.fetching.gaps.find(sender.id, life).is_none() {
+        if last > complete && self.fetching.gaps.find(sender.id, generation).is_none() {
             // If the table of gaps is full, the next comparison leads to another attempt.
-            let _is_recorded = self.add_listed_missing(sender, (sender.id, life), (complete, last));
+            let _is_recorded = self.add_listed_missing(sender, (sender.id, generation), (complete, last));
         }
     }
 
     /// Stops requesting a log, because there is no room for more of its entries, or a long page was of no use. The next
     /// comparison finds the missing versions again.
-    pub(in crate::state) fn stop_fetching(&mut self, members: &Members, now: Instant, owner: NodeId, life: u32) {
+    pub(in crate::state) fn stop_fetching(&mut self, members: &Members, now: Instant, owner: NodeId, generation: u32) {
         self.fetching.no_room_until = now + members.settle_time();
-        if let Some(index) = self.fetching.gaps.find(owner, life) {
+        if let Some(index) = self.fetching.gaps.find(owner, generation) {
             self.fetching.gaps.forget(index);
         }
     }
@@ -378,13 +378,13 @@ impl States {
         }
         let mut last = None;
         for range in fetching.gaps.ranges(supplier) {
-            let (owner, life, after) = (range.owner, range.life, range.after);
+            let (owner, generation, after) = (range.owner, range.generation, range.after);
             // A member of protocol version 1 sends everything after a version. So request each log once, from its first
             // gap.
-            if last.replace((owner, life)) == Some((owner, life)) {
+            if last.replace((owner, generation)) == Some((owner, generation)) {
                 continue;
             }
-            if !writer.push(Kind::StateWants, &RawStateWant::new(&StateWant { owner, life, after })) {
+            if !writer.push(Kind::StateWants, &RawStateWant::new(&StateWant { owner, life: generation, after })) {
                 break;
             }
             cx.counters.sent_one(Kind::StateWants);
@@ -395,7 +395,7 @@ impl States {
     pub(in crate::state) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
         let record = *self.store.log(log);
         let gaps = &mut self.fetching.gaps;
-        let Some(index) = gaps.find(record.owner, record.life) else { return };
+        let Some(index) = gaps.find(record.owner, record.generation) else { return };
         let (log_gaps, reached) = (*gaps.get(index), gaps.complete_upto(index));
         debug_assert!(log_gaps.held_upto <= reached && reached <= log_gaps.known_upto);
         if log_gaps.held_upto > record.complete {
@@ -426,12 +426,12 @@ impl States {
 
     /// Forgets which versions of a log are missing here. The next comparison finds them again.
     pub(in crate::state) fn forget_gaps(&mut self, log: LogSlot) {
-        self.forget_gaps_of(self.store.log(log).owner, self.store.log(log).life);
+        self.forget_gaps_of(self.store.log(log).owner, self.store.log(log).generation);
     }
 
     /// Like [`Self::forget_gaps`], for a log that need not be in the store.
-    pub(in crate::state) fn forget_gaps_of(&mut self, owner: NodeId, life: u32) {
-        if let Some(index) = self.fetching.gaps.find(owner, life) {
+    pub(in crate::state) fn forget_gaps_of(&mut self, owner: NodeId, generation: u32) {
+        if let Some(index) = self.fetching.gaps.find(owner, generation) {
             self.fetching.gaps.forget(index);
         }
     }

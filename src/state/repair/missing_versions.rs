@@ -23,7 +23,7 @@ pub(in crate::state) struct IncompleteLog {
     pub owner: NodeId,
     /// The generation of the owner. If the log is known only from a listing, these are the lowest bits of the
     /// generation.
-    pub life: u32,
+    pub generation: u32,
     /// The slot of the member from which the missing versions are requested.
     pub supplier: MemberSlot,
     /// The version after which the lowest gap began when it was recorded. Nothing up to this version is requested.
@@ -101,14 +101,15 @@ impl Gaps {
     }
 
     /// Returns the index of a log that has gaps. If the log was known only from a listing, records its full identity.
-    pub fn find(&mut self, owner: NodeId, life: u32) -> Option<usize> {
-        let index = self.logs.iter().position(|log| (log.owner, log.life) == (owner, life));
+    pub fn find(&mut self, owner: NodeId, generation: u32) -> Option<usize> {
+        let index = self.logs.iter().position(|log| (log.owner, log.generation) == (owner, generation));
         if index.is_some() || self.logs.is_empty() {
             return index;
         }
-        let listed = (LogDigest::alike(owner).0, u32::from(LogDigest::life_of(life)));
-        let index = self.logs.iter().position(|log| log.is_known_from_listing() && (log.owner, log.life) == listed)?;
-        (self.logs[index].owner, self.logs[index].life) = (owner, life);
+        let listed = (LogDigest::alike(owner).0, u32::from(LogDigest::life_of(generation)));
+        let index =
+            self.logs.iter().position(|log| log.is_known_from_listing() && (log.owner, log.generation) == listed)?;
+        (self.logs[index].owner, self.logs[index].generation) = (owner, generation);
         Some(index)
     }
 
@@ -116,11 +117,11 @@ impl Gaps {
     /// as held. `supplier` is the member that has them. Returns `false` if the table is full.
     pub fn add_missing(
         &mut self,
-        (owner, life): (NodeId, u32),
+        (owner, generation): (NodeId, u32),
         (after, upto): (u64, u64),
         supplier: MemberSlot,
     ) -> bool {
-        let Some(index) = self.find(owner, life) else {
+        let Some(index) = self.find(owner, generation) else {
             if after >= upto {
                 // The peer lists a log of which it holds nothing.
                 return true;
@@ -130,7 +131,7 @@ impl Gaps {
             }
             let log = IncompleteLog {
                 owner,
-                life,
+                generation,
                 supplier,
                 held_upto: after,
                 known_upto: upto,
@@ -216,8 +217,8 @@ impl Gaps {
     }
 
     /// Whether a log is recorded here, and no version after `after` and up to `upto` is missing.
-    pub fn is_held(&self, (owner, life): (NodeId, u32), (after, upto): (u64, u64)) -> bool {
-        let index = self.logs.iter().position(|log| (log.owner, log.life) == (owner, life));
+    pub fn is_held(&self, (owner, generation): (NodeId, u32), (after, upto): (u64, u64)) -> bool {
+        let index = self.logs.iter().position(|log| (log.owner, log.generation) == (owner, generation));
         index.is_some_and(|index| upto <= self.logs[index].known_upto && !self.is_any_missing(index, (after, upto)))
     }
 
@@ -283,8 +284,8 @@ impl Gaps {
         self.gaps.sort_unstable_by_key(|gap| (gap.log, gap.after));
         let logs = &self.logs;
         self.gaps.iter().filter_map(move |gap| {
-            let IncompleteLog { owner, life, supplier: of, .. } = logs[gap.log];
-            (of == supplier).then_some(StateRange { owner, life, after: gap.after, upto: gap.upto })
+            let IncompleteLog { owner, generation, supplier: of, .. } = logs[gap.log];
+            (of == supplier).then_some(StateRange { owner, generation, after: gap.after, upto: gap.upto })
         })
     }
 }
@@ -375,12 +376,12 @@ mod tests {
     #[test]
     fn the_first_page_identifies_the_log() {
         let mut gaps = Gaps::new();
-        let (id, life) = (owner(5), 0x35);
-        let listed = (LogDigest::alike(id).0, u32::from(LogDigest::life_of(life)));
+        let (id, generation) = (owner(5), 0x35);
+        let listed = (LogDigest::alike(id).0, u32::from(LogDigest::life_of(generation)));
         assert!(gaps.add_missing(listed, (0, 70), SUPPLIER));
-        assert_eq!(gaps.find(owner(6), life), None);
-        assert_eq!(gaps.find(id, life + 1), None);
-        let index = gaps.find(id, life).expect("it is this one");
-        assert_eq!((gaps.get(index).owner, gaps.get(index).life), (id, life));
+        assert_eq!(gaps.find(owner(6), generation), None);
+        assert_eq!(gaps.find(id, generation + 1), None);
+        let index = gaps.find(id, generation).expect("it is this one");
+        assert_eq!((gaps.get(index).owner, gaps.get(index).generation), (id, generation));
     }
 }

@@ -254,7 +254,7 @@ impl States {
         members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
             let writer = members.table.get(writer);
             let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
-            writer.incarnation.life() == stamp.life
+            writer.incarnation.generation() == stamp.life
                 && (writer.state == State::Dead || writer.state.is_up() && has_changed_lately)
         })
     }

@@ -176,7 +176,7 @@ impl States {
     /// Whether a write has not arrived here yet, and would be accepted if it did.
     pub(super) fn is_unseen(&self, stamp: &Stamp) -> bool {
         let id = stamp.log();
-        let complete = self.store.find_log(id.owner, id.life).map(|log| self.store.log(log).complete);
+        let complete = self.store.find_log(id.owner, id.generation).map(|log| self.store.log(log).complete);
         match id.kind() {
             // An empty named log is released, so a missing log does not show that the write is still to come.
             LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),

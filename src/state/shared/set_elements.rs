@@ -30,7 +30,7 @@ pub(crate) struct Element<'a> {
 
 /// Hashes the dot of an addition.
 fn dot_hash(dot: Dot) -> u64 {
-    dot.owner.as_u64() ^ (u64::from(dot.life) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 /// Whether `remover` removes the addition `dot`. Members of protocol version 1 refer to the element by `holder`, the
@@ -112,7 +112,7 @@ impl States {
             if element == subject {
                 is_elsewhere |= holder.stamp.log() != log;
             } else if dot.log() == log {
-                writer.add_element((dot.life, dot.tag), element)?;
+                writer.add_element((dot.generation, dot.tag), element)?;
             }
         }
         if inserts {

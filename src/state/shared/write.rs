@@ -259,6 +259,6 @@ impl States {
     /// Returns the stamp that the next write to a log of this node will have.
     pub(in crate::state) fn next_stamp(&self, log: LogId) -> Stamp {
         // The header of a writer's log has the version 1.
-        log.at(self.watermark(log.owner, log.life).max(u64::from(log.kind().is_of_writer())) + 1)
+        log.at(self.watermark(log.owner, log.generation).max(u64::from(log.kind().is_of_writer())) + 1)
     }
 }

@@ -141,14 +141,14 @@ pub(crate) fn era_at(wall_ms: u64) -> u32 {
 pub(in crate::state) struct Writer {
     pub id: NodeId,
     pub boot: BootId,
-    life: u32,
+    generation: u32,
 }
 
 fn header_of(store: &Store, owner: NodeId) -> Option<Writer> {
     let (id, rest) = store.value(store.find(owner, HEADER_KEY)?).split_first_chunk()?;
-    let (boot, life) = rest.split_first_chunk()?;
+    let (boot, generation) = rest.split_first_chunk()?;
     let (id, boot) = (NodeId::from_u64(u64::from_le_bytes(*id)), BootId::from_u64(u64::from_le_bytes(*boot)));
-    Some(Writer { id, boot, life: u32::from_le_bytes(*life.first_chunk()?) })
+    Some(Writer { id, boot, generation: u32::from_le_bytes(*generation.first_chunk()?) })
 }
 
 /// Returns the member id in the header of the writer log with this owner id, or `owner` itself if there is no header.
@@ -173,7 +173,7 @@ impl States {
 
     /// Returns the id of the log of this node's name and present generation.
     pub(in crate::state) fn named_log(cx: &Context, members: &Members) -> LogId {
-        LogId { owner: cx.me.id, life: members.table.get(LOCAL_SLOT).incarnation.life() }
+        LogId { owner: cx.me.id, generation: members.table.get(LOCAL_SLOT).incarnation.generation() }
     }
 
     /// Returns the log for this node's next contribution. It need not exist yet.
@@ -230,15 +230,15 @@ impl States {
         if id.kind() == LogKind::Named {
             return self.write_own(cx, members, key, value, nature, ttl);
         }
-        if let Some(log) = self.store.find_log(id.owner, id.life).filter(|_| self.writers.is_open(id)) {
+        if let Some(log) = self.store.find_log(id.owner, id.generation).filter(|_| self.writers.is_open(id)) {
             return self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite);
         }
         self.make_room_for_log(cx, members, (key, value), (nature, ttl))?;
         self.writers.opened += 1;
-        let log = self.log_of(cx, members, id.owner, id.life).ok_or(Self::no_log_refusal(cx))?;
+        let log = self.log_of(cx, members, id.owner, id.generation).ok_or(Self::no_log_refusal(cx))?;
         let mut header = [0; 20];
         header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
-        header[16..].copy_from_slice(&Self::named_log(cx, members).life.to_le_bytes());
+        header[16..].copy_from_slice(&Self::named_log(cx, members).generation.to_le_bytes());
         self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
     }
@@ -262,7 +262,7 @@ impl States {
     /// Returns the real stamps of the contributions whose [public stamp](States::shown_stamp) is `shown`.
     pub(in crate::state) fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
         let is_of_writer = move |id: LogId| {
-            self.writer_of(id).is_some_and(|writer| (writer.id, writer.life) == (shown.owner, shown.life))
+            self.writer_of(id).is_some_and(|writer| (writer.id, writer.generation) == (shown.owner, shown.life))
         };
         let logs = self.store.logs().filter(move |log| is_of_writer(self.store.log(*log).id()));
         let slots = logs.filter_map(move |log| self.store.find_version(log, shown.version.saturating_add(1)));
@@ -279,6 +279,6 @@ impl States {
     pub(in crate::state) fn shown_stamp(&self, slot: EntrySlot) -> Stamp {
         let stamp = self.stamp_of(slot);
         let version = stamp.version - 1;
-        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.life, version })
+        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.generation, version })
     }
 }

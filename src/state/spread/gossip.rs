@@ -196,12 +196,12 @@ impl States {
     /// second. If versions of the log are missing here, gossip rounds send nothing of it. An eager push sends the
     /// entries after the last missing version, since a receiver can apply them without the earlier ones.
     fn versions_to_gossip(&mut self, cx: &Context, log: LogSlot, occasion: Occasion) -> Option<(u64, u64)> {
-        let &Log { owner, life, complete, owner_is_up, .. } = self.store.log(log);
+        let &Log { owner, generation, complete, owner_is_up, .. } = self.store.log(log);
         let (mut after, mut upto) = (0, complete);
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
         // writes must spread nevertheless. So ignore the gaps in this case.
         let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
-        if let Some(index) = self.fetching.gaps.find(owner, life).filter(|_| !is_own) {
+        if let Some(index) = self.fetching.gaps.find(owner, generation).filter(|_| !is_own) {
             let gaps = &self.fetching.gaps;
             (after, upto) = match occasion {
                 Occasion::Gossip => return None,
@@ -307,9 +307,9 @@ impl States {
         debug_assert!(is_complete, "receivers drop what a page omits");
         extent.corrupt.into_iter().for_each(|slot| self.drop_corrupt(cx, members, slot));
         let record = self.store.log(log);
-        let &Log { owner, life, partial, lost, .. } = record;
+        let &Log { owner, generation, partial, lost, .. } = record;
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
-        if upto <= base || !(StateHead { owner, life, base, upto, floor, partial, lost }).write(writer) {
+        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, partial, lost }).write(writer) {
             return None;
         }
         cx.counters.sent_one(Kind::StatePage);
@@ -343,7 +343,7 @@ impl States {
         room: usize,
     ) -> PageExtent {
         let (mut left, mut before) = (room, base);
-        let (store, &Log { owner, life, .. }) = (&self.store, self.store.log(log));
+        let (store, &Log { owner, generation, .. }) = (&self.store, self.store.log(log));
         let is_there = |slot: &EntrySlot| {
             store.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base))
         };
@@ -353,7 +353,7 @@ impl States {
         };
         // The first entry of the page was found as the successor of the entry in front of it. If a memory error has
         // changed the version of the entry in front, the page would lack some entries. So check that entry too.
-        let in_front = in_front.filter(|slot| !store.draft(*slot).is_whole(owner, life));
+        let in_front = in_front.filter(|slot| !store.draft(*slot).is_whole(owner, generation));
         if in_front.is_some() {
             return PageExtent { first, upto: base, corrupt: in_front };
         }
@@ -361,7 +361,7 @@ impl States {
         for nth in 0.. {
             let Some(slot) = next else { break };
             let entry = self.wire_entry(now, slot);
-            if !entry.draft.is_whole(owner, life) {
+            if !entry.draft.is_whole(owner, generation) {
                 return PageExtent { first, upto: before, corrupt: Some(slot) };
             }
             if entry.draft.version > upto {
@@ -377,7 +377,7 @@ impl States {
 
     /// Whether no version of a log after `base` and up to `upto` is missing here.
     pub(super) fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
-        upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.life), (base, upto))
+        upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.generation), (base, upto))
     }
 
     /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never

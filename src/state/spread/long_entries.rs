@@ -91,7 +91,7 @@ impl States {
         debug_assert!(self.has_all_between(record, (base, upto)), "receivers drop what a page omits");
         let head = StateHead {
             owner: record.owner,
-            life: record.life,
+            life: record.generation,
             base,
             upto,
             floor: record.floor.min(record.complete).min(upto),
@@ -113,13 +113,13 @@ impl States {
         sender: Sender,
         piece: &StatePiece<'_>,
     ) {
-        let (now, ((owner, life), versions)) = (cx.now(), (piece.log(), piece.versions()));
+        let (now, ((owner, generation), versions)) = (cx.now(), (piece.log(), piece.versions()));
         if !cx.is_member() || sender.slot.is_none() {
             return;
         }
         self.on_page_from(cx, members, sender.slot);
         let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
-        if self.store.log(log).lost && self.is_own_present_log(cx, members, owner, life) {
+        if self.store.log(log).lost && self.is_own_present_log(cx, members, owner, generation) {
             // A memory error has destroyed an entry somewhere in this log.
             self.request_damaged_log(sender, log);
         }
@@ -131,7 +131,7 @@ impl States {
         let complete = self.store.log(log).complete;
         if piece.whole() > self.assembly.page.len() {
             cx.counters.state_refused += 1;
-            self.stop_fetching(members, now, owner, life);
+            self.stop_fetching(members, now, owner, generation);
             return;
         }
         let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
@@ -140,14 +140,14 @@ impl States {
                 < self.answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
         {
             // The reassembly buffer is busy with another page, so request this one later.
-            self.add_missing(now, sender, (owner, life), (complete, versions.1));
+            self.add_missing(now, sender, (owner, generation), (complete, versions.1));
             return;
         }
         if self.assembly.add(now, piece) {
             self.fetching.gaps.fills = self.fetching.gaps.fills.wrapping_add(1);
         }
         if !self.assembly.is_complete() {
-            self.add_missing(now, sender, (owner, life), (complete, versions.1));
+            self.add_missing(now, sender, (owner, generation), (complete, versions.1));
             return;
         }
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
@@ -158,10 +158,10 @@ impl States {
         }
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.fetching.gaps;
-        if gaps.find(owner, life).is_some_and(|index| gaps.is_any_missing(index, versions)) {
+        if gaps.find(owner, generation).is_some_and(|index| gaps.is_any_missing(index, versions)) {
             // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
             // chunk counts as progress, so the limit on fruitless requests would never be reached.
-            self.stop_fetching(members, now, owner, life);
+            self.stop_fetching(members, now, owner, generation);
         }
     }
 
@@ -173,24 +173,24 @@ impl States {
         sender: Sender,
         piece: &StatePiece<'_>,
     ) -> Option<LogSlot> {
-        let ((owner, life), (_, upto)) = (piece.log(), piece.versions());
-        let held = self.store.find_log(owner, life);
-        if self.is_own_present_log(cx, members, owner, life) {
-            return if self.note_unwritten(cx, members, sender, life, upto) { None } else { held };
+        let ((owner, generation), (_, upto)) = (piece.log(), piece.versions());
+        let held = self.store.find_log(owner, generation);
+        if self.is_own_present_log(cx, members, owner, generation) {
+            return if self.note_unwritten(cx, members, sender, generation, upto) { None } else { held };
         }
-        if !self.is_plausible_page(cx, members, held, (owner, life), upto) {
+        if !self.is_plausible_page(cx, members, held, (owner, generation), upto) {
             return None;
         }
-        held.or_else(|| self.log_for_page(cx, members, (owner, life)))
+        held.or_else(|| self.log_for_page(cx, members, (owner, generation)))
     }
 
     /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
     /// page also shows which earlier entries are gone, and advances the watermark.
     fn needs_long_page(&mut self, log: LogSlot, versions: (u64, u64)) -> bool {
-        let &Log { owner, life, complete, .. } = self.store.log(log);
+        let &Log { owner, generation, complete, .. } = self.store.log(log);
         let gaps = &mut self.fetching.gaps;
-        match gaps.find(owner, life) {
-            Some(_) => !gaps.is_held((owner, life), versions),
+        match gaps.find(owner, generation) {
+            Some(_) => !gaps.is_held((owner, generation), versions),
             None => complete < versions.1,
         }
     }

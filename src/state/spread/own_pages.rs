@@ -13,8 +13,8 @@ use crate::wire::{StateEntry, WholePage};
 
 impl States {
     /// Whether a log belongs to this node's own name, and to its present generation or a later one.
-    pub(super) fn is_own_present_log(&self, cx: &Context, members: &Members, owner: NodeId, life: u32) -> bool {
-        owner == cx.me.id && cx.is_member() && life >= members.table.get(LOCAL_SLOT).incarnation.life()
+    pub(super) fn is_own_present_log(&self, cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
+        owner == cx.me.id && cx.is_member() && generation >= members.table.get(LOCAL_SLOT).incarnation.generation()
     }
 
     /// Handles a page under this node's own name, from its present generation or a later one. If the page has writes
@@ -55,30 +55,30 @@ impl States {
         cx: &mut Context,
         members: &Members,
         sender: Sender,
-        life: u32,
+        generation: u32,
         upto: u64,
     ) -> bool {
-        if life > members.table.get(LOCAL_SLOT).incarnation.life() {
+        if generation > members.table.get(LOCAL_SLOT).incarnation.generation() {
             // The page is from a later generation of this node's name. If a process with that generation is up, a
             // membership update reports it. So ignore the page, unless this node has requested it to find out whether
             // another process has written in its name.
             if self.sync.take_namesake_witness(sender.slot) {
-                self.requests.raise_above = Some(life);
+                self.requests.raise_above = Some(generation);
             }
             return true;
         }
         let is_unwritten = upto >= self.next_version(cx, members);
         if is_unwritten {
-            self.requests.raise_above = Some(life);
+            self.requests.raise_above = Some(generation);
         }
         is_unwritten
     }
 
     /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
     /// this node has requested the log because the peer's copy differs, it does not request this part again.
-    fn note_compared(&mut self, (owner, life): (NodeId, u32), (base, upto): (u64, u64)) {
+    fn note_compared(&mut self, (owner, generation): (NodeId, u32), (base, upto): (u64, u64)) {
         let gaps = &mut self.fetching.gaps;
-        let Some(index) = gaps.find(owner, life) else { return };
+        let Some(index) = gaps.find(owner, generation) else { return };
         let requested_upto = gaps.get(index).known_upto;
         let upto = upto.min(requested_upto);
         if base < upto {
@@ -110,10 +110,10 @@ impl States {
     /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
     /// damaged ([`Log::lost`]) until all of it has arrived.
     fn note_restored(&mut self, sender: Sender, log: LogSlot, (base, upto): (u64, u64)) {
-        let &Log { owner, life, .. } = self.store.log(log);
+        let &Log { owner, generation, .. } = self.store.log(log);
         self.request_damaged_log(sender, log);
         let gaps = &mut self.fetching.gaps;
-        let Some(index) = gaps.find(owner, life) else { return };
+        let Some(index) = gaps.find(owner, generation) else { return };
         gaps.fill(index, (base, upto), 0);
         let requested = *gaps.get(index);
         if gaps.complete_upto(index) == requested.known_upto {
@@ -124,11 +124,11 @@ impl States {
 
     /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
     pub(super) fn request_damaged_log(&mut self, sender: Sender, log: LogSlot) {
-        let &Log { owner, life, complete, .. } = self.store.log(log);
-        if self.fetching.gaps.find(owner, life).is_none() {
+        let &Log { owner, generation, complete, .. } = self.store.log(log);
+        if self.fetching.gaps.find(owner, generation).is_none() {
             // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
             // another attempt.
-            let _is_recorded = self.add_listed_missing(sender, (owner, life), (0, complete));
+            let _is_recorded = self.add_listed_missing(sender, (owner, generation), (0, complete));
         }
     }
 
@@ -144,7 +144,7 @@ impl States {
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
-        let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.life();
+        let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.generation();
         let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
         self.for_each_own_entry(log, (head.base, head.upto), |states, slot| {
             let version = states.store.get(slot).version();

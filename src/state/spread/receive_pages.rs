@@ -96,7 +96,7 @@ impl States {
         }
         // Ignore late pages from non-members for eras that are being folded: this node may have confirmed their
         // digests.
-        let id = LogId { owner: head.owner, life: head.life };
+        let id = LogId { owner: head.owner, generation: head.life };
         if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
             cx.counters.state_void += 1;
             return;
@@ -119,17 +119,17 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (owner, life): (NodeId, u32),
+        (owner, generation): (NodeId, u32),
     ) -> Option<LogSlot> {
-        if self.is_void(LogId { owner, life }) {
+        if self.is_void(LogId { owner, generation }) {
             cx.counters.state_void += 1;
-            self.forget_gaps_of(owner, life);
+            self.forget_gaps_of(owner, generation);
             return None;
         }
-        let log = self.log_of(cx, members, owner, life);
+        let log = self.log_of(cx, members, owner, generation);
         if log.is_none() {
             cx.counters.state_refused += 1;
-            self.stop_fetching(members, cx.now(), owner, life);
+            self.stop_fetching(members, cx.now(), owner, generation);
             self.note_refusal(cx, members);
         }
         log
@@ -195,11 +195,11 @@ impl States {
         cx: &mut Context,
         members: &Members,
         held: Option<LogSlot>,
-        (owner, life): (NodeId, u32),
+        (owner, generation): (NodeId, u32),
         upto: u64,
     ) -> bool {
         let Some(log) = held else {
-            let is_plausible = members.is_plausible_life(cx, owner, life);
+            let is_plausible = members.is_plausible_generation(cx, owner, generation);
             if !is_plausible {
                 cx.note_implausible_claim();
             }
@@ -465,18 +465,18 @@ impl States {
     pub(in crate::state) fn replaced_by(&self, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
         let store = &self.store;
         let record = store.log(log);
-        let (owner, life) = (record.owner, record.life);
+        let (owner, generation) = (record.owner, record.generation);
         let mut replaced = Replaced::new();
         if !draft.nature.shared {
             if let Some(slot) = store.find(owner, draft.key) {
                 let other = store.get(slot);
-                let is_newer = (life, draft.version) > (store.log(other.log()).life, other.version());
+                let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
                 is_newer.then(|| replaced.push(slot))?;
             }
             return Some(replaced);
         }
         let new = Contribution::read(draft.value);
-        let stamp = Stamp { owner, life, version: draft.version };
+        let stamp = Stamp { owner, life: generation, version: draft.version };
         let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
         for slot in store.contributions(draft.key) {
             let other = self.stamp_of(slot);
@@ -489,11 +489,12 @@ impl States {
             }
             let held = Contribution::read(store.value(slot));
             let superseded =
-                other.covers(&stamp) || other.life > life && held.is_some_and(|held| held.supersedes(&stamp));
+                other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
             if superseded {
                 return None;
             }
-            let replaces = other.life == life || other.life < life && new.is_some_and(|new| new.supersedes(&other));
+            let replaces =
+                other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
             // If the new contribution replaces more earlier ones than the list has room for, the others stay.
             if replaces && replaced.try_push(slot).is_err() {
                 break;
@@ -506,7 +507,7 @@ impl States {
     pub(in crate::state) fn stamp_of(&self, slot: EntrySlot) -> Stamp {
         let entry = self.store.get(slot);
         let log = self.store.log(entry.log());
-        Stamp { owner: log.owner, life: log.life, version: entry.version() }
+        Stamp { owner: log.owner, life: log.generation, version: entry.version() }
     }
 
     /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.

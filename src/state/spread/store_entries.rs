@@ -134,7 +134,7 @@ impl States {
         mut replaced: Replaced,
     ) -> Result<EntrySlot, Full> {
         let record = self.store.log(log);
-        let new = Stamp { owner: record.owner, life: record.life, version: draft.version };
+        let new = Stamp { owner: record.owner, life: record.generation, version: draft.version };
         debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
         if draft.nature.shared && !replaced.is_empty() {
             self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());

@@ -18,7 +18,7 @@ pub struct Log {
     /// entries and its ghosts. Ephemeral entries are included only while the owner is up.
     pub(in crate::state) sum: u64,
     /// The generation of the owner, which increases with each restart.
-    pub life: u32,
+    pub generation: u32,
     /// Whether the owner is up in this generation. Only then are its ephemeral entries valid.
     pub owner_is_up: bool,
     /// Whether ephemeral entries may be missing, because they were dropped when the owner had gone. If the owner turns
@@ -66,7 +66,7 @@ const _: () = assert!(size_of::<Log>() == 96 && core::mem::offset_of!(Log, ephem
 impl Log {
     pub(in crate::state) const NONE: Self = Self {
         owner: NodeId::from_u64(0),
-        life: 0,
+        generation: 0,
         complete: 0,
         floor: 0,
         sum: 0,
@@ -88,7 +88,7 @@ impl Log {
 
     #[must_use]
     pub const fn id(&self) -> LogId {
-        LogId { owner: self.owner, life: self.life }
+        LogId { owner: self.owner, generation: self.generation }
     }
 
     /// Returns the version after which this node needs the entries of a peer's log. `peer_floor` is the [`Log::floor`]

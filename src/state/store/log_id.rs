@@ -13,19 +13,19 @@
 //! Members of protocol versions below 4 read these logs as those of departed writers.
 
 use super::stamp::Stamp;
-use crate::types::{MergeRule, NodeId, RESERVED_LIVES};
+use crate::types::{MergeRule, NodeId, RESERVED_GENERATIONS};
 
-const VALUES: u32 = RESERVED_LIVES.start;
-const TOTALS: u32 = VALUES + HASHED_LIVES;
-const CHECKPOINTS: u32 = TOTALS + HASHED_LIVES;
+const VALUES: u32 = RESERVED_GENERATIONS.start;
+const TOTALS: u32 = VALUES + HASHED_GENERATIONS;
+const CHECKPOINTS: u32 = TOTALS + HASHED_GENERATIONS;
 /// The number of generations that are reserved for each kind of writer log.
-const HASHED_LIVES: u32 = 1 << 13;
+const HASHED_GENERATIONS: u32 = 1 << 13;
 
 /// The id of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogId {
     pub owner: NodeId,
-    pub life: u32,
+    pub generation: u32,
 }
 
 /// The purpose of a log.
@@ -67,22 +67,25 @@ impl LogId {
     #[must_use]
     pub fn of_writer(kind: LogKind, era: u32, hash: u64) -> Self {
         let first = if kind == LogKind::Values { VALUES } else { TOTALS };
-        Self { owner: NodeId::from_u64(hash >> 32 << 32 | u64::from(era)), life: first + hash as u32 % HASHED_LIVES }
+        Self {
+            owner: NodeId::from_u64(hash >> 32 << 32 | u64::from(era)),
+            generation: first + hash as u32 % HASHED_GENERATIONS,
+        }
     }
 
     /// Returns the id of a proposed checkpoint. `members` is the number of members that are asked to confirm it.
     #[must_use]
     pub fn of_checkpoint(era: u32, members: u32, random: u32) -> Self {
-        let life = CHECKPOINTS.saturating_add(members).min(RESERVED_LIVES.end - 1);
-        Self { owner: NodeId::from_u64(u64::from(random) << 32 | u64::from(era)), life }
+        let generation = CHECKPOINTS.saturating_add(members).min(RESERVED_GENERATIONS.end - 1);
+        Self { owner: NodeId::from_u64(u64::from(random) << 32 | u64::from(era)), generation }
     }
 
     #[must_use]
     pub const fn kind(self) -> LogKind {
-        match self.life {
-            life if life < VALUES || life >= RESERVED_LIVES.end => LogKind::Named,
-            life if life < TOTALS => LogKind::Values,
-            life if life < CHECKPOINTS => LogKind::Totals,
+        match self.generation {
+            generation if generation < VALUES || generation >= RESERVED_GENERATIONS.end => LogKind::Named,
+            generation if generation < TOTALS => LogKind::Values,
+            generation if generation < CHECKPOINTS => LogKind::Totals,
             _ => LogKind::Checkpoint,
         }
     }
@@ -97,13 +100,13 @@ impl LogId {
     /// Whether this checkpoint wins against `other`. The era decides, then the number of members, then the owner id.
     #[must_use]
     pub fn outranks(self, other: Self) -> bool {
-        (self.era(), self.life, self.owner) > (other.era(), other.life, other.owner)
+        (self.era(), self.generation, self.owner) > (other.era(), other.generation, other.owner)
     }
 
     /// Returns the stamp of a write in this log.
     #[must_use]
     pub const fn at(self, version: u64) -> Stamp {
-        Stamp { owner: self.owner, life: self.life, version }
+        Stamp { owner: self.owner, life: self.generation, version }
     }
 
     /// Encodes an id. No log has the generation 0, so zeros stand for none.
@@ -120,15 +123,15 @@ impl LogId {
     #[must_use]
     pub fn decode(bytes: &[u8; Self::LEN]) -> Option<Self> {
         let [owner @ .., a, b, c, d] = *bytes;
-        let life = u32::from_le_bytes([a, b, c, d]);
-        (life > 0).then_some(Self { owner: NodeId::from_u64(u64::from_le_bytes(owner)), life })
+        let generation = u32::from_le_bytes([a, b, c, d]);
+        (generation > 0).then_some(Self { owner: NodeId::from_u64(u64::from_le_bytes(owner)), generation })
     }
 }
 
 impl Stamp {
     /// Returns the log of the write.
     pub(crate) const fn log(&self) -> LogId {
-        LogId { owner: self.owner, life: self.life }
+        LogId { owner: self.owner, generation: self.life }
     }
 }
 
@@ -146,7 +149,10 @@ mod tests {
             }
             let id = LogId::of_checkpoint(78, hash as u32, hash as u32);
             assert_eq!((id.kind(), id.era()), (LogKind::Checkpoint, 78));
-            assert!(Incarnation::new(id.life, 0).plausible_after(Incarnation::new(0, 0)), "older members take it");
+            assert!(
+                Incarnation::new(id.generation, 0).plausible_after(Incarnation::new(0, 0)),
+                "older members take it"
+            );
         }
         assert_eq!(LogId::decode(&LogId::encode(None)), None);
     }
@@ -156,8 +162,8 @@ mod tests {
         let last = Incarnation::new(VALUES - 1, 0);
         let next = last.next_life().expect("there is one");
         assert!(next.plausible_after(last));
-        for life in [last.life(), next.life()] {
-            assert_eq!(LogId { owner: NodeId::from_u64(7), life }.kind(), LogKind::Named);
+        for generation in [last.generation(), next.generation()] {
+            assert_eq!(LogId { owner: NodeId::from_u64(7), generation }.kind(), LogKind::Named);
         }
     }
 

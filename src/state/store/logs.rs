@@ -9,10 +9,10 @@ use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
 impl Store {
     /// Returns the slot of the log of an owner's generation.
     #[must_use]
-    pub fn find_log(&self, owner: NodeId, life: u32) -> Option<LogSlot> {
+    pub fn find_log(&self, owner: NodeId, generation: u32) -> Option<LogSlot> {
         self.owner_index.find(owner, |at| {
             let log = &self.records.logs[at.index()];
-            (log.owner, log.life) == (owner, life)
+            (log.owner, log.generation) == (owner, generation)
         })
     }
 
@@ -49,9 +49,9 @@ impl Store {
     /// Adds an empty log for a generation of an owner that has none yet, and returns its slot. Returns `None` if no
     /// slot is free.
     #[must_use]
-    pub fn add_log(&mut self, owner: NodeId, life: u32, now: Instant) -> Option<LogSlot> {
-        debug_assert_eq!(self.find_log(owner, life), None);
-        debug_assert!(life > 0, "generations are counted from 1");
+    pub fn add_log(&mut self, owner: NodeId, generation: u32, now: Instant) -> Option<LogSlot> {
+        debug_assert_eq!(self.find_log(owner, generation), None);
+        debug_assert!(generation > 0, "generations are counted from 1");
         let at = match self.free_log {
             0 if self.records.logs.len() == self.records.logs.capacity() => return None,
             0 => {
@@ -64,7 +64,7 @@ impl Store {
             }
         };
         debug_assert!(!self.records.logs[at.index()].in_use);
-        self.records.logs[at.index()] = Log { owner, life, owner_down_since: now, in_use: true, ..Log::NONE };
+        self.records.logs[at.index()] = Log { owner, generation, owner_down_since: now, in_use: true, ..Log::NONE };
         self.owner_index.insert(owner, at);
         self.log_count += 1;
         self.bucket_logs[state_bucket_of(owner)] += 1;

@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn writes_cover_only_their_own_generation() {
-        let stamp = |life, version| Stamp { owner: NodeId::from_u64(1), life, version };
+        let stamp = |generation, version| Stamp { owner: NodeId::from_u64(1), life: generation, version };
         assert!(stamp(1, 5).covers(&stamp(1, 5)) && !stamp(1, 5).covers(&stamp(1, 6)));
         assert!(!stamp(2, 5).covers(&stamp(1, 1)), "each generation numbers its writes anew");
     }

@@ -285,8 +285,8 @@ impl Both {
         assert_eq!((store.len() as usize, store.bytes_used()), (self.held(), self.bytes()));
         assert_eq!(store.log_count() as usize, self.logs.len());
         let mut sums = [0_u64; STATE_BUCKETS];
-        for ((owner, life), log) in &self.logs {
-            assert_eq!(store.find_log(*owner, *life), Some(log.at));
+        for ((owner, generation), log) in &self.logs {
+            assert_eq!(store.find_log(*owner, *generation), Some(log.at));
             let sum = &mut sums[state_bucket_of(*owner)];
             *sum = sum.wrapping_add(log.sum());
             self.check_log(*owner, log);

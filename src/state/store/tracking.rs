@@ -158,7 +158,7 @@ impl Store {
             tracker.is_spoiled = true;
         } else {
             let log = &self.records.logs[entry.log().index()];
-            let write = Stamp { owner: log.owner, life: log.life, version: entry.version() };
+            let write = Stamp { owner: log.owner, life: log.generation, version: entry.version() };
             tracker.removals.push(Removal { write, key_hash: self.records.entry_hash(slot) });
         }
     }

@@ -56,7 +56,7 @@ pub(in crate::state) struct Survey {
 struct SurveyRequest {
     nonce: u32,
     owner: NodeId,
-    life: u32,
+    generation: u32,
     /// The version up to which members should hold all writes.
     version: u64,
     /// Whether a member confirms only when it has the writes on disk.
@@ -126,10 +126,11 @@ impl States {
         if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
             logs.insert(0, write);
         }
-        let Stamp { owner, life, version } = logs[0];
+        let Stamp { owner, life: generation, version } = logs[0];
         if self.is_own_log_id(cx, members, logs[0].log()) {
-            let others =
-                self.last_writes(cx, members).filter(|log| log.version > 0 && (log.owner, log.life) != (owner, life));
+            let others = self
+                .last_writes(cx, members)
+                .filter(|log| log.version > 0 && (log.owner, log.life) != (owner, generation));
             logs.extend(others.take(logs.remaining_capacity()));
         }
         let survey = &mut self.survey;
@@ -138,7 +139,7 @@ impl States {
         survey.request = Some(SurveyRequest {
             nonce,
             owner,
-            life,
+            generation,
             version,
             asks_for_disk,
             own_ticket: None,
@@ -273,7 +274,7 @@ impl States {
 
     pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
         let request = self.survey.request.filter(|request| request.nonce == nonce);
-        let question = request.map(|request| RawSurvey::new(nonce, request.owner, request.life));
+        let question = request.map(|request| RawSurvey::new(nonce, request.owner, request.generation));
         if let Some(question) = question.or_else(|| self.question_of_check(cx, nonce)) {
             cx.put(writer, Kind::Survey, &question);
         }
@@ -306,7 +307,7 @@ impl States {
     pub(crate) fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
         let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
         let Some(request) = &self.survey.request else { return progress };
-        let complete = self.watermark(request.owner, request.life);
+        let complete = self.watermark(request.owner, request.generation);
         as_confirmed(Progress { complete, ..progress }, request.version, self.own_status(request))
     }
 
@@ -329,16 +330,18 @@ impl States {
     /// entries that expired or were garbage-collected before they reached it, so anti-entropy finds no difference. The
     /// page, even an empty one, advances its watermark.
     fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, write: Stamp, theirs: &Progress) {
-        let Stamp { owner, life, version } = write;
+        let Stamp { owner, life: generation, version } = write;
         if theirs.complete >= version || theirs.state != self.root() {
             return;
         }
         let store = &self.store;
-        let Some(log) = store.find_log(owner, life).filter(|log| store.log(*log).complete >= version) else { return };
+        let Some(log) = store.find_log(owner, generation).filter(|log| store.log(*log).complete >= version) else {
+            return;
+        };
         // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
         let last = store.last_up_to(log, version);
         if last.is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled) {
-            self.send_state_pages(cx, sender, StateWant { owner, life, after: theirs.complete });
+            self.send_state_pages(cx, sender, StateWant { owner, life: generation, after: theirs.complete });
         }
     }
 
@@ -369,14 +372,23 @@ impl States {
     /// Returns the progress of the last survey.
     pub(crate) fn coverage(&self, cx: &Context, members: &Members) -> Option<Coverage> {
         let request = self.survey.request?;
-        let SurveyRequest { owner, life, version, sent: asked, .. } = request;
+        let SurveyRequest { owner, generation, version, sent: asked, .. } = request;
         let others = surveyed_slots(members).filter(|slot| self.has_confirmed(*slot, version)).count();
         let held = others + usize::from(self.own_status(&request) == Status::Confirmed);
         let of = members.reachable_count() + members.missed_while_alone(cx);
         debug_assert!(held as u32 <= of);
         // If the timer is not armed, the survey has ended, and this node asks no member any more.
         let running = (held as u32) < of && cx.is_armed(Timer::Survey);
-        Some(Coverage { owner, life, version, held: held as u32, of, asked, running, settle: members.timing.settle })
+        Some(Coverage {
+            owner,
+            life: generation,
+            version,
+            held: held as u32,
+            of,
+            asked,
+            running,
+            settle: members.timing.settle,
+        })
     }
 
     /// Returns the other members that are up, each with its answer to the last survey.

@@ -236,7 +236,7 @@ fn section(cut: &mut Cut<'_>) {
             buckets.for_each(|bucket| log(cut, bucket as u64, width));
         }
         "state_wants" => (0..count).for_each(|_| {
-            life(cut);
+            generation(cut);
             cut.number(6, "after version");
         }),
         "state_page" => state_page(cut, count),
@@ -256,7 +256,7 @@ fn section(cut: &mut Cut<'_>) {
         }
         "survey" => {
             cut.hex(4, "nonce");
-            life(cut);
+            generation(cut);
         }
         "surveyed" => {
             cut.hex(4, "nonce");
@@ -310,7 +310,7 @@ fn digest(cut: &mut Cut<'_>) {
     cut.field(8, |n| format!("seen beyond it {n:#b}"));
 }
 
-fn life(cut: &mut Cut<'_>) {
+fn generation(cut: &mut Cut<'_>) {
     cut.hex(8, "owner's node id");
     cut.number(4, "owner's generation");
 }
@@ -336,7 +336,7 @@ fn averaged(cut: &mut Cut<'_>) {
 }
 
 fn state_page(cut: &mut Cut<'_>, count: usize) {
-    life(cut);
+    generation(cut);
     cut.number(6, "base");
     cut.number(6, "up to");
     cut.number(6, "floor");

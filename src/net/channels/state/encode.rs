@@ -227,12 +227,12 @@ impl<'b> Decoder<'b> {
 
     pub(crate) fn value(&mut self) -> Option<Value> {
         let owner = NodeId::from_u64(self.word()?);
-        let (life, version) = (self.word()? as u32, self.word()?);
+        let (generation, version) = (self.word()? as u32, self.word()?);
         let (age, ttl) = (self.word()?, self.word()?);
         let (class, flags) = (Class::from_code(self.byte()?)?, self.byte()?);
         Some(Value {
             owner,
-            life,
+            life: generation,
             version,
             key: self.text()?.to_vec(),
             value: self.text()?.to_vec(),

@@ -89,12 +89,12 @@ fn apply(now: Instant, node: &mut Node, update: Update, payload: &[u8]) -> Resul
             return Ok(());
         }
         Update::Survey(of) => {
-            let (owner, life, version) = of.unwrap_or_else(|| node.last_write());
-            Input::Survey { owner, life, version }
+            let (owner, generation, version) = of.unwrap_or_else(|| node.last_write());
+            Input::Survey { owner, life: generation, version }
         }
         Update::SurveyStored(of) => {
-            let (owner, life, version) = of.unwrap_or_else(|| node.last_write());
-            return node.survey_stored(now, Stamp { owner, life, version });
+            let (owner, generation, version) = of.unwrap_or_else(|| node.last_write());
+            return node.survey_stored(now, Stamp { owner, life: generation, version });
         }
         Update::EndSurvey => Input::EndSurvey,
         Update::Reset => Input::ResetState,

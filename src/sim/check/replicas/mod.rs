@@ -86,7 +86,7 @@ impl ReceivedWrites {
 
 /// Returns the log to which a node adds its writes at present. It has a new log in each generation.
 fn present_log(node: &Node) -> LogId {
-    LogId { owner: node.me().id, generation: node.me().incarnation.life() }
+    LogId { owner: node.me().id, generation: node.me().incarnation.generation() }
 }
 
 impl Replicas {

@@ -74,11 +74,11 @@ impl Draft<'_> {
     /// kind, the time to live, and the hashes of key and value. A receiver computes it again, and so notices any
     /// change.
     #[must_use]
-    pub fn hash(&self, owner: NodeId, life: u32) -> u64 {
+    pub fn hash(&self, owner: NodeId, generation: u32) -> u64 {
         let mut all = [0; 41];
         all[..8].copy_from_slice(&owner.as_u64().to_le_bytes());
         all[8..16].copy_from_slice(&self.version.to_le_bytes());
-        all[16..20].copy_from_slice(&life.to_le_bytes());
+        all[16..20].copy_from_slice(&generation.to_le_bytes());
         all[20..24].copy_from_slice(&self.ttl_ms.to_le_bytes());
         all[24] = self.nature.bits();
         all[25..33].copy_from_slice(&xxh3_64(self.key).to_le_bytes());
@@ -101,8 +101,8 @@ impl Draft<'_> {
 
     /// Returns whether the entry is exactly what its owner wrote, according to its hash.
     #[must_use]
-    pub fn is_whole(&self, owner: NodeId, life: u32) -> bool {
-        self.hash(owner, life) == self.check
+    pub fn is_whole(&self, owner: NodeId, generation: u32) -> bool {
+        self.hash(owner, generation) == self.check
     }
 }
 

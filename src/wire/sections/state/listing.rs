@@ -198,10 +198,10 @@ const RECORD_HEAD: usize = size_of::<RawLogDigest>();
 const _: () = assert!(RECORD_HEAD == 3 && align_of::<RawLogDigest>() == 1);
 
 /// The number of bits of an owner's generation that a listing contains. The generation increases with each restart.
-const LIFE_BITS: u32 = 4;
-const LIFE_MASK: u8 = (1 << LIFE_BITS) - 1;
+const GENERATION_BITS: u32 = 4;
+const GENERATION_MASK: u8 = (1 << GENERATION_BITS) - 1;
 /// A listing contains only some bits of an owner's id. This is the position of the lowest one.
-const OWNER_AT: u32 = u64::BITS - BITS - (u16::BITS - LIFE_BITS);
+const OWNER_AT: u32 = u64::BITS - BITS - (u16::BITS - GENERATION_BITS);
 
 /// The low bits of an owner's id that a listing leaves out to save space.
 pub const UNLISTED: u64 = (1 << OWNER_AT) - 1;
@@ -225,12 +225,12 @@ impl LogDigest {
     /// `complete` is the version up to which no entry is missing. `sum` is the sum over the hashes of all entries that
     /// are old enough that all members should have them.
     #[must_use]
-    pub fn of(owner: NodeId, life: u32, (complete, sum): (u64, u64), salt: u32) -> Self {
+    pub fn of(owner: NodeId, generation: u32, (complete, sum): (u64, u64), salt: u32) -> Self {
         // A listing needs hundreds of these hashes. Two multiplications are faster than a hash function over all
         // values, and suffice because `sum` consists of hashes already.
         let named = owner.as_u64().wrapping_mul(P1).wrapping_add(complete.wrapping_mul(P2));
-        let check = salted(sum.wrapping_add(named).wrapping_add(life.into()), salt) as u8;
-        Self { owner: Self::alike(owner).0, life: Self::life_of(life), check, complete }
+        let check = salted(sum.wrapping_add(named).wrapping_add(generation.into()), salt) as u8;
+        Self { owner: Self::alike(owner).0, life: Self::life_of(generation), check, complete }
     }
 
     /// Returns the first and the last id that begin with the same bits as the owner's. A listing has only these bits of
@@ -243,22 +243,22 @@ impl LogDigest {
 
     /// Returns the lowest bits of a generation, which are all that a listing contains of it.
     #[must_use]
-    pub const fn life_of(life: u32) -> u8 {
-        life as u8 & LIFE_MASK
+    pub const fn life_of(generation: u32) -> u8 {
+        generation as u8 & GENERATION_MASK
     }
 
     /// Returns whether the record may belong to the generation `life` or a later one. A listing contains only the
     /// lowest 4 bits of a generation, which wrap around: up to 7 steps ahead count as later, and more as earlier.
     #[must_use]
-    pub const fn is_as_late_as(&self, life: u32) -> bool {
-        self.life.wrapping_sub(life as u8) & LIFE_MASK <= LIFE_MASK / 2
+    pub const fn is_as_late_as(&self, generation: u32) -> bool {
+        self.life.wrapping_sub(generation as u8) & GENERATION_MASK <= GENERATION_MASK / 2
     }
 
     /// Adds the record to a listing whose versions have `width` bytes. Returns `false` if it does not fit.
     fn write(&self, width: usize, writer: &mut Writer<'_>) -> bool {
         debug_assert!(width_of(self.complete) <= width, "no byte of the version is cut off");
         let owner = (self.owner.as_u64() >> OWNER_AT) as u16;
-        let fixed = RawLogDigest { name: (owner << LIFE_BITS | u16::from(self.life)).into(), check: self.check };
+        let fixed = RawLogDigest { name: (owner << GENERATION_BITS | u16::from(self.life)).into(), check: self.check };
         let Some(record) = writer.grow(Kind::StateListing, RECORD_HEAD + width) else { return false };
         let (front, complete) = record.split_at_mut(RECORD_HEAD);
         front.copy_from_slice(fixed.as_bytes());
@@ -271,11 +271,11 @@ impl LogDigest {
     fn read(bucket: usize, bytes: &[u8]) -> Option<Self> {
         let (fixed, rest) = RawLogDigest::ref_from_prefix(bytes).ok()?;
         let (name, begin) = (fixed.name.get(), state_bucket_range(bucket).0.as_u64());
-        let owner = begin | u64::from(name >> LIFE_BITS) << OWNER_AT;
+        let owner = begin | u64::from(name >> GENERATION_BITS) << OWNER_AT;
         let mut complete = [0; size_of::<u64>()];
         complete.get_mut(..rest.len())?.copy_from_slice(rest);
         let complete = u64::from_le_bytes(complete);
-        Some(Self { owner: NodeId::from_u64(owner), life: name as u8 & LIFE_MASK, check: fixed.check, complete })
+        Some(Self { owner: NodeId::from_u64(owner), life: name as u8 & GENERATION_MASK, check: fixed.check, complete })
     }
 }
 

@@ -64,7 +64,7 @@ const LOST: u16 = 2;
 #[repr(C)]
 pub struct RawStatePage {
     owner: U64,
-    life: U32,
+    generation: U32,
     base: RawSequence,
     upto: RawSequence,
     floor: RawSequence,
@@ -116,7 +116,7 @@ impl StateHead {
     fn raw(&self) -> RawStatePage {
         RawStatePage {
             owner: self.owner.as_u64().into(),
-            life: self.life.into(),
+            generation: self.life.into(),
             base: RawSequence::new(self.base),
             upto: RawSequence::new(self.upto),
             floor: RawSequence::new(self.floor),
@@ -265,7 +265,7 @@ impl<'a> StatePage<'a> {
     pub fn head(&self) -> StateHead {
         StateHead {
             owner: NodeId::from_u64(self.head.owner.get()),
-            life: self.head.life.get(),
+            life: self.head.generation.get(),
             base: self.head.base.get(),
             upto: self.head.upto.get(),
             floor: self.head.floor.get(),
@@ -277,8 +277,8 @@ impl<'a> StatePage<'a> {
     /// Returns the entries in the order of their versions.
     #[must_use]
     pub fn entries(&self) -> StateEntries<'a> {
-        let (owner, life) = (NodeId::from_u64(self.head.owner.get()), self.head.life.get());
-        StateEntries { log: (owner, life), unchecked: self.unchecked() }
+        let (owner, generation) = (NodeId::from_u64(self.head.owner.get()), self.head.generation.get());
+        StateEntries { log: (owner, generation), unchecked: self.unchecked() }
     }
 
     /// Returns the entries without their ages. The hashes are not computed: the field `check` is 0.
@@ -380,8 +380,8 @@ impl<'a> Iterator for StateEntries<'a> {
 
     fn next(&mut self) -> Option<StateEntry<'a>> {
         let mut entry = self.unchecked.next()?;
-        let (owner, life) = self.log;
-        entry.draft.check = entry.draft.hash(owner, life);
+        let (owner, generation) = self.log;
+        entry.draft.check = entry.draft.hash(owner, generation);
         Some(entry)
     }
 }

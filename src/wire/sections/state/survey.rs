@@ -73,8 +73,8 @@ pub struct Progress {
 impl RawSurvey {
     /// Returns the survey in its wire form.
     #[must_use]
-    pub fn new(nonce: u32, owner: NodeId, life: u32) -> Self {
-        Self { nonce: nonce.into(), owner: owner.as_u64().into(), life: life.into() }
+    pub fn new(nonce: u32, owner: NodeId, generation: u32) -> Self {
+        Self { nonce: nonce.into(), owner: owner.as_u64().into(), life: generation.into() }
     }
 }
 

@@ -50,17 +50,17 @@ impl StatePoint {
 #[repr(C)]
 struct RawStatePoint {
     owner: U64,
-    life: U32,
+    generation: U32,
     after: RawSequence,
 }
 
 impl RawStatePoint {
     fn new(point: StatePoint) -> Self {
-        Self { owner: point.owner.as_u64().into(), life: point.life.into(), after: RawSequence::new(point.after) }
+        Self { owner: point.owner.as_u64().into(), generation: point.life.into(), after: RawSequence::new(point.after) }
     }
 
     fn get(&self) -> StatePoint {
-        StatePoint { owner: NodeId::from_u64(self.owner.get()), life: self.life.get(), after: self.after.get() }
+        StatePoint { owner: NodeId::from_u64(self.owner.get()), life: self.generation.get(), after: self.after.get() }
     }
 }
 
@@ -78,7 +78,7 @@ pub struct RawStateWalk {
 const _: () = {
     assert!(size_of::<RawStateWalk>() == 36 && align_of::<RawStateWalk>() == 1);
     assert!(offset_of!(RawStateWalk, from) == 16 && offset_of!(RawStateWalk, datagrams) == 34);
-    assert!(offset_of!(RawStatePoint, life) == 8 && offset_of!(RawStatePoint, after) == 12);
+    assert!(offset_of!(RawStatePoint, generation) == 8 && offset_of!(RawStatePoint, after) == 12);
 };
 
 impl RawStateWalk {

@@ -20,13 +20,13 @@ use crate::wire::sections::sequence::RawSequence;
 #[repr(C)]
 pub struct RawStateWant {
     owner: U64,
-    life: U32,
+    generation: U32,
     after: RawSequence,
 }
 
 const _: () = {
     assert!(size_of::<RawStateWant>() == 18 && align_of::<RawStateWant>() == 1);
-    assert!(offset_of!(RawStateWant, life) == 8 && offset_of!(RawStateWant, after) == 12);
+    assert!(offset_of!(RawStateWant, generation) == 8 && offset_of!(RawStateWant, after) == 12);
 };
 
 /// A request for what one generation of an owner has written after a certain version.
@@ -44,13 +44,13 @@ impl RawStateWant {
     /// Returns the request in its wire form.
     #[must_use]
     pub fn new(want: &StateWant) -> Self {
-        Self { owner: want.owner.as_u64().into(), life: want.life.into(), after: RawSequence::new(want.after) }
+        Self { owner: want.owner.as_u64().into(), generation: want.life.into(), after: RawSequence::new(want.after) }
     }
 
     /// Returns the request.
     #[must_use]
     pub fn get(&self) -> StateWant {
-        StateWant { owner: NodeId::from_u64(self.owner.get()), life: self.life.get(), after: self.after.get() }
+        StateWant { owner: NodeId::from_u64(self.owner.get()), life: self.generation.get(), after: self.after.get() }
     }
 }
 

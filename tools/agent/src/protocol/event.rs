@@ -37,7 +37,7 @@ pub fn fields(event: &Event) -> Vec<(&'static str, Value)> {
         | Event::Left(m)
         | Event::Forgotten(m) => member(m),
         Event::SelfRefuted { incarnation } | Event::SelfRemoved { incarnation } => {
-            vec![("incarnation", incarnation.as_u64().into()), ("life", incarnation.life().into())]
+            vec![("incarnation", incarnation.as_u64().into()), ("life", incarnation.generation().into())]
         }
         Event::NameConflict { name, ours, theirs, kept } => {
             vec![("name", text(name)), ("ours", text(ours)), ("theirs", text(theirs)), ("kept", (*kept).into())]
@@ -95,7 +95,7 @@ pub fn member(m: &MemberRef) -> Vec<(&'static str, Value)> {
         ("addr", text(&m.addr)),
         ("boot_id", text(&m.boot)),
         ("incarnation", m.incarnation.as_u64().into()),
-        ("life", m.incarnation.life().into()),
+        ("life", m.incarnation.generation().into()),
     ]
 }
 

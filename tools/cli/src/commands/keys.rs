@@ -61,7 +61,7 @@ fn row(key: &Key) -> Vec<Cell> {
         None => output::count(key.writers.len(), "writer").into(),
     };
     let version = match (key.life, key.version) {
-        (Some(life), Some(version)) => format!("{life}.{version}"),
+        (Some(generation), Some(version)) => format!("{generation}.{version}"),
         _ => "-".to_owned(),
     };
     let left = key.ttl_ms.map(|ttl| micros(ttl.saturating_sub(key.age_ms.unwrap_or(0)).saturating_mul(1_000)));

@@ -91,8 +91,8 @@ pub fn run(args: Args) -> Result<(), Failure> {
     if args.json {
         output::print_json(&written)?;
     } else {
-        let Written { owner, life, version, held, .. } = &written;
-        output::print(&format!("version {life}.{version} of {owner}\n{}", holding::text(held.as_ref())))?;
+        let Written { owner, life: generation, version, held, .. } = &written;
+        output::print(&format!("version {generation}.{version} of {owner}\n{}", holding::text(held.as_ref())))?;
     }
     let of = if written.shared { String::new() } else { format!(" --of {}", written.owner) };
     let see = format!("bruit trace {}{of}", shown(&written.key, written.key_hex.as_deref()));

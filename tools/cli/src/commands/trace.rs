@@ -65,8 +65,8 @@ fn text(write: &Traced, paint: Paint) -> String {
         };
         table.row([member.name.clone().into(), member.zone.clone().into(), verdict]);
     }
-    let Traced { owner, life, version, held, of, datagrams, .. } = write;
-    let head = format!("version {life}.{version} of {owner}: held by {held} of {of}");
+    let Traced { owner, life: generation, version, held, of, datagrams, .. } = write;
+    let head = format!("version {generation}.{version} of {owner}: held by {held} of {of}");
     let foot = paint.paint(DIM, &format!("asked with {}", output::count(*datagrams, "datagram")));
     format!("{head}\n{}{foot}\n", table.render(paint))
 }

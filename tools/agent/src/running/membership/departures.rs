@@ -83,7 +83,7 @@ pub fn refresh(departures: &Departures, cx: &Context) {
             ("addr", member.addr.to_string().into()),
             ("boot_id", member.boot.to_string().into()),
             ("incarnation", member.incarnation.as_u64().into()),
-            ("life", member.incarnation.life().into()),
+            ("life", member.incarnation.generation().into()),
         ];
         cx.report(Level::Info, "leaving", fields, &format!("{} will leave soon", member.name));
     }

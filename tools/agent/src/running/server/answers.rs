@@ -85,7 +85,7 @@ fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
         addr: m.addr.to_string(),
         state: m.state.name().to_owned(),
         incarnation: m.incarnation.as_u64(),
-        life: m.incarnation.life(),
+        life: m.incarnation.generation(),
         zone: m.zone,
         tags: m.tags.into_iter().collect(),
         rtt_us: m.rtt.map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),

@@ -48,13 +48,13 @@ impl Surveys {
         &self,
         handle: &Handle,
         asker: Asker<'_>,
-        (life, version): (u32, u64),
+        (generation, version): (u32, u64),
         awaited: &BTreeSet<NodeId>,
         timeout: Duration,
     ) -> Result<Holders, Failure> {
         let turn = self.turn(handle, asker, Instant::now() + timeout)?;
         let enough = |surveyed: &Surveyed| awaited.is_subset(&Holders::of(surveyed).hold);
-        Ok(Holders::of(&turn.survey(Some((handle.id(), life, version)), enough)?))
+        Ok(Holders::of(&turn.survey(Some((handle.id(), generation, version)), enough)?))
     }
 
     /// Waits until no other survey runs. The next request can start when the returned guard is dropped.

@@ -238,8 +238,8 @@ impl<'a> Watcher<'a> {
             Some(_) => None,
             None if changed.removed => {
                 let named = reading::named(&roster, key, Some(changed.owner));
-                let (life, version) = (Some(changed.life), Some(changed.version));
-                Some(key_line("removed", &Key { life, version, ..named }))
+                let (generation, version) = (Some(changed.life), Some(changed.version));
+                Some(key_line("removed", &Key { life: generation, version, ..named }))
             }
             None => None,
         })

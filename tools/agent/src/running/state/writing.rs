@@ -71,8 +71,8 @@ fn set_own(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Wr
         .write(&Write { key, value: Some(value), class, durable: asked.durable, ttl })
         .map_err(|error| refused(replica, error, false))?;
     let value = replica.handle.value(replica.handle.id(), key).map_err(convert::refused)?;
-    let (life, version) = value.map_or((0, 0), |value| (value.life, value.version));
-    Ok(Written { shared: false, rule: None, ..written(replica, key, life, version) })
+    let (generation, version) = value.map_or((0, 0), |value| (value.life, value.version));
+    Ok(Written { shared: false, rule: None, ..written(replica, key, generation, version) })
 }
 
 fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
@@ -106,9 +106,9 @@ fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result
         let own = found.contributions.iter().filter(|held| held.stamp.owner == replica.handle.id());
         own.map(|held| (held.stamp.life, held.stamp.version)).max()
     };
-    let (life, version) = found.as_ref().and_then(own).unwrap_or_default();
+    let (generation, version) = found.as_ref().and_then(own).unwrap_or_default();
     let rule = found.map(|found| found.rule.name().to_owned());
-    Ok(Written { shared: true, rule, ..written(replica, &key, life, version) })
+    Ok(Written { shared: true, rule, ..written(replica, &key, generation, version) })
 }
 
 /// Sets a counter to `total`, by adding the difference.
@@ -182,7 +182,7 @@ fn refused(replica: &Replica, error: CommandError, has_ttl: bool) -> Failure {
     }
 }
 
-fn written(replica: &Replica, key: &[u8], life: u32, version: u64) -> Written {
+fn written(replica: &Replica, key: &[u8], generation: u32, version: u64) -> Written {
     let (key, key_hex) = spelling::said(key);
     Written {
         schema: 1,
@@ -191,7 +191,7 @@ fn written(replica: &Replica, key: &[u8], life: u32, version: u64) -> Written {
         shared: false,
         owner: replica.handle.name().to_string(),
         owner_id: replica.handle.id().to_string(),
-        life,
+        life: generation,
         version,
         rule: None,
         held: None,
