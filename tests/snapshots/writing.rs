@@ -32,6 +32,12 @@ fn a_snapshot_equals_the_store_at_its_end() {
         // With little room, tombstones are forgotten all the time.
         let setup = Setup::of(0).with_limits(&Limits { state_keys: 1_000 + rng.below(300), ..Limits::for_members(8) });
         let (mut node, mut now) = (setup.founder(), START);
+        // With this many logs of former generations, each further one replaces an old one, and the snapshot begins again.
+        for generation in 0..if seed % 8 == 0 { 800 } else { 0 } {
+            now += Span::secs(1);
+            node.write(now, durable("k0", "v")).expect("room");
+            node.set_tags(now, [("at", &*generation.to_string())]).expect("room");
+        }
         (0..3_000).for_each(|_| change(&mut node, now, &mut rng));
         let (mut buf, changes) = (vec![0; 1 + rng.below(3_000) as usize], rng.below(60));
         let (mut bytes, mut late) = (Vec::new(), 0);

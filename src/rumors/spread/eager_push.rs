@@ -255,6 +255,8 @@ impl Rumors {
     }
 
     /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
+    // Inlining saves a seventh of the instructions of `copies` in `benches/instructions.rs`.
+    #[inline(always)]
     pub(in crate::rumors) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
