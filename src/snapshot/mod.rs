@@ -42,7 +42,7 @@ pub(crate) enum Kind {
     ConfiguredTags = 8,
     /// The present tags, as in a profile.
     Tags = 9,
-    /// The pledges of this node to proposed checkpoints.
+    /// The proposed checkpoints (compactions of shared keys) to which this node has agreed.
     Pledges = 10,
     /// The wall clock in milliseconds. It is the last record.
     End = 11,
@@ -88,7 +88,8 @@ pub(crate) struct RawMember {
     pub presence: u8,
 }
 
-/// The floor and the flags of a log whose pages precede this record.
+/// The metadata of a log whose entries precede this record: up to which version tombstones were forgotten, and whether
+/// entries may be missing.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawLog {

@@ -110,9 +110,8 @@ pub(crate) struct States {
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
-    /// The next deadline of each entry slot: the entry settles or expires, its
-    /// [ghost](crate::state::store::EntryStage::Superseded) is released, or a [contribution](crate::state::shared) is
-    /// checked for being obsolete.
+    /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
+    /// fingerprint, or an entry of a shared key is checked for being obsolete.
     deadlines: CompactTimers<EntrySlot>,
     /// The pages that this node has sent in the present `comparison`, in case they have to be sent again.
     sent_pages: SentPages,

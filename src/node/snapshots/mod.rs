@@ -57,7 +57,7 @@ pub struct SnapshotStatus {
 struct Facts {
     /// The number of changes of the membership and of the configured tags.
     changes: u64,
-    /// The generation. New tags come with a new one.
+    /// This node's generation. Changing the node's tags raises it, so the tags need no field here.
     generation: u32,
     clusters: (ClusterKey, Option<ClusterKey>),
     key: Option<KeyId>,
@@ -80,9 +80,9 @@ pub(crate) struct Snapshots {
     stage: Stage,
     /// The encoded records that the driver reads next.
     records: Vec<u8>,
-    /// The value for [`Facts::changes`].
+    /// The running count of changes of the membership and of the configured tags.
     pub changes: u64,
-    /// The facts in the last stored snapshot.
+    /// The node's data outside the replicated state, as of the last stored snapshot.
     stored_facts: Option<Facts>,
     /// The earliest time for the next snapshot.
     next_at: Instant,
@@ -94,7 +94,7 @@ pub(crate) struct Snapshots {
     is_last: bool,
     /// The tags of the configuration. The present tags differ from them by the changes that were made while running.
     configured_tags: ArrayVec<u8, { PROFILE_BYTES_MAX as usize }>,
-    /// The key with which the node was configured to seal at its start.
+    /// The id of the encryption key that was configured for sending when the node started.
     configured_key: Option<KeyId>,
     status: SnapshotStatus,
 }

@@ -17,8 +17,8 @@ use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
 
 /// The upper bound on the length of the records at the beginning and at the end of a snapshot.
 const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512;
-/// A snapshot [is behind](SnapshotPart::is_behind) once its output exceeds this multiple of the size of the node's
-/// data.
+/// If a snapshot grows beyond this multiple of the size of the node's data, keys change faster than they are copied.
+/// The caller is then [asked](SnapshotPart::is_behind) to take the rest at once.
 const BEHIND_FACTOR: u64 = 2;
 
 /// A part of a snapshot: the first `len` bytes of the buffer that was passed to [`Node::poll_snapshot`].
@@ -40,7 +40,7 @@ pub struct SnapshotPart {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Writing {
     step: Step,
-    /// The facts at the beginning. If they change later, another snapshot follows.
+    /// The node's data outside the replicated state when the snapshot began. If it changes, another snapshot follows.
     pub facts: Facts,
     pub began_at: Instant,
     /// The wall clock in the last [`Kind::Clock`] record.

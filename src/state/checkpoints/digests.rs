@@ -20,15 +20,15 @@ fn hash(bytes: &[u8]) -> u64 {
     shared_hash(bytes).as_u64()
 }
 
-/// Whether a checkpoint of this [era](LogId::era) would include a write, provided that the write is a
-/// [total](crate::state::shared).
+/// Whether a checkpoint of the logs opened up to the time `era` would include this write to a counter, max or min.
 pub(super) fn is_covered(write: &Stamp, era: u32) -> bool {
     write.log().kind() != LogKind::Values && write.log().era() <= era
 }
 
 impl States {
-    /// Returns a digest of the writer logs up to an era with their watermarks, and of the totals in named logs. It is
-    /// stable once all members have stopped writing in that era, unless an absent member returns with further writes.
+    /// Returns a hash of the input of a compaction: how far this node has each log opened up to the time `era`, and the
+    /// counters, maxima and minima in logs under members' names. The hash is stable once all members have stopped
+    /// writing these logs, unless an absent member returns with further writes.
     ///
     /// Returns `None` while this node lacks a part of these logs or of its checkpoint.
     pub(super) fn versions_digest(&self, era: u32) -> Option<u64> {
@@ -62,8 +62,8 @@ impl States {
         Some(digest)
     }
 
-    /// Returns a digest of the [totals](crate::state::shared) that a proposed checkpoint would merge, of their unsets,
-    /// and of the empty logs of values that it would remove. An unset that has the proposal as a target is left out: it
+    /// Returns a hash of what a proposed checkpoint would replace: the entries of counters, maxima and minima, their
+    /// unsets, and the empty logs of values. An unset that lists the proposal as overwritten is left out, because it
     /// takes effect whether or not the leader has it.
     pub(super) fn totals_digest(&self, proposal: LogId) -> u64 {
         let (store, era) = (&self.store, proposal.era());

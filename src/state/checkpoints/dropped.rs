@@ -18,7 +18,8 @@ use crate::types::NodeId;
 const BYTES_PER_KEY: usize = 32;
 const BYTES_MIN: usize = 4_096;
 
-/// The reports that the program has not read yet. A checkpoint can drop more writes than the queue of notices holds.
+/// The reports of lost writes that the program has not read yet. They wait here, because a compaction can drop more
+/// writes than the queue of notices holds.
 #[derive(Debug)]
 pub(super) struct Dropped {
     /// For each report, the id of the writer or 0, the length of the key, and the key.
@@ -71,7 +72,7 @@ impl States {
         cx.counters.state_writes_dropped += 1;
     }
 
-    /// Reports the contributions of a log after a version as dropped.
+    /// Tells the program that a log's writes to shared keys after `version` are lost.
     pub(super) fn report_after(&mut self, cx: &mut Context, log: LogSlot, version: u64) {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
@@ -85,9 +86,9 @@ impl States {
     /// Reports the writes that a checkpoint is about to replace without containing them.
     pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
         let is_child = new.seal.parent == self.folds.checkpoint();
-        // A manifest omits the logs that earlier checkpoints have folded, so an unlisted log need not be lost. After a
-        // handover, a member had all logs of this node, and has folded or reported them. A newcomer has only logs that
-        // came from members.
+        // A checkpoint does not list the logs that earlier checkpoints have replaced, so an unlisted log need not be
+        // lost. If this node passed its logs to a member before it stopped, that member has merged or reported them. A
+        // new node has only logs that came from members.
         let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
         let trusts = (self.folds.has_handed_over || is_newcomer) && !is_child;
         let mut from = LogSlot::FIRST;
@@ -110,7 +111,8 @@ impl States {
         }
     }
 
-    /// Whether `new` has the same parent as `former`, and includes all writes that `former` has folded.
+    /// Whether the checkpoint `new` builds on the same checkpoint as `former`, and includes all writes that `former`
+    /// has merged.
     fn is_contained_in(&self, former: &Checkpoint, new: &Checkpoint) -> bool {
         let store = &self.store;
         let is_in_new = |index| {

@@ -55,9 +55,11 @@ impl States {
         }
     }
 
-    /// Drops the folded [totals](crate::state::shared) from named logs, and the targets of contributions that are
-    /// folded away. Emits change events for the entries that the checkpoint replaces without including them. If it
-    /// `is_expected`, it does so only for writer logs.
+    /// Drops single entries that a new checkpoint makes obsolete: the counters, maxima and minima that it has merged
+    /// from logs under members' names, and the writes that its replaced entries had overwritten.
+    ///
+    /// Emits change events for the entries that the checkpoint replaces without including them. If it `is_expected`, it
+    /// does so only for writer logs.
     fn drop_folded_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
         let mut from = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(from) {
@@ -112,8 +114,8 @@ impl States {
         self.note_root_change(cx.now(), root);
     }
 
-    /// Rechecks all contributions after a checkpoint was installed: reports late ones, emits change events for an
-    /// unexpected checkpoint, and schedules the removal of the targets of unsets.
+    /// Rechecks all entries of shared keys after a checkpoint was installed. Reports those that came too late for it,
+    /// emits change events if it was unexpected, and schedules the removal of the writes that were unset.
     fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
         for slot in self.store.used_slots() {
             let entry = *self.store.get(slot);

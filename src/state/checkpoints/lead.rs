@@ -18,27 +18,28 @@ use crate::types::{Instant, Name, NodeId, Span};
 
 /// The maximum number of members that are asked in a gossip interval.
 const ASKED_PER_INTERVAL: usize = 128;
-/// The interval of *slow rounds*, in settle times. They ask all members, and serve as the leader's heartbeat.
+/// The leader of a compaction asks all members at this interval, which also serves as its heartbeat. The unit is the
+/// time in which an update reaches all members.
 const SLOW_ROUND: u32 = 4;
-/// The maximum number of *quick rounds* in succession. They ask only the members that have not pledged.
+/// The maximum number of successive rounds in which the leader asks only the members that have not agreed yet.
 const QUICK_ROUNDS: u32 = 32;
-/// The time without a request, in settle times, after which a member assumes that the leader has failed.
+/// A member assumes that the leader of a compaction has failed if no request comes for this many settle times.
 const SILENCE: u32 = 3 * SLOW_ROUND;
-/// A member delays leading for each member with a lower id, but for at most this many.
+/// Before a member leads a compaction, it waits a while for each member with a lower id, but for at most this many.
 const RANK_MAX: usize = 3;
-/// The time between two notices that a fold waits.
+/// The time between two notices to the program that a compaction is waiting for a member.
 const NOTICE_PAUSE: Span = Span::secs(60);
 
-/// The answer of a member to this node's proposal.
+/// The answer of a member to the checkpoint that this node has proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Vote {
     None,
-    /// The member has pledged, but waits for an absent member.
+    /// The member has agreed, but waits for an unreachable member that may have further writes.
     Waiting,
     Confirmed,
 }
 
-/// The fold that this node leads.
+/// The progress of the compaction of shared keys (the fold) that this node leads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leading {
     proposal: LogId,
@@ -58,7 +59,7 @@ pub(super) struct Leading {
     slow_round_at: Instant,
     is_slow_round: bool,
     quick_rounds: u32,
-    /// The number of members that had not pledged at the last count.
+    /// The number of members that had not agreed to the proposed checkpoint at the last count.
     missing_votes: u32,
     /// The earliest time for the next notice that the fold waits.
     notice_from: Instant,
@@ -93,8 +94,8 @@ impl States {
         }
     }
 
-    /// Begins to lead if a fold is needed, or takes the next step as the leader. `has_majority` is `false` if voters
-    /// are declared, and no majority of them is up.
+    /// Begins to lead a compaction if the store needs one, or takes the next step as its leader. `has_majority` is
+    /// `false` if the cluster has declared voters, and no majority of them is up.
     pub(crate) fn on_fold_timer(&mut self, cx: &mut Context, members: &Members, has_majority: bool) {
         let leading = self.folds.leading.take().filter(|_| self.older_member(members).is_none());
         let leading = if cx.is_member() { leading.or_else(|| self.begin_to_lead(cx, members)) } else { None };
@@ -235,7 +236,8 @@ impl States {
         leading.awaited = vote.waits_for().or(leading.awaited);
         let new = if vote.waits_for().is_some() { Vote::Waiting } else { Vote::Confirmed };
         match (core::mem::replace(&mut self.folds.votes[slot.index()], new), new) {
-            // The absent member may be back. Reset the cutoff, so that it is awaited if it fails before voting.
+            // The member for which this voter waited may be back. Reset the cutoff time, so that the leader waits for
+            // that member again if it fails before voting.
             (Vote::Waiting, Vote::Confirmed) => leading.cutoff = None,
             (Vote::None, _) => leading.missing_votes = leading.missing_votes.saturating_sub(1),
             (Vote::Waiting | Vote::Confirmed, _) => return,

@@ -16,9 +16,9 @@ use crate::state::store::{LogId, LogKind, Store};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{KEY_MAX, Nature};
 
-/// The maximum number of lines in an entry of the manifest. Such an entry fits a datagram of the smallest size.
+/// The maximum number of logs that one entry of a checkpoint's manifest lists. Such an entry fits any datagram.
 const LINES_IN_ENTRY_MAX: usize = 48;
-/// A checkpoint that did not fit is proposed again after this many settle times.
+/// If the store had no room for a checkpoint, it is proposed again after this many times the cluster's spreading time.
 const RETRY_AFTER: u32 = 16;
 const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
 
@@ -99,7 +99,7 @@ impl States {
         }
     }
 
-    /// Writes one entry for each key that has totals in the folded logs.
+    /// Writes an entry to the new checkpoint for each counter, maximum or minimum in the logs that it replaces.
     fn write_totals(
         &mut self,
         cx: &mut Context,
@@ -145,7 +145,8 @@ impl States {
         written
     }
 
-    /// Writes the manifest, sorted by log id, and returns the seal that describes it.
+    /// Writes the list of the logs from which a checkpoint is made (its manifest), sorted by id. Returns the
+    /// checkpoint's last entry, which describes the list.
     fn write_manifest(
         &mut self,
         cx: &mut Context,
@@ -165,7 +166,8 @@ impl States {
         let (mut next_log, mut next_inherited) = (0, 0);
         let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
         let written = loop {
-            // A named log has no era that would make it void. So all later manifests inherit its line.
+            // A log under a member's own name has no opening time by which a checkpoint could tell that it was
+            // replaced. So all later checkpoints list it too.
             let inherited = parent.and_then(|parent| parent.line(&self.store, next_inherited));
             if inherited.is_some_and(|line| line.upto.log().kind() != LogKind::Named) {
                 next_inherited += 1;
@@ -205,7 +207,7 @@ impl States {
         written
     }
 
-    /// Returns the manifest line for a log, or `None` if the log is not listed.
+    /// Returns the record of a log for a checkpoint's list of source logs, or `None` if the log is not listed.
     fn line_about(&self, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
         let record = self.store.log(log);
         let (id, mut held) = (record.id(), self.store.entries_after(log, 0).filter_map(|slot| self.held_at(slot)));

@@ -52,7 +52,7 @@ pub(crate) struct Folds {
     installed: Option<Checkpoint>,
     pub status: Folding,
     pub pledges: pledges::Pledges,
-    /// The snapshot that will store the latest pledge on disk.
+    /// The snapshot that will store this node's latest agreement to a proposed checkpoint on disk.
     pledge_ticket: Option<Ticket>,
     /// This node's proposal, if it leads a fold.
     leading: Option<lead::Leading>,
@@ -65,10 +65,11 @@ pub(crate) struct Folds {
     /// A rate limit: the earliest time at which this node computes digests for a leader again.
     checks_from: Instant,
     need: need::Need,
-    /// For each log, the number of entries that a fold would free.
+    /// For each log, the number of entries that a compaction would free.
     gains: Vec<u32>,
     dropped: dropped::Dropped,
-    /// The era of the last checkpoint that lost here against a concurrent one, and the time at which it lost.
+    /// The last checkpoint that lost here against a concurrent one: the opening time up to which it covered logs, and
+    /// the time at which it lost.
     replaced_rival: Option<(u32, Instant)>,
     /// Whether the previous process passed all its entries on to a member before it stopped.
     pub has_handed_over: bool,
@@ -128,8 +129,8 @@ impl States {
         self.is_pending(log) && !self.is_void(log)
     }
 
-    /// Whether a log is *closed*: the installed checkpoint covers its [era](LogId::era). Only a long absent writer
-    /// still writes to it.
+    /// Whether a log is *closed*: it was opened no later than the time up to which the installed checkpoint compacts
+    /// logs. Only a writer that was cut off for a long time still writes to such a log.
     pub(super) fn is_closed(&self, log: LogId) -> bool {
         self.folds.installed.is_some_and(|installed| log.era() <= installed.id.era())
     }
@@ -147,7 +148,7 @@ impl States {
         }
     }
 
-    /// Whether the installed checkpoint has replaced a write to a [total](crate::state::shared).
+    /// Whether the installed checkpoint has replaced this write to a counter, maximum or minimum.
     pub(super) fn is_folded(&self, write: &Stamp) -> bool {
         match write.log().kind() {
             LogKind::Named => self.folds.installed.is_some_and(|installed| {
@@ -158,13 +159,14 @@ impl States {
         }
     }
 
-    /// Returns the version up to which the installed checkpoint includes a void writer log, or 0 for other logs.
+    /// Returns the version up to which the installed checkpoint includes a writer's log that it has replaced. Returns 0
+    /// for all other logs.
     pub(super) fn folded_version(&self, log: LogId) -> u64 {
         let installed = self.folds.installed.filter(|_| log.kind().is_of_writer() && self.is_void(log));
         installed.map_or(0, |installed| installed.version_of(&self.store, log))
     }
 
-    /// Returns the highest generation of a member in the manifest of the installed checkpoint, or 0.
+    /// Returns the highest generation of a member among the source logs of the installed checkpoint, or 0.
     pub(super) fn last_folded_generation(&self, owner: NodeId) -> u32 {
         let Some(installed) = self.folds.installed.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
         let lines = (0..installed.seal.lines).map_while(|index| installed.line(&self.store, index));

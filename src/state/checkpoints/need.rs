@@ -12,13 +12,13 @@ use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, is_set};
 use crate::state::store::{LogKind, Store};
 
-/// A fold must free at least one in this many entries, unless writes are being refused.
+/// A compaction must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;
 
 /// The changes since the last check whether a fold is needed. A check takes a pass through the store.
 #[derive(Debug, Default)]
 pub(super) struct Need {
-    /// The number of contributions that were stored.
+    /// The number of entries of shared keys that were stored.
     stored: u32,
     /// Whether a member has come or gone, or a checkpoint was installed.
     has_changed: bool,
@@ -42,7 +42,7 @@ impl States {
         uses.iter().any(|(used, max)| used * 4 >= max * 3)
     }
 
-    /// Notes that a contribution was stored.
+    /// Notes that an entry of a shared key was stored, which may make a compaction necessary.
     pub(in crate::state) fn note_contribution(&mut self, cx: &mut Context, members: &Members) {
         self.folds.need.stored = self.folds.need.stored.saturating_add(1);
         self.schedule_need_check(cx, members);
@@ -69,7 +69,7 @@ impl States {
         }
     }
 
-    /// Returns the era up to which a fold is needed, if one is.
+    /// If the store needs a compaction, returns the opening time ([era](LogId::era)) up to which it should cover logs.
     pub(super) fn era_to_fold(&mut self, cx: &Context, members: &Members) -> Option<u32> {
         let has_refused = core::mem::take(&mut self.folds.need).has_refused;
         let limits = &cx.params.limits;
@@ -97,12 +97,14 @@ impl States {
         // The new checkpoint must outrank all known ones, including incomplete ones.
         let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
         let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
-        // A log with an unset of a later era's write must stay. If that leaves too little to free, fold all eras.
+        // A log must stay if it unsets a write in a log that is too new for this compaction. If that leaves too little
+        // to free, compact all logs.
         let era = high.max(lowest);
         Some(if self.gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
     }
 
-    /// Returns the number of entries that a fold up to an era would free, as of the last [`States::count_gains`].
+    /// Returns the number of entries that a compaction of the logs opened up to the time `era` would free, as of the
+    /// last [`States::count_gains`].
     fn gain_of_fold(&mut self, era: u32) -> u32 {
         let kept = self.totals_to_keep(era);
         let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
@@ -111,8 +113,8 @@ impl States {
         gain
     }
 
-    /// Counts for each log the entries that a fold would free. The [accounts](crate::state::shared) of a running writer
-    /// are left out, since it would write them again.
+    /// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
+    /// counter, set, maximum or minimum, since the writer would write that again.
     fn count_gains(&mut self, members: &Members) {
         let kept = self.totals_to_keep(u32::MAX);
         let mut gains = core::mem::take(&mut self.folds.gains);
@@ -133,7 +135,7 @@ impl States {
             gains.resize(log.index(), 0);
             gains.push(if kept.contains(log) { 0 } else { gain as u32 });
         }
-        // A contribution to a set that has no element left can go once its log is closed.
+        // A writer's entry for a set can be freed if it has no element left, and the checkpoint covers its log.
         let log_of = |held: &Held<'_>| store.get(held.slot).log();
         let may_go = |held: &Held<'_>| is_set(held) && !self.is_closed(held.stamp.log()) && is_finished(log_of(held));
         let mut from = EntrySlot::FIRST;

@@ -10,7 +10,7 @@ use crate::state::messages::fold_notes::{PLEDGES_MAX, Pledge};
 use crate::state::store::LogId;
 use crate::types::Instant;
 
-/// The pledges of a node, the oldest first.
+/// The proposed checkpoints to which a node has agreed, the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Pledges {
     list: ArrayVec<Pledge, PLEDGES_MAX>,
@@ -25,7 +25,8 @@ impl Pledges {
         self.list.iter_mut().find(|pledge| pledge.proposal == proposal)
     }
 
-    /// Adds a pledge, unless it is held already or its leader has made a later proposal. Returns whether it was added.
+    /// Records the agreement to a proposed checkpoint, unless it is known or its leader has made a later proposal.
+    /// Returns whether it was added.
     pub(super) fn add(&mut self, new: Pledge) -> bool {
         if self.list.iter().any(|pledge| pledge.leader == new.leader && pledge.number >= new.number) {
             return false;
@@ -43,8 +44,8 @@ impl Pledges {
         self.list.retain(|pledge| !installed.outranks(pledge.proposal));
     }
 
-    /// Handles the return of a member that has been [absent](super) since `since`. Resets the cutoffs after that time,
-    /// so that the member is awaited again if it fails before voting.
+    /// Handles the return of a member that has been unreachable since `since`. Resets the cutoff times after `since`,
+    /// so that the compaction waits for the member again if it fails before voting.
     pub(super) fn note_return(&mut self, since: Instant) {
         for pledge in &mut self.list {
             pledge.cutoff = pledge.cutoff.filter(|cutoff| *cutoff < since);

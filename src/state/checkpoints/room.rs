@@ -9,8 +9,9 @@ use crate::state::States;
 use crate::state::store::LogId;
 
 impl States {
-    /// If `id` is an incomplete checkpoint that would be installed, evicts one writer log of an era that it covers.
-    /// Returns whether a log was evicted. If the checkpoint turns out to keep that log, it is fetched again.
+    /// Makes room for the checkpoint `id`, if it is still arriving and would be installed: evicts one writer's log that
+    /// is old enough for the checkpoint to cover it. Returns whether a log was evicted. If the checkpoint turns out not
+    /// to replace that log, the log is fetched again.
     pub(in crate::state) fn make_room_for_checkpoint(&mut self, cx: &mut Context, id: LogId) -> bool {
         if !self.is_awaited(id) {
             return false;

@@ -15,7 +15,7 @@ use crate::state::store::LogId;
 const CHECKS_IN_SETTLE_TIME: u32 = 4;
 
 impl States {
-    /// Handles the request of a leader. Answers only if this node has pledged the proposal.
+    /// Handles a leader's request to agree to a proposed checkpoint. Answers only if this node has agreed.
     pub(crate) fn on_fold_request(
         &mut self,
         cx: &mut Context,
@@ -56,8 +56,8 @@ impl States {
         }
     }
 
-    /// Whether the latest [pledge](super) is on disk, or there is no working disk. After a restart, the node must still
-    /// have the pledge and the entries that it has confirmed.
+    /// Whether this node's latest agreement to a checkpoint is on disk, or there is no working disk. After a restart,
+    /// the node must still have the agreement and the entries that it has confirmed.
     pub(super) fn is_pledge_stored(&self) -> bool {
         self.folds.pledge_ticket.is_none_or(|ticket| self.is_stored(ticket))
             || self.kept.as_ref().is_none_or(|kept| kept.is_failing)
@@ -72,7 +72,8 @@ impl States {
         self.logs_digest(proposal.era()) == Some(request.logs()) && self.totals_digest(proposal) == request.totals()
     }
 
-    /// Records a [pledge](super) and finishes the logs that it covers, unless the proposal is outdated or known.
+    /// Records that this node agrees to a proposed checkpoint, and stops writing the logs that the checkpoint covers.
+    /// Does nothing if the proposal is outdated or known.
     pub(super) fn pledge(&mut self, pledge: Pledge) {
         let is_beaten = self.folds.checkpoint().is_some_and(|installed| installed.outranks(pledge.proposal));
         if !is_beaten && self.folds.pledges.add(pledge) {
@@ -80,9 +81,11 @@ impl States {
         }
     }
 
-    /// Finishes this node's logs of the eras that a checkpoint covers. Also finishes its log of unsets, unless the
-    /// checkpoint is still pending and is a target of all of them. The next unset in that log would inherit their
-    /// targets, and would be [reported as late](States::report_if_late).
+    /// Stops writing this node's logs that a checkpoint covers.
+    ///
+    /// Also stops writing its log of unsets, unless the checkpoint is still pending and all of these unsets list it as
+    /// overwritten. The next unset in that log would inherit their lists, and would be [reported as
+    /// late](States::report_if_late).
     pub(super) fn end_era(&mut self, checkpoint: LogId) {
         self.writers.end_era(checkpoint.era());
         let Some(id) = self.writers.open_log(Role::Unsets) else { return };
@@ -95,25 +98,26 @@ impl States {
         }
     }
 
-    /// Returns the pledged proposals that are not installed. This node's unsets list them as
-    /// [targets](crate::state::shared).
+    /// Returns the proposed checkpoints that this node has agreed to, but not installed. When this node unsets a
+    /// counter, maximum or minimum, it lists them as overwritten.
     pub(in crate::state) fn open_proposals(&self) -> impl Iterator<Item = LogId> + '_ {
         self.folds.pledges.all().iter().map(|pledge| pledge.proposal).filter(|proposal| self.is_pending(*proposal))
     }
 
-    /// Returns the highest [era](LogId::era) in which this node does not write any more.
+    /// Returns the opening time ([era](LogId::era)) up to which this node has stopped writing its logs.
     pub(crate) const fn ended_era(&self) -> u32 {
         self.writers.ended_era
     }
 
-    /// Whether this node has joined during or after a fold, and may still lack the checkpoint or some of its input. It
-    /// must not unset accounts then: the unset could miss the checkpoint, or remove additions that this node never saw.
+    /// Whether this node has joined during or after a compaction, and may still lack the checkpoint or some of its
+    /// input. It must not unset a counter, set, maximum or minimum then: the unset could miss the checkpoint, or remove
+    /// additions that this node never saw.
     pub(in crate::state) fn is_behind_fold(&self) -> bool {
         let installed_era = self.folds.checkpoint().map_or(0, LogId::era);
         !self.folds.has_caught_up && (self.open_proposals().next().is_some() || self.writers.ended_era > installed_era)
     }
 
-    /// Takes over the pledges of a seed, or of this node's former process.
+    /// Takes over the agreements to proposed checkpoints that a seed, or this node's former process, has made.
     pub(crate) fn on_fold_notes(&mut self, cx: &Context, notes: &RawFoldNotes) {
         self.writers.end_era(notes.ended_era());
         notes.pledges(cx.now()).for_each(|pledge| self.pledge(pledge));

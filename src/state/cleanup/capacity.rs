@@ -23,7 +23,7 @@ use crate::state::store::{Full, LogId, Store};
 use crate::types::{NodeId, Refusal, Span};
 use crate::wire::{Draft, Nature};
 
-/// The share of the limits, in eighths, up to which members write further contributions to shared keys.
+/// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
 const WITH_WRITERS_EIGHTHS: usize = 11;
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
@@ -51,7 +51,7 @@ impl States {
         }
     }
 
-    /// Makes room for a new log of this node with this contribution.
+    /// Makes room for a new log of this node, and for the entry of a shared key that will be written to it.
     pub(in crate::state) fn make_room_for_log(
         &mut self,
         cx: &mut Context,

@@ -185,7 +185,8 @@ impl States {
         self.store.remove_corrupt(slot);
         self.note_root_change(now, root);
         self.forget_gaps(log);
-        // The lost entry may have been an account, whose next write would lose the earlier additions. So use a new log.
+        // The lost entry may have been this node's running total for a key. The next write to the same log would
+        // replace it without the earlier additions, so use a new log.
         self.writers.finish(self.store.log(log).id());
         let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
         let record = self.store.log_mut(log);
@@ -193,8 +194,8 @@ impl States {
         if is_own {
             record.lost = true;
         } else if record.id().kind() != LogKind::Named {
-            // A lower watermark would hold the other entries back. Resetting the floor suffices to accept the lost
-            // entry again.
+            // Marking the log as incomplete would hide its other entries. To accept the lost entry again, it suffices
+            // to stop counting missing versions as removed.
             record.floor = 0;
         } else {
             (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);

@@ -54,7 +54,8 @@ impl States {
         let recent = cx.now() - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
         // All restored logs are recent, and a search for each of them would take quadratic time.
         let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
-        // Logs with a floor stay longer, because only the floor shows a stale replica that a key was removed.
+        // A log that has forgotten tombstones stays longer, because only its record shows a stale replica that a key
+        // was removed.
         let ample = Store::own_logs_max(&cx.params.limits) / 2;
         while self.store.log_count() >= owners_max {
             let is_short = self.store.log_count() as usize >= ample;

@@ -24,7 +24,7 @@ pub(in crate::state) struct Kept {
     ended: u64,
     /// The number of the last snapshot that was stored.
     stored: u64,
-    /// The highest [`Ticket`] that was handed out.
+    /// The highest snapshot number that any request waits for.
     awaited: u64,
     /// The number of changes of the store when the last snapshot ended.
     ended_changes: Option<u64>,

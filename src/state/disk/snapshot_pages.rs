@@ -157,8 +157,8 @@ impl States {
                 break;
             }
             if entry.draft.nature.durable {
-                // Cap the age below the time to live: an overdue entry must be restored, since its expiry drops its
-                // targets.
+                // Cap the age below the time to live. An overdue entry must be restored, because its expiry also drops
+                // the writes that it has overwritten.
                 entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
                 out.extend_from_slice(&entry.page_front(&StateHead { base: before, ..head })[HEAD..]);
                 out.extend_from_slice(entry.draft.key);

@@ -74,7 +74,8 @@ impl States {
         status
     }
 
-    /// Returns the status of the writes that a ticket covers. `None` means that this node keeps no snapshots.
+    /// Returns whether the writes in the requested snapshot `ticket` are on disk. The ticket is `None` if this node
+    /// keeps no snapshots.
     pub(in crate::state) fn status_of(&self, ticket: Option<Ticket>) -> Status {
         match ticket {
             None => Status::NoFolder,

@@ -12,19 +12,19 @@
 use crate::bounded::LogSlot;
 use crate::state::store::{LogId, Stamp, Store};
 
-/// The key of the seal.
+/// The key of a checkpoint's last entry (its seal), which marks the checkpoint as complete.
 pub const SEAL_KEY: &[u8] = b"\0seal";
 
 /// Whether a checkpoint replaces a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The checkpoint replaces the log. Of a named log, it replaces only the [totals](crate::state::shared).
+    /// The checkpoint replaces the log. Of a log under a member's name, it replaces only counters, maxima and minima.
     Folded = 0,
     /// The log stays valid beside the checkpoint.
     Kept = 1,
 }
 
-/// The record of one log in the manifest of a checkpoint.
+/// The record of one source log of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
     /// The log, and the version up to which the leader had it when it made the checkpoint.
@@ -51,20 +51,20 @@ impl Line {
     }
 }
 
-/// Returns the key of the entry with this index in a manifest.
+/// Returns the key of the entry that holds part number `index` of a checkpoint's list of source logs.
 #[must_use]
 pub const fn manifest_key(index: u32) -> [u8; 6] {
     let [a, b, c, d] = index.to_le_bytes();
     [0, b'm', a, b, c, d]
 }
 
-/// The last entry of a checkpoint, which describes its manifest.
+/// The last entry of a checkpoint. It describes the checkpoint's list of source logs (the manifest).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seal {
     /// The checkpoint that the leader had installed when it made this one.
     pub parent: Option<LogId>,
     pub lines: u32,
-    /// The number of manifest lines for [named logs](crate::state::store::LogKind::Named).
+    /// The number of listed source logs that are under a member's own name.
     pub named_lines: u32,
     pub lines_in_entry: u32,
 }
@@ -110,7 +110,7 @@ impl Checkpoint {
         Some(Self { id: record.id(), log, seal: Seal::read(store.value(seal)).filter(|_| is_complete)? })
     }
 
-    /// Returns the manifest line with this index.
+    /// Returns the record with this index in the checkpoint's list of source logs.
     #[must_use]
     pub fn line(&self, store: &Store, index: u32) -> Option<Line> {
         let (entry, nth) = (index / self.seal.lines_in_entry, index % self.seal.lines_in_entry);
@@ -118,7 +118,7 @@ impl Checkpoint {
         store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
     }
 
-    /// Returns the manifest line for a log, by binary search.
+    /// Looks a log up in the checkpoint's list of source logs, by binary search.
     #[must_use]
     pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
         let (mut low, mut high) = (0, self.seal.lines);
@@ -134,7 +134,7 @@ impl Checkpoint {
         None
     }
 
-    /// Returns the version of a log in the manifest, or 0 if the log is not listed.
+    /// Returns the version up to which the checkpoint's leader had a log, or 0 if the checkpoint does not list the log.
     #[must_use]
     pub fn version_of(&self, store: &Store, log: LogId) -> u64 {
         self.line_of(store, log).map_or(0, |line| line.upto.version)

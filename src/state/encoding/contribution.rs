@@ -33,16 +33,16 @@ use crate::types::MergeRule;
 use crate::wire::RawSequence;
 
 const HEAD: usize = 12;
-/// The offset of the number of stamps.
+/// The offset of the byte that says how many write ids (stamps) an entry of a shared key lists.
 const STAMP_COUNT_AT: usize = 2;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
-/// The first byte of a mark that carries the counter total of the next stamp. It is even, because the lowest bit means
-/// [`Contribution::has_only_copies`].
+/// The first byte of a pseudo-stamp that carries the counter's sum at the write listed after it. The value is even,
+/// because the lowest bit means [`Contribution::has_only_copies`].
 const TOTAL_MARK: u8 = 2;
-/// The length of a counter's total, and of the amount of each [`AccountCopy`], in bytes.
+/// The length of a counter's sum or amount on the wire, in bytes.
 const AMOUNT: usize = size_of::<i64>();
-/// The number of [ages](Contribution::ages) that fit in the place of one stamp.
+/// The number of 16-bit [ages](Contribution::ages) that are packed into the place of one write id (stamp).
 const AGES_IN_A_MARK: usize = 6;
 /// The length of an [age](Contribution::ages) in bytes.
 const AGE: usize = size_of::<u16>();
@@ -52,22 +52,22 @@ const _: () = {
     assert!(AGES_IN_A_MARK * AGE + size_of::<RawSequence>() == Stamp::LEN, "ages leave the version of a mark at 0");
 };
 
-/// The fixed fields at the beginning of a [contribution](crate::state::shared).
+/// The fixed fields at the beginning of one writer's entry for a shared key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionHead {
     /// The rule by which the values of concurrent writes to the key are merged.
     pub rule: MergeRule,
     /// Whether the writer has unset the key.
     pub absent: bool,
-    /// Whether this is a *retraction*: it supersedes its targets, but neither sets nor unsets the key.
+    /// Whether this is a *retraction*: it overwrites the writes that it lists, but neither sets nor unsets the key.
     pub retracts: bool,
     /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
     /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].
     pub clock: u64,
 }
 
-/// A copy of a departed writer's [account](crate::state::shared), which a member of a protocol version below 4 includes
-/// in its own contribution.
+/// A copy of all that a departed writer has added to a shared key. Members of protocol versions below 4 keep such
+/// copies in their own entries for the key, so that the additions survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccountCopy {
     /// The last write that the copy includes.
@@ -78,16 +78,16 @@ pub struct AccountCopy {
     pub since: u64,
 }
 
-/// A write that a contribution supersedes.
+/// An earlier write to a shared key that a new write lists as overwritten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
     pub stamp: Stamp,
-    /// For a counter: the sum that the target's log had added up to this write. If the writer has added more
+    /// For a counter: the running total of the overwritten write's log at that write. If its writer has added more
     /// concurrently, only this amount is subtracted.
     pub total: Option<i64>,
 }
 
-/// A contribution, decoded from the value of an entry.
+/// One writer's entry for a shared key, decoded: its value, and the writes that it overwrites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contribution<'a> {
     pub head: ContributionHead,
@@ -120,7 +120,7 @@ impl<'a> Contribution<'a> {
         self.all_stamps().filter(|stamp| stamp.version > 0)
     }
 
-    /// Whether the contribution has any [targets](crate::state::shared) or marks.
+    /// Whether the entry lists any stamps: ids of other writes, or pseudo-stamps that carry other data.
     #[must_use]
     pub const fn has_stamps(&self) -> bool {
         !self.stamps.is_empty()
@@ -141,13 +141,14 @@ impl<'a> Contribution<'a> {
         self.all_stamps().take(self.first_mark().map_or(0, |(at, _)| at))
     }
 
-    /// Whether the content consists only of [`AccountCopy`]s. The writer's own account may be one of them.
+    /// Whether the entry has nothing but copies of what writers have added to the key ([`AccountCopy`]). A copy may be
+    /// of its own writer's additions.
     #[must_use]
     pub fn has_only_copies(&self) -> bool {
         self.first_mark().is_some_and(|(_, mark)| mark.owner.as_u64() & 1 != 0)
     }
 
-    /// Returns the copied accounts. `by` is the stamp of this contribution.
+    /// Returns the copies of departed writers' additions that this entry keeps. `by` is the stamp of this entry.
     pub fn copies(&self, by: &Stamp) -> impl Iterator<Item = AccountCopy> + use<'a> {
         let version = by.version;
         let content = if self.head.rule == MergeRule::Counter { self.content } else { &[] };
@@ -184,7 +185,7 @@ impl<'a> Contribution<'a> {
         })
     }
 
-    /// For a counter in a writer log: returns the version of the first addition to the [account](crate::state::shared).
+    /// For a counter: returns the version of the first write in this running total. Only writer logs record it.
     #[must_use]
     pub fn since(&self) -> Option<u64> {
         let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
@@ -198,8 +199,8 @@ impl<'a> Contribution<'a> {
     }
 }
 
-/// Encodes a contribution: first its content, then the stamps of the writes that it overwrites. A stamp is inserted
-/// before the content, which moves towards the end of the buffer.
+/// Encodes one writer's entry for a shared key: first its content, then the stamps of the writes that it overwrites. A
+/// stamp is inserted before the content, which moves towards the end of the buffer.
 #[derive(Debug)]
 pub struct ContributionWriter<'b> {
     buf: &'b mut [u8],
@@ -233,7 +234,7 @@ impl<'b> ContributionWriter<'b> {
         })
     }
 
-    /// Returns the room for content in a contribution of `len` bytes with `stamps` stamps.
+    /// Returns the room for the value in an entry of `len` bytes that lists `stamps` other writes.
     pub const fn content_len_max(len: usize, stamps: usize) -> usize {
         len.saturating_sub(HEAD + stamps * Stamp::LEN)
     }
@@ -272,7 +273,8 @@ impl<'b> ContributionWriter<'b> {
         mark[4..4 + AMOUNT].copy_from_slice(&total.to_le_bytes());
         self.append(Stamp::from_bytes(&mark))?;
         self.append(stamp)?;
-        // The mark goes first, because members of protocol versions below 4 read all stamps before it as copies.
+        // The pseudo-stamp with the sum goes first, because members of protocol versions below 4 would take any stamps
+        // before it for copies of departed writers' entries.
         self.buf[HEAD..self.content.0].rotate_right(2 * Stamp::LEN);
         Some(())
     }

@@ -21,7 +21,8 @@
 use crate::state::store::LogId;
 use crate::types::NodeId;
 
-/// The last byte of the content if each removal refers to the member that added the element.
+/// A format marker after the removals of an encoded set. It says that each removal identifies its element by the member
+/// that added it. Protocol version 1 has no marker, and uses the member that stores the element.
 const EXACT_REMOVALS: u8 = 1;
 
 /// Reads the elements of a contribution to a set, but not which members have added them.
@@ -107,12 +108,12 @@ impl<'a> Removals<'a> {
         content.get(1).is_some_and(|count| *count > 0)
     }
 
-    /// Returns the removals if they lack the byte [`EXACT_REMOVALS`], and none otherwise. Such removals may refer to
-    /// the member that has taken an element over, not to the one that added it.
+    /// Returns the removals if they are in the format of protocol version 1, and none otherwise. Such removals may
+    /// identify an element by the member that stores it, instead of the member that added it.
     #[must_use]
     pub fn inexact_of(content: &'a [u8]) -> Self {
         let removals = Self::of(content);
-        // Each removal and each id has a multiple of eight bytes.
+        // Removals and ids take multiples of eight bytes, so one byte left over can be the format marker.
         let is_exact = removals.rest.len() % size_of::<u64>() == 1 && removals.rest.last() == Some(&EXACT_REMOVALS);
         if is_exact { Self { left: 0, ..removals } } else { removals }
     }

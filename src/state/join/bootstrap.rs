@@ -344,8 +344,8 @@ impl States {
             let same = (record.owner, record.generation) == (at.owner, at.life);
             let later = (record.owner, record.generation) > (at.owner, at.life);
             let after = if same { at.after } else { 0 };
-            // Include an empty log with a floor: it keeps the joiner from accepting removed entries from a returning
-            // member.
+            // Include an empty log that has forgotten tombstones: it keeps the joiner from accepting removed entries
+            // from a returning member.
             (!record.is_empty() || record.floor > 0) && (later || same) && record.complete > after
         };
         // Search one range of owner ids after the other, so that not all logs are read. The first range has one log on

@@ -37,7 +37,8 @@ pub struct StateView<'a> {
 debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
 
 impl States {
-    /// Returns the [watermark](crate::state) of a log. For a folded log, this is its version in the checkpoint.
+    /// Returns the version up to which a log has no gap here. If a checkpoint has replaced the log, returns the version
+    /// up to which the checkpoint includes it.
     pub(crate) fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
         let held = self.store.find_log(owner, generation).map(|log| self.store.log(log).complete);
         held.unwrap_or_else(|| self.folded_version(LogId { owner, generation }))

@@ -34,7 +34,8 @@ pub(crate) struct RawPledge {
     cutoff_age_ms: U32,
 }
 
-/// The highest era that a node has stopped writing in, and its pledges. A snapshot stores them in the same form.
+/// The opening time up to which a node has stopped writing its logs, and the proposed checkpoints to which it has
+/// agreed. A snapshot stores them in the same form.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawFoldNotes {
@@ -52,7 +53,7 @@ struct RawAbsence {
 
 const _: () = assert!(size_of::<RawFoldNotes>() == 76 && size_of::<RawAbsence>() == 13);
 
-/// The notes of a seed, as a view into the datagram.
+/// What a seed tells a joining node about compactions in progress, as a view into the datagram.
 #[derive(Clone, Copy, Debug)]
 pub struct FoldNotes<'a> {
     head: &'a RawFoldNotes,
@@ -112,7 +113,8 @@ pub(crate) struct Pledge {
     /// The fold waits for members that became absent before this time. `None` until this node and the leader agree on
     /// which members are up.
     pub cutoff: Option<Instant>,
-    /// Whether this process has verified the digests itself. An inherited or restored pledge is not enough for a vote.
+    /// Whether this process has itself compared its logs with the leader's. It votes only then, and not on an agreement
+    /// that it has from a seed or a snapshot.
     pub is_checked: bool,
 }
 

@@ -21,7 +21,7 @@ use crate::wire::Record;
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 74;
 
-/// The request of the leader of a fold.
+/// A leader's request to agree to a compaction of shared keys.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldRequest {

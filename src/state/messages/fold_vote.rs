@@ -16,7 +16,7 @@ use crate::wire::Record;
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 75;
 
-/// The answer to the request of the leader of a fold.
+/// A member's answer to a proposed compaction of shared keys.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldVote {

@@ -409,8 +409,8 @@ impl States {
             gaps.forget(index);
         }
         self.advance_watermark(cx, members, log, reached);
-        // Except in a named log, the floor rises only when no gap is left: a gap may hide the successor of an omitted
-        // entry.
+        // A missing version may be the write that replaced an omitted entry. So omitted entries count as removed only
+        // when no gap is left, except in a log under a member's name.
         if is_filled || record.id().kind() == LogKind::Named {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
@@ -448,8 +448,8 @@ impl States {
         }
     }
 
-    /// Schedules the removal of the contributions that the entries of a log after the version `after` supersede. They
-    /// had to stay while the log had gaps.
+    /// Schedules the removal of the entries of shared keys that a log's writes after the version `after` have
+    /// overwritten. They had to stay while the log had gaps.
     fn recheck_superseded(&mut self, cx: &mut Context, log: LogSlot, after: u64) {
         let mut next = self.store.first_after(log, after);
         while let Some(slot) = next {

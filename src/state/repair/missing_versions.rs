@@ -30,9 +30,10 @@ pub(in crate::state) struct IncompleteLog {
     pub held_upto: u64,
     /// The highest known version. Each version after `held_upto` and up to this one is either held or in a gap.
     pub known_upto: u64,
-    /// The lowest [floor](crate::state) in the pages that have arrived since the gaps of this log were recorded.
+    /// The lowest version up to which a sender had forgotten tombstones, among the pages that have arrived since the
+    /// gaps of this log were recorded.
     pub floor: u64,
-    /// Whether entries of the log have the mark [`MAYBE_REMOVED`](crate::state::spread::gossip::MAYBE_REMOVED).
+    /// Whether a peer no longer has some entries of the log, which stay here until all missing versions have arrived.
     pub has_maybe_removed: bool,
     fallback: Fallback,
 }
@@ -49,7 +50,7 @@ enum Fallback {
 }
 
 impl IncompleteLog {
-    /// Whether the log is known only from a listing.
+    /// Whether the log is known only from a peer's digest, which has just a part of its owner's id.
     const fn is_known_from_listing(&self) -> bool {
         self.owner.as_u64() & UNLISTED == 0
     }

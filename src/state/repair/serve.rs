@@ -41,7 +41,8 @@ const RESERVE_PART: u32 = 10;
 /// The guaranteed share of requested pages is the budget divided by this number. Without it, they would wait for as
 /// long as other traffic uses up the reserve.
 const SHARE_PART: u32 = 8;
-/// Replaces [`SHARE_PART`] for the member to which this node hands its keys over.
+/// While this node passes its keys to a member before stopping, the pages for that member are guaranteed the budget
+/// divided by this number.
 const HANDOVER_SHARE_PART: u32 = 2;
 
 /// A request for entries that is being answered, usually with several datagrams. It stays in the table when it is

@@ -68,7 +68,8 @@ impl SyncStatus {
         self.diverged_owner = None;
     }
 
-    /// Whether `peer` is the [`Self::namesake_witness`]. If so, clears that field, so that only one answer is accepted.
+    /// Whether `peer` was asked for writes that another process may have made under this node's name. If so, forgets
+    /// the request, so that only one answer is accepted.
     pub(in crate::state) fn take_namesake_witness(&mut self, peer: Option<MemberSlot>) -> bool {
         self.namesake_witness.take_if(|slot| Some(*slot) == peer).is_some()
     }

@@ -17,20 +17,20 @@ use crate::wire::{Nature, State};
 
 /// The number of settle times within which a member that has come back should have compared its state with others.
 const CATCH_UP_SETTLE_TIMES: u32 = 8;
-/// The time, in settle times, for which members wait for a running writer to replace its superseded contribution by a
+/// If a running writer's entry is overwritten, members wait this many settle times for the writer to replace it by a
 /// tombstone. If none comes, the writer no longer writes that log.
 const TOMBSTONE_SETTLE_TIMES: u32 = 4;
-/// The maximum number of superseded contributions that are removed when their successor expires.
+/// When an entry of a shared key expires, at most this many entries that it had overwritten are removed with it.
 const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
-/// Whether a contribution unsets an [account](super). Only a [fold](crate::state::checkpoints) removes such unsets.
+/// Whether an entry unsets a counter, set, maximum or minimum. Only a compaction removes such entries.
 fn stays_until_folded(held: &Held<'_>) -> bool {
     held.stamp.log().kind() == LogKind::Totals && held.head.absent
 }
 
 impl States {
-    /// Schedules an immediate check of the contributions that may have become obsolete, because the one in the slot
-    /// `settled` has just settled.
+    /// Schedules an immediate check of the entries of a shared key that may have become obsolete, because the entry in
+    /// the slot `settled` is now old enough that all members should have it.
     pub(in crate::state) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: EntrySlot) {
         let (now, store) = (cx.now(), &self.store);
         let (key, value) = store.key_value(settled);
@@ -55,7 +55,8 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Removes a settled contribution if it is obsolete, or schedules its removal. Returns `false` if it does neither.
+    /// Removes an old entry of a shared key if it is obsolete, or schedules its removal. Returns `false` if it does
+    /// neither.
     pub(in crate::state) fn clean_up_contribution(
         &mut self,
         cx: &mut Context,
@@ -65,7 +66,8 @@ impl States {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
-        // The successor must also cover the targets of `held` that have not arrived, or they would be live on arrival.
+        // The overwriting entry must also list the writes that `held` has overwritten and that have not arrived here.
+        // Otherwise they would be valid when they arrive.
         let replaces = |other: &Held<'_>| {
             held.named_stamps()
                 .all(|target| !self.is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target))
@@ -111,8 +113,9 @@ impl States {
         self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
     }
 
-    /// Drops the [targets](super) that would become live again once `successor` replaces the contributions in the slots
-    /// `going`. Targets in the named logs of members that are up stay, since their owners remove them.
+    /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
+    /// `successor` replaces these entries. Writes in the log under the name of a member that is up stay, since that
+    /// member removes them.
     pub(in crate::state) fn drop_targets(
         &mut self,
         cx: &mut Context,
@@ -120,8 +123,9 @@ impl States {
         successor: Option<&Contribution<'_>>,
     ) {
         while let Some(mut slot) = self.named_only_by(going, successor, going) {
-            // Drop the end of the chain first: this contribution may be the only one that supersedes another. The loop
-            // ends, because each visited contribution is superseded by the one before, and so is not found again.
+            // Drop the oldest write of the chain first, because this entry may be the only one that overwrites it. The
+            // loop ends, because each visited entry is overwritten by the entry visited before, and so is not found
+            // again.
             while let Some(named) = self.named_only_by(&[slot], successor, going) {
                 slot = named;
             }
@@ -171,7 +175,8 @@ impl States {
         cx.counters.state_obsolete += 1;
     }
 
-    /// Removes the contributions that an expired one had superseded, so that they do not become live again.
+    /// Removes the entries that an expired entry of a shared key had overwritten, so that they do not become valid
+    /// again.
     pub(in crate::state) fn remove_replaced_by_expired(
         &mut self,
         cx: &mut Context,
@@ -196,7 +201,7 @@ impl States {
         }
     }
 
-    /// Returns the slot of any contribution that the one in the slot `expired` has superseded or beaten by its clock.
+    /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
     fn replaced_by_expired(&self, expired: EntrySlot) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
@@ -209,8 +214,8 @@ impl States {
         self.others(&by).find(is_replaced).map(|held| held.slot)
     }
 
-    /// Writes a [retraction](super) for the targets of an expired contribution that have not arrived here, so that they
-    /// stay superseded if they do. Only the reachable member with the lowest id writes it.
+    /// An expired entry may have overwritten writes that have not arrived here. This lists them in a new entry, so that
+    /// they stay overwritten if they do arrive. Only the reachable member with the lowest id writes that entry.
     fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
         let Some(held) = self.held_at(expired) else { return };
         let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
@@ -235,8 +240,8 @@ impl States {
         cx.counters.state_refused += u64::from(written.is_err());
     }
 
-    /// Whether an entry can be forgotten like a tombstone: it is one, or it is an [unset](super) whose targets are
-    /// gone.
+    /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
+    /// that it has overwritten are gone.
     pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
         let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
             return self.store.get(slot).is_tombstone();

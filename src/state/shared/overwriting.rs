@@ -14,15 +14,15 @@ use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
-/// The number of indirect predecessors (targets of its targets) that a write also lists, if there is room. A member
-/// that has missed a few writes of a key then still sees that they were not concurrent.
+/// Besides the writes that it overwrites, a write lists up to this many that those had overwritten, if there is room. A
+/// member that has missed a few writes of a key then still sees that they were not concurrent.
 const EARLIER_WANTED: usize = 8;
 
-/// Says whether a write has listed all of its [targets](super).
+/// Says whether a write to a shared key could list all the writes that it overwrites.
 pub(in crate::state) struct Overwritten {
-    /// Whether there was room for all targets that a write to this log is allowed to list.
+    /// Whether there was room for all overwritten writes that an entry of this log is allowed to list.
     pub has_all: bool,
-    /// Whether the write replaces all other live contributions, by stamp or by clock.
+    /// Whether the write replaces all other valid entries of the key, by listing them or by a later timestamp.
     pub is_whole: bool,
 }
 
@@ -36,14 +36,16 @@ fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
     rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
 }
 
-/// Adds a contribution and its copied accounts to the [targets](super) in `writer`. Returns whether there was room.
+/// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
+/// members. Returns whether there was room.
 fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
     writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
 
 impl States {
-    /// Adds the [targets](super) of the next contribution of `log`, which unsets the key or replaces its whole value.
+    /// Lists the writes that the next entry of `log` overwrites. That entry unsets a shared key or replaces its whole
+    /// value.
     pub(super) fn name_overwritten(
         &self,
         members: &Members,
@@ -51,7 +53,7 @@ impl States {
         (key, head): (&[u8], &ContributionHead),
         writer: &mut ContributionWriter<'_>,
     ) -> Overwritten {
-        // The previous contribution of the same log is replaced implicitly, and needs no stamp.
+        // The same log's previous entry for the key is replaced implicitly, and need not be listed.
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
@@ -61,7 +63,7 @@ impl States {
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
         }
-        // An unset of an account need not overwrite other unsets.
+        // An unset of a counter, set, maximum or minimum need not overwrite other unsets.
         let needs_name =
             |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
         for held in self.counting(key).filter(needs_name) {
@@ -69,7 +71,7 @@ impl States {
             result.has_all &= is_named || !may_name(&held);
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
         }
-        // Inherit the targets of this log's previous contribution, so that they do not become live again.
+        // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {
             result.has_all &= has_former;
@@ -91,7 +93,8 @@ impl States {
         result
     }
 
-    /// Copies the targets that are still needed from a log's previous contribution. Returns whether there was room.
+    /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.
+    /// Returns whether there was room.
     pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
         let is_needed = |Target { stamp, .. }: &Target| {
@@ -101,29 +104,29 @@ impl States {
         former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
     }
 
-    /// Whether a write, or a part of its [account](super), would be live now or on arrival if no contribution
-    /// superseded it. Later additions to the account are not considered.
+    /// Whether a write, or a part of what it has accumulated, would affect the key's value if nothing overwrote it, now
+    /// or when it arrives. Later additions by the same writer are not considered.
     pub(in crate::state) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
         self.is_unseen(write)
             || self.holds_write(key, write)
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
     }
 
-    /// Adds the checkpoints that this node has [pledged](crate::state::checkpoints) as targets, which supersedes their
-    /// future total for the key.
+    /// Lists as overwritten the proposed checkpoints to which this node has agreed. The write then also replaces the
+    /// merged value that such a checkpoint will have for the key.
     fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
         self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
     }
 
-    /// Whether an unset has a proposed [checkpoint](crate::state::checkpoints) as a target. Its other targets must then
-    /// stay until the fold: a member that saw them vanish, but lacked the unset, would still use their sum in the
+    /// Whether an unset lists a proposed checkpoint as overwritten. The other writes that it lists must then stay until
+    /// the compaction: a member that saw them vanish, but lacked the unset, would still use their sum in the
     /// checkpoint.
     pub(super) fn awaits_fold(&self, unset: &Held<'_>) -> bool {
         unset.named_stamps().any(|named| self.is_awaited(named.log()))
     }
 
-    /// Writes a [retraction](super) for the live contributions that did not fit among the targets of this node's last
-    /// write. Returns `true` if no further retraction is needed.
+    /// Overwrites the entries of a shared key that this node's last write had no room to list. It does so with a
+    /// *retraction*: an entry without a value of its own. Returns `true` if no further retraction is needed.
     pub(super) fn retract_the_rest(
         &mut self,
         cx: &mut Context,
@@ -152,7 +155,8 @@ impl States {
         Ok(is_whole)
     }
 
-    /// Writes a [retraction](super) to a new log. `name` adds the targets, and returns `false` if none of them fits.
+    /// Writes a *retraction* to a new log: an entry that only overwrites other writes. `name` lists these writes, and
+    /// returns `false` if none of them fits.
     pub(super) fn retract(
         &mut self,
         cx: &mut Context,
@@ -178,7 +182,8 @@ impl States {
         let id = stamp.log();
         let complete = self.store.find_log(id.owner, id.generation).map(|log| self.store.log(log).complete);
         match id.kind() {
-            // An empty named log is released, so a missing log does not show that the write is still to come.
+            // An empty log under a member's name is deleted, so a missing log does not show that the write is still to
+            // come.
             LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
             LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
                 complete.unwrap_or(0) < stamp.version && !self.is_void(id)

@@ -20,7 +20,7 @@ const DUPLICATES_REMOVED: usize = 8;
 /// The maximum number of iterations in which [`States::drop_spent_sets`] searches for a fixed point.
 const PIN_ROUNDS: usize = 16;
 
-/// An element of a set, with the dot of its addition and the contribution that stores it.
+/// An element of a set, with the id of the write that added it and the entry that stores it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
     pub(in crate::state) holder: Held<'a>,
@@ -28,7 +28,7 @@ pub(crate) struct Element<'a> {
     pub element: &'a [u8],
 }
 
-/// Hashes the dot of an addition.
+/// Hashes the id of the write that added an element to a set.
 fn dot_hash(dot: Dot) -> u64 {
     dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
@@ -64,7 +64,8 @@ impl States {
                 || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
                 || has_inexact && self.contributions_to(key).any(is_remover);
             nth += 1;
-            // A member of a protocol version below 4 may have the element in a copy, or merged into its own account.
+            // A member of a protocol version below 4 may have taken the element over, as a copy or among its own
+            // elements.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
             !is_removed
                 && (dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(holder, &copy)))
@@ -143,9 +144,9 @@ impl States {
         (inserts || removed > 0).then(|| (writer.finish(), is_whole || inserts))
     }
 
-    /// Copies, as far as they fit, the removals of `from` whose targets are in contributions that still have elements.
-    /// Otherwise these removals would pin `from` in the store, whose removed elements would pin the next contribution,
-    /// and so on.
+    /// Copies, as far as they fit, the removals in the entry `from` that refer to entries that still have elements.
+    /// Then `from` can be dropped. Otherwise it would have to stay for its removals, the entry that removes its
+    /// elements would have to stay too, and so on.
     fn adopt_removals(&self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
         for dot in Removals::of(from.content) {
             if self.elements(from.key).any(|found| has_dot(&found.holder, dot)) {
@@ -175,9 +176,9 @@ impl States {
         }
     }
 
-    /// Drops the contributions to a set whose elements were all removed, unless their logs are not
-    /// [closed](crate::state::checkpoints) or their own removals are still needed. They are dropped together, since two
-    /// of them may remove each other's elements.
+    /// Drops the writers' entries for a set whose elements were all removed. An entry stays if no checkpoint covers its
+    /// log, or if its own removals are still needed. The entries are dropped together, since two of them may remove
+    /// each other's elements.
     pub(in crate::state) fn drop_spent_sets(&mut self, cx: &mut Context, members: &Members, key: &[u8]) {
         let mut spent = self.take_log_marks();
         let log_of = |held: &Held<'_>| self.store.get(held.slot).log();
@@ -190,7 +191,7 @@ impl States {
         self.counting(key).filter(|held| is_set(held) && is_final(held)).for_each(|held| spent.insert(log_of(&held)));
         self.elements(key).for_each(|found| spent.remove(log_of(&found.holder)));
         if self.counting(key).filter(is_set).all(|held| spent.contains(log_of(&held))) {
-            // An empty set is a value, so one contribution stays.
+            // An empty set is a value, so one entry of the key stays.
             let rank = |held: &Held<'_>| (elements_of(held.stamp.owner, held.content).count(), held.stamp);
             self.counting(key).filter(is_set).min_by_key(rank).into_iter().for_each(|held| spent.remove(log_of(&held)));
         }

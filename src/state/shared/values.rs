@@ -15,7 +15,7 @@ use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, gr
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::MergeRule;
 
-/// The number of contributions, or of additions to a set, that a read compares with all others in one pass.
+/// A read of a shared key compares this many writers' entries, or additions to a set, with all others in one pass.
 pub(super) const BATCH: usize = 1_024;
 
 /// One bit for each item of a batch.
@@ -72,13 +72,14 @@ pub struct SharedContribution<'a> {
     pub said: &'a [u8],
 }
 
-/// A decoded [contribution](super), with its place in the store.
+/// One writer's decoded entry for a shared key, with its place in the store.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Held<'a> {
     pub slot: EntrySlot,
     pub stamp: Stamp,
     pub key: &'a [u8],
-    /// The latest write of this [account](super) that a concurrent unset has removed. Only [`States::judged`] sets it.
+    /// If a concurrent unset has removed the earlier additions in this entry: the latest write that it has removed.
+    /// Only [`States::judged`] sets this field.
     pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,
 }
@@ -102,8 +103,9 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 }
 
 impl States {
-    /// Decodes the contribution in a slot. Returns `None` for other entries, for tombstones, for entries that are
-    /// [held back](States::is_held_back), and for those of a checkpoint that is not installed.
+    /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
+    /// tombstones, for entries that [wait for earlier versions](States::is_held_back), and for those of a checkpoint
+    /// that is not installed.
     pub(in crate::state) fn held_at(&self, slot: EntrySlot) -> Option<Held<'_>> {
         let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
         if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
@@ -113,12 +115,12 @@ impl States {
         Some(Held { slot, stamp, key, unset_upto: None, contribution: Contribution::read(value)? })
     }
 
-    /// Returns all contributions to a shared key.
+    /// Returns the entries of all writers of a shared key.
     pub(in crate::state) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.store.contributions(key).filter_map(|slot| self.held_at(slot))
     }
 
-    /// Returns the other contributions to the key of a contribution.
+    /// Returns the other entries of the shared key to which `held` belongs.
     pub(in crate::state) fn others<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
         self.contributions_to(held.key).filter(move |other| other.slot != slot)
@@ -138,7 +140,8 @@ impl States {
             .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
     }
 
-    /// Whether another contribution has this one as a [target](super), or all of its copied accounts are outdated.
+    /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
+    /// but outdated copies of other writers' entries.
     pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
         self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
     }
@@ -164,8 +167,8 @@ impl States {
         })
     }
 
-    /// Returns two bits for each contribution in the batch that begins at `first`: whether it is superseded, and
-    /// whether an unset has removed an earlier part of its [account](super).
+    /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is
+    /// overwritten, and whether an unset has removed its earlier additions.
     fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
         let mut batch = ArrayVec::<(LogId, EntrySlot, u16), BATCH>::new();
         batch.extend(
@@ -194,7 +197,7 @@ impl States {
         (named, partly_unset)
     }
 
-    /// Returns the [live](super) contributions to a key, from which its value is merged.
+    /// Returns the entries of a shared key that no other write has overwritten. The key's value is merged from them.
     pub(in crate::state) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
@@ -261,18 +264,20 @@ impl States {
             absent: held.head.absent,
             dominated: held.head.retracts || is_superseded,
             wall_ms: held.head.clock >> LOGICAL_BITS,
-            // The content of a counter begins with the total, in 8 bytes. The amounts of copies may follow.
+            // The content of a counter begins with its sum, in 8 bytes. Amounts copied from departed writers may
+            // follow.
             said: held.content.get(..8).filter(|_| held.head.rule == MergeRule::Counter).unwrap_or(held.content),
         })
     }
 }
 
-/// Whether an [account](super) still includes an element or an amount that was added by `write` or before it.
+/// Whether a writer's entry for a shared key still includes an element or an amount that was added by `write` or before
+/// it.
 pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
     has_element_upto(account, write) || account.since().is_some_and(|since| since <= write.version)
 }
 
-/// Whether a set contribution has an element that its log added by `write` or before it.
+/// Whether a writer's entry for a set has an element that its log added by `write` or before it.
 fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
     is_set(held)
         && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))

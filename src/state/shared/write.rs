@@ -16,10 +16,10 @@ use crate::wire::Nature;
 /// versions below 4 refuse to write such a key.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
-/// The result of encoding a contribution.
+/// The result of encoding this node's next entry for a shared key.
 struct Encoded {
     len: usize,
-    /// `false` if some targets or removals did not fit, so that a further contribution is needed.
+    /// `false` if some overwritten writes or removed elements could not be listed, so that a further entry is needed.
     is_whole: bool,
 }
 
@@ -35,7 +35,7 @@ impl States {
         check_phase(cx)?;
         let rule = self.rule_for(write)?;
         // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
-        // rules, later contributions include the content of this one, and would keep it after its time to live.
+        // rules, the writer's later entries include this one's content, and would keep it after its time to live.
         if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
             return Err(Refusal::OtherRule { rule });
         }
@@ -46,7 +46,8 @@ impl States {
         }
         let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
-            // The contribution has reached the maximum length, so continue in a new log.
+            // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
+            // further additions into a new log.
             Err(Refusal::ValueTooLong { .. }) if !rule.replaces() && self.contribution_in(log, write.key).is_some() => {
                 self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
             }
@@ -66,8 +67,8 @@ impl States {
         Ok(())
     }
 
-    /// Writes a value without [targets](super), so that it is concurrent with the present values. Any write other than
-    /// a `Set` with the rule `Conflict` is handled as usual.
+    /// Writes a value to a shared key without overwriting the present values, so that it is concurrent with them. Any
+    /// write other than a `Set` with the rule `Conflict` is handled as usual.
     pub(crate) fn on_write_beside(
         &mut self,
         cx: &mut Context,
@@ -94,7 +95,7 @@ impl States {
         .map(|_| ())
     }
 
-    /// Writes a contribution to a log of this node. Returns [`Encoded::is_whole`].
+    /// Writes an entry for a shared key to a log of this node. Returns `false` if the write needs a further entry.
     fn write_contribution(
         &mut self,
         cx: &mut Context,
@@ -110,7 +111,7 @@ impl States {
         })
     }
 
-    /// Writes the contribution that `encode` returns.
+    /// Writes the entry for a shared key that `encode` returns.
     fn write_encoded(
         &mut self,
         cx: &mut Context,
@@ -152,7 +153,7 @@ impl States {
         if fits && write.rule.is_none_or(|asked| asked == rule) { Ok(rule) } else { Err(Refusal::OtherRule { rule }) }
     }
 
-    /// Writes the next contribution of a log into `buf`.
+    /// Encodes a log's next entry for a shared key into `buf`.
     fn encode_write(
         &self,
         cx: &Context,
@@ -196,7 +197,8 @@ impl States {
         }
         .ok_or(too_long(0))?;
         if !head.absent && !rule.replaces() {
-            // A named log cannot be continued in a new log, so it keeps only the targets that fit.
+            // The log under a member's name cannot be continued in a new log, so its entry lists only as many
+            // overwritten writes as fit.
             if !self.name_former_targets(log, key, &mut writer) && log.kind() != LogKind::Named {
                 return Err(too_long(1));
             }
@@ -210,7 +212,7 @@ impl States {
             return Err(too_long(1));
         }
         if !overwritten.has_all && rule == MergeRule::Latest {
-            // Without room for the stamps, only a later time can replace the other values.
+            // There is no room to list the other values as overwritten, so only a later timestamp can replace them.
             let clock = self.next_clock(write, u64::MAX);
             if clock > head.clock {
                 return self.encode_write(cx, members, log, (write, ContributionHead { clock, ..head }), buf);
@@ -231,13 +233,13 @@ impl States {
         wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
     }
 
-    /// Returns the contribution of a log to a key.
+    /// Returns a log's entry for a shared key.
     pub(in crate::state) fn contribution_in<'a>(&'a self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
         self.contributions_to(key).find(|held| held.stamp.log() == log)
     }
 
-    /// Returns the live contributions that contain the [account](super) of a log: the log's own, or one with a copy of
-    /// it.
+    /// Returns the valid entries that contain what a log has added to a shared key: the log's own entry, or that of a
+    /// member that has copied it.
     fn account<'a>(&'a self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
         let has_account = move |held: &Held<'_>| {
             held.stamp.log() == log

@@ -28,8 +28,8 @@ use crate::wire::{Nature, shared_hash};
 /// The protocol version from which on members write shared keys to logs of their own, and fold them.
 const FOLDS_SINCE: u8 = 4;
 const HEADER_KEY: &[u8] = b"\0writer";
-/// The highest [era](LogId::era) that is taken from a wall clock (the year 2097). Higher ones are left for folds to
-/// count up.
+/// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
+/// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
 pub(in crate::state) const RECENT_LOGS: usize = 15;
@@ -39,8 +39,8 @@ pub(in crate::state) const RECENT_LOGS: usize = 15;
 pub(in crate::state) enum Role {
     Values,
     Totals,
-    /// Unsets of [accounts](super). They have a separate log of totals, because the writer's next addition to the key
-    /// must not replace them.
+    /// Unsets of counters, sets, maxima and minima. They have a separate log, because the writer's next addition to the
+    /// key must not replace them.
     Unsets,
 }
 
@@ -70,7 +70,7 @@ pub(in crate::state) struct WriterLogs {
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The log of the last write, or `None` if that was this node's named log.
     pub last: Option<LogId>,
-    /// The log of the last contribution that the program has written, as opposed to tombstones and retractions.
+    /// The log of the program's last write to a shared key. The node's own cleanup writes do not count.
     pub last_contribution: Option<LogId>,
     /// The number of logs that this process has opened.
     opened: u64,
@@ -78,20 +78,20 @@ pub(in crate::state) struct WriterLogs {
     clock_era: u32,
     /// The same time from the event loop's own clock, in case the program passes none.
     pub host_era: u32,
-    /// The highest [era](LogId::era) that was proposed for a fold. This process writes only in later eras.
+    /// The latest opening time of logs that a proposed compaction covers. This process writes only to later logs.
     pub ended_era: u32,
     /// The cached result of [`States::older_member`]. The outer `None` means that the membership has changed since.
     older_member: Option<Option<NodeId>>,
 }
 
 impl WriterLogs {
-    /// Makes the wall clock the lower bound for the [era](LogId::era) of the next log. A node that has started alone
-    /// knows no checkpoint, and its cluster may have folded the low eras long ago.
+    /// Makes the wall clock the lower bound for the opening time ([era](LogId::era)) of the next log. A node that has
+    /// started alone knows no checkpoint, and its cluster may have compacted all earlier logs long ago.
     pub(super) fn note_clock(&mut self, wall_ms: u64) {
         self.clock_era = era_at(wall_ms).max(self.host_era);
     }
 
-    /// Finishes the open logs of all eras up to `era`.
+    /// Stops writing the logs that were opened up to the time `era`.
     pub(in crate::state) fn end_era(&mut self, era: u32) {
         self.ended_era = self.ended_era.max(era);
         self.open = self.open.map(|open| open.filter(|log| log.era() > era));
@@ -131,7 +131,7 @@ impl WriterLogs {
     }
 }
 
-/// Converts a wall clock to an [era](LogId::era).
+/// Converts a wall clock in milliseconds to the opening time of a log ([era](LogId::era)), in seconds.
 pub(crate) fn era_at(wall_ms: u64) -> u32 {
     (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
 }
@@ -151,7 +151,8 @@ fn header_of(store: &Store, owner: NodeId) -> Option<Writer> {
     Some(Writer { id, boot, generation: u32::from_le_bytes(*generation.first_chunk()?) })
 }
 
-/// Returns the member id in the header of the writer log with this owner id, or `owner` itself if there is no header.
+/// Returns the id of the member that writes the log with this owner id. Logs of shared keys have made-up owner ids, and
+/// their first entry says who writes them. Returns `owner` itself if there is no such entry.
 pub(in crate::state) fn member_behind(store: &Store, owner: NodeId) -> NodeId {
     header_of(store, owner).map_or(owner, |writer| writer.id)
 }
@@ -176,7 +177,7 @@ impl States {
         LogId { owner: cx.me.id, generation: members.table.get(LOCAL_SLOT).incarnation.generation() }
     }
 
-    /// Returns the log for this node's next contribution. It need not exist yet.
+    /// Returns the log for this node's next write to a shared key. The log need not exist yet.
     pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, role: Role) -> LogId {
         if self.older_member(members).is_some() {
             self.writers.open.fill(None);
@@ -198,7 +199,8 @@ impl States {
         ids.find(|id| self.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
-    /// Whether no log in the store has the same owner id. Two such logs would replace each other's headers and seals.
+    /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under
+    /// reserved keys.
     pub(in crate::state) fn is_unused(&self, id: LogId) -> bool {
         self.store.logs_in(id.owner, id.owner).next().is_none()
     }
@@ -259,7 +261,7 @@ impl States {
         members.table.find(writer.id).filter(is_up)
     }
 
-    /// Returns the real stamps of the contributions whose [public stamp](States::shown_stamp) is `shown`.
+    /// Returns the internal ids of the writes to shared keys that the program sees under the id `shown`.
     pub(in crate::state) fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
         let is_of_writer = move |id: LogId| {
             self.writer_of(id).is_some_and(|writer| (writer.id, writer.generation) == (shown.owner, shown.life))
@@ -274,8 +276,8 @@ impl States {
         log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
     }
 
-    /// Returns the public stamp of an entry. For a writer log, it has the member's id and generation instead of the
-    /// log's, and the version is one less, because the header is hidden.
+    /// Returns the id under which the program sees a write. For a log of shared keys, it has the member's id and
+    /// generation instead of the log's. The version is then one less, because the log's first entry is hidden.
     pub(in crate::state) fn shown_stamp(&self, slot: EntrySlot) -> Stamp {
         let stamp = self.stamp_of(slot);
         let version = stamp.version - 1;

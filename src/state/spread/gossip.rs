@@ -453,7 +453,7 @@ impl States {
 /// version 1 know only state-wants, which ask for everything after a version.
 pub(in crate::state) const FETCH_SINCE: u8 = 2;
 
-/// A sentinel in [`Entry::sends`](crate::state::store::Entry::sends) for an entry that a peer's page has omitted while
-/// the log has gaps here. Either the key was removed, or a write in a gap has replaced it. So the entry stays until all
-/// gaps are filled.
+/// A sentinel in [`Entry::sends`](crate::state::store::Entry::sends) for an entry that a peer no longer has, while this
+/// node lacks some versions of the log. Either the key was removed, or one of the missing writes has replaced it. So
+/// the entry stays until all missing versions have arrived.
 pub(in crate::state) const MAYBE_REMOVED: u8 = SENDS_DONE - 1;

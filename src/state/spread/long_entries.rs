@@ -18,7 +18,8 @@ use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 /// The maximum length of the key and the value of an entry together, in bytes.
 pub(in crate::state) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
 
-/// Identifies a page: `((owner, generation), (base, upto))`.
+/// Identifies a page, which is a range of versions of one writer's log: the writer's id and generation, then the
+/// version before the range and the last version in it.
 type PageId = ((NodeId, u32), (u64, u64));
 
 /// The reassembly buffer for a long page. Only one page is reassembled at a time.

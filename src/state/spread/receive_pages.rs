@@ -39,7 +39,7 @@ pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
 /// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
 
-/// Whether the [watermark](crate::state) of a log advances when a page is applied.
+/// Whether applying a page raises the version up to which its log has no gap (the watermark).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Watermark {
     /// The watermark advances to the end of the page, because no version before the page is missing.
@@ -68,9 +68,8 @@ pub(in crate::state) enum EntryResult {
     Old,
     /// The entry was not stored, because there is no room.
     NoRoom,
-    /// The entry was not stored, because it unsets a total of a [checkpoint](crate::state::checkpoints) that has not
-    /// arrived yet. If the checkpoint never arrived, the unset would be below the watermark without having had any
-    /// effect.
+    /// The entry was not stored, because it unsets a value in a checkpoint that has not arrived yet. If the checkpoint
+    /// never arrived, the unset would count as received without having had any effect.
     Early,
 }
 
@@ -94,8 +93,8 @@ impl States {
             self.handle_omitted_entries(cx, members, page);
             return;
         }
-        // Ignore late pages from non-members for eras that are being folded: this node may have confirmed their
-        // digests.
+        // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
+        // the leader what these logs contain.
         let id = LogId { owner: head.owner, generation: head.life };
         if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
             cx.counters.state_void += 1;
@@ -177,8 +176,8 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Whether a page's floor is higher only because an entry has expired at the sender a little earlier than here. The
-    /// log need not be fetched again then.
+    /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there a little
+    /// earlier than here. The log need not be fetched again then.
     fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
         let record = self.store.log(log);
         floor > record.floor
@@ -359,7 +358,7 @@ impl States {
                     return false;
                 }
                 EntryResult::NoRoom => {
-                    // The watermark stays below this entry, so later comparisons request it again, with backoff.
+                    // This version stays missing, so later anti-entropy sessions request it again, with backoff.
                     cx.counters.state_refused += 1;
                     self.stop_fetching(members, now, head.owner, head.life);
                     return false;
@@ -483,7 +482,7 @@ impl States {
             if other.owner != owner {
                 continue;
             }
-            // An entry that is held back neither replaces a visible one, nor is replaced by it.
+            // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
             if is_held_back != self.is_held_back(slot) && other.has_same_generation(&stamp) {
                 continue;
             }

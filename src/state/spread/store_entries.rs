@@ -60,7 +60,7 @@ impl States {
         }
     }
 
-    /// Handles a contribution that has become visible: it was stored, or is no longer held back.
+    /// Handles an entry of a shared key that has taken effect: it was stored, or the versions before it have arrived.
     fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, is_received: bool) {
         self.emit_conflict(cx, slot);
         self.note_contribution(cx, members);
@@ -75,8 +75,8 @@ impl States {
         entry.version() > log.complete && log.id().kind().is_of_writer()
     }
 
-    /// Raises the [watermark](crate::state) of a log to `to`. Held-back entries up to that version now replace their
-    /// predecessors.
+    /// Records that no version of a log up to `to` is missing. Entries that were waiting for these versions now take
+    /// effect, and replace their predecessors.
     pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: LogSlot, to: u64) {
         let record = self.store.log(log);
         if to <= record.complete {
@@ -101,7 +101,7 @@ impl States {
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
             }
-            // A malformed predecessor may have had this entry as a target, so that it was just dropped.
+            // A malformed earlier entry may have listed this entry as overwritten, so that it was just dropped.
             if !self.still_holds(slot, &entry) {
                 continue;
             }
@@ -152,8 +152,7 @@ impl States {
     }
 
     /// Handles the replacement of the write `old_version` of `old_log`, which was in `slot`, by an entry in `new_log`
-    /// that was written at `new_born`. Schedules the release of the old entry's [ghost](EntryStage::Superseded), if it
-    /// has left one.
+    /// that was written at `new_born`. If the old entry's hash is still in the fingerprint, schedules its removal.
     fn on_superseded(
         &mut self,
         cx: &mut Context,

@@ -35,7 +35,7 @@ pub struct Log {
     /// The *floor*: the version up to which tombstones may have been forgotten. If a write at or below both the floor
     /// and `complete` is not stored here, its key was removed or written again.
     pub floor: u64,
-    /// The number of [ghosts](crate::state::store::EntryStage::Superseded) of this log.
+    /// The number of replaced entries of this log whose hashes are still part of the fingerprint.
     pub ghosts: u32,
     /// The member that sent the latest new entries of this log, so they need not be sent back to it. This is its slot
     /// in the member table plus one, or 0 for none.

@@ -38,7 +38,8 @@ pub enum LogKind {
     Values,
     /// Contributions of one process to *totals*: keys with the rules *counter*, *max* and *min*.
     Totals,
-    /// A [checkpoint](crate::state::checkpoints): the merged totals of all eras up to its own, and a manifest.
+    /// A [checkpoint](crate::state::checkpoints): the merged counters, maxima and minima of older logs, and a list of
+    /// these logs.
     Checkpoint,
 }
 

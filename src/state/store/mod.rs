@@ -33,7 +33,7 @@ use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, KEY_MAX, MAX_MAX_DATAGRAM, STATE_BUCKETS, TTL_LEN, key_hash, shared_hash};
 
-/// For each group of this many entries, there is one additional slot for a [ghost](EntryStage::Superseded).
+/// For each group of this many entries, there is one more slot for a replaced entry whose hash is still needed.
 const ENTRIES_PER_GHOST: usize = 32;
 /// For each byte written, the compaction of the [`Arena`] scans at most about this many stored bytes.
 const PACE: usize = 64;
@@ -100,8 +100,8 @@ pub struct Store {
     log_count: u32,
     /// The number of entries held, without superseded ones.
     held_count: u32,
-    /// The number of entries that [`Store::key_count`] leaves out: all but one contribution to each shared key, and the
-    /// headers, manifests and seals of logs.
+    /// The number of entries that [`Store::key_count`] leaves out: all but one entry of each shared key, and the
+    /// entries with the metadata of logs and checkpoints.
     extra_count: u32,
     /// The number of entries that belong to shared keys.
     shared_count: u32,
@@ -115,7 +115,7 @@ pub struct Store {
     free_entry: u32,
     /// The head of the free list of log slots, in the same form.
     free_log: u32,
-    /// The slot at which the search for a [ghost](EntryStage::Superseded) begins, if one has to be evicted.
+    /// The slot at which the search for a replaced entry begins, if its slot is needed early for a new entry.
     next_ghost: u32,
     /// The number of entries that have not [settled](crate::state) yet.
     settling_count: u32,
@@ -261,8 +261,8 @@ impl Store {
         (0..self.records.entries.len() as u32).map(EntrySlot::new)
     }
 
-    /// Returns the increments of `shared_count` and `extra_count` for an entry. A contribution is extra if `is_other`
-    /// accepts any contribution to the same key.
+    /// Returns by how much an entry raises `shared_count` and `extra_count`. An entry of a shared key is extra if
+    /// `is_other` accepts any entry of the same key.
     fn counts_of(&self, slot: EntrySlot, is_other: impl Fn(EntrySlot) -> bool) -> (u32, u32) {
         let entry = self.get(slot);
         if entry.is_shared() {
@@ -457,7 +457,8 @@ impl Store {
                 EntrySlot::new(self.records.entries.len() as u32 - 1)
             }
             0 => {
-                // No slot is free. There are more slots than entries, so at least one slot has a ghost.
+                // No slot is free. There are more slots than entries, so some slot keeps only the hash of a replaced
+                // entry.
                 let (before, from) = self.records.entries.split_at(self.next_ghost as usize);
                 let ghost = from.iter().chain(before).position(|entry| entry.stage() == EntryStage::Superseded);
                 let ghost = ghost.expect("there are more slots than entries that may be held") as u32 + self.next_ghost;

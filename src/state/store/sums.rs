@@ -24,7 +24,7 @@ impl Store {
         self.bucket_sums[bucket]
     }
 
-    /// Frees the slot of a [ghost](EntryStage::Superseded), and removes its hash from the state fingerprint.
+    /// Frees the slot of a replaced entry that was kept only for its hash, and removes the hash from the fingerprint.
     pub fn release_ghost(&mut self, slot: EntrySlot) {
         debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Superseded);
         self.update_sums(slot, u64::wrapping_sub);

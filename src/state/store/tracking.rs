@@ -25,7 +25,7 @@ pub struct Removal {
 pub struct CopiedLog {
     /// The copy has all durable entries up to this version.
     pub complete: u64,
-    /// The floor of the log in the copy.
+    /// The version up to which the snapshot says that the log's tombstones may have been forgotten.
     pub floor: u64,
     /// Whether the copy is marked as lacking ephemeral entries.
     pub partial: bool,
@@ -141,7 +141,7 @@ impl Store {
         tracker.changes += 1;
         if tracker.is_copying {
             tracker.touched.push(entry.log());
-            // A page cannot add an entry below the watermark.
+            // The snapshot already claims to be complete up to this version, so a further page cannot add the entry.
             tracker.is_spoiled |= entry.version() <= tracker.log(entry.log()).complete;
         }
     }

@@ -25,7 +25,8 @@ const INTERVALS_MAX: u32 = 600;
 /// The protocol version from which on members answer a survey of logs.
 const LOGS_VERSION: u8 = 4;
 
-/// The values for [`Answers::set_mark`]. A marked answer is no confirmation, whatever its watermark.
+/// The flags that are stored with a member's answer. An answer with a flag does not confirm the write, whatever version
+/// it reports.
 const UNCONFIRMED: u8 = 1;
 const NO_FOLDER: u8 = 2;
 const DISK_FAILS: u8 = 3;
@@ -121,7 +122,8 @@ impl States {
             Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
         }
         let nonce = cx.rng.next_u32();
-        // The program passes a public stamp, with the writer's member id. Map it to the stamps in the writer logs.
+        // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
+        // it.
         let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
         if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
             logs.insert(0, write);
@@ -326,9 +328,9 @@ impl States {
         }
     }
 
-    /// Sends a page to a member whose watermark is too low although its fingerprint equals this node's. It lacks only
-    /// entries that expired or were garbage-collected before they reached it, so anti-entropy finds no difference. The
-    /// page, even an empty one, advances its watermark.
+    /// Sends a page to a member that reports too low a version although its fingerprint equals this node's. It lacks
+    /// only entries that expired or were garbage-collected before they reached it, so anti-entropy finds no difference.
+    /// The page, even an empty one, tells it that these versions are not missing.
     fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, write: Stamp, theirs: &Progress) {
         let Stamp { owner, life: generation, version } = write;
         if theirs.complete >= version || theirs.state != self.root() {
@@ -405,7 +407,7 @@ fn answers_about_logs(members: &Members, slot: MemberSlot) -> bool {
     [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
 }
 
-/// Caps the watermark of an answer below the surveyed version, unless the status is a confirmation.
+/// Lowers the version in an answer to less than the version asked for, unless the status confirms the write.
 fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
     let last = if status == Status::Confirmed { u64::MAX } else { version.saturating_sub(1) };
     Progress { complete: progress.complete.min(last), ..progress }

@@ -6,14 +6,14 @@
 use crate::bounded::MemberSlot;
 use crate::wire::Progress;
 
-/// The code for a member that has not answered. Codes from [`FIRST_STORED`] on are indexes of stored answers plus that
-/// offset.
+/// Each member's answer to a survey is kept as a 16-bit code. This code means that the member has not answered.
 const NOT_ANSWERED: u16 = 0;
-/// The member holds the write of the survey. There was no room to store the rest of its answer.
+/// The code for a member that has the write in question, if there was no room to store the rest of its answer.
 const HOLDS_WRITE: u16 = 1;
+/// The code for a member that gave the first stored answer. The next code stands for the second answer, and so on.
 const FIRST_STORED: u16 = 2;
 
-/// The two highest bits of a member's code are a mark, whose meaning the caller defines.
+/// The position of the two highest bits in a member's code. They are flags whose meaning the caller defines.
 const MARK_SHIFT: u32 = 14;
 const NUMBER: u16 = (1 << MARK_SHIFT) - 1;
 

@@ -25,7 +25,7 @@ pub struct Nature {
     /// Whether the entry stays when its owner fails or leaves. Other entries are *ephemeral*: they are valid only while
     /// the instance of the owner that wrote them is up.
     pub durable: bool,
-    /// Whether the key is shared, so that all members may write it. The entry is then the contribution of one member.
+    /// Whether the key is shared, so that all members may write it. The entry is then one writer's part of the value.
     pub shared: bool,
     /// Whether the entry is a tombstone: the key has no value any more.
     pub removed: bool,

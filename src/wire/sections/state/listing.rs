@@ -43,7 +43,7 @@ use crate::wire::sections::sequence::RawSequence;
 use crate::wire::sections::writer::Writer;
 use crate::wire::sections::{Kind, SECTION_HEADER};
 
-/// The fixed part of a listing. It says which owners the listing covers.
+/// The fixed part of a listing, which is a digest of the versions that a node holds. It says which writers are covered.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawStateListing {
@@ -61,8 +61,9 @@ const _: () = {
 };
 
 impl RawStateListing {
-    /// Returns the fixed part of a listing that covers the ids from `first` to `last`. Buckets of owners are added
-    /// later. `mode` says how the sender repairs differences, and `back` whether the listing answers another one.
+    /// Begins a listing: a digest of the versions that this node holds of the writers with ids from `first` to `last`.
+    /// It covers no writer until [`Self::add`] selects hash buckets. `mode` says whether the sender pushes or pulls,
+    /// and `back` whether the listing answers a peer's listing.
     #[must_use]
     pub fn new(first: NodeId, last: NodeId, salt: u32, mode: Mode, back: bool) -> Self {
         let (first, last) = (first.as_u64().into(), last.as_u64().into());
@@ -75,8 +76,8 @@ impl RawStateListing {
         }
     }
 
-    /// Adds a bucket (a group of owners) to the listing. The listing then covers the owners of this group whose ids are
-    /// from [`Self::first`] to [`Self::last`].
+    /// Makes the listing cover the writers in a hash bucket, as far as their ids are from [`Self::first`] to
+    /// [`Self::last`].
     pub const fn add(&mut self, bucket: usize) {
         self.buckets.add(bucket);
     }
@@ -122,21 +123,21 @@ impl RawStateListing {
         Mode::ALL.into_iter().find(|mode| mode_flags(*mode) == self.flags & !ANSWERS)
     }
 
-    /// Returns the groups of owners that the listing covers.
+    /// Returns the hash buckets whose writers the listing covers.
     #[must_use]
     pub const fn buckets(&self) -> &StateBuckets {
         &self.buckets
     }
 
-    /// Returns the length in bytes of a listing with this many groups of owners (buckets) and this many records
-    /// (`logs`). `highest` is the highest version in it, which decides how many bytes each version takes.
+    /// Returns the length in bytes of a listing with this many hash buckets and this many records (`logs`). `highest`
+    /// is the highest version in it, which decides how many bytes each version takes.
     #[must_use]
     pub const fn len_of(buckets: usize, logs: usize, highest: u64) -> usize {
         HEAD_LEN + buckets + logs * (RECORD_HEAD + width_of(highest))
     }
 
-    /// Returns how many records surely fit into a listing of `bytes` bytes with this many groups of owners (buckets).
-    /// It assumes that each version takes the maximum number of bytes.
+    /// Returns how many records surely fit into a listing of `bytes` bytes with this many hash buckets. It assumes that
+    /// each version takes the maximum number of bytes.
     #[must_use]
     pub const fn logs_within(bytes: usize, buckets: usize) -> usize {
         bytes.saturating_sub(HEAD_LEN + buckets) / (RECORD_HEAD + size_of::<RawSequence>())

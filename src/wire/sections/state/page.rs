@@ -46,7 +46,7 @@ use crate::wire::sections::sequence::RawSequence;
 use crate::wire::sections::writer::Writer;
 use crate::wire::sections::{Kind, SECTION_HEADER};
 
-/// The flags of an entry that has an age, a time to live, or its whole version.
+/// The flags that say which optional fields an entry has: its age, its time to live, or its full version number.
 const AGED: u8 = 1 << 5;
 const TIMED: u8 = 1 << 6;
 const WIDE: u8 = 1 << 7;

@@ -23,7 +23,7 @@ pub const STATE_BUCKETS: usize = 512;
 
 pub(in crate::wire) const BITS: u32 = STATE_BUCKETS.ilog2();
 
-/// Returns the bucket of an owner, which is given by the upper bits of its id.
+/// Returns the hash bucket that holds a node's entries. The upper bits of the node's id select it.
 #[must_use]
 pub const fn state_bucket_of(owner: NodeId) -> usize {
     (owner.as_u64() >> (u64::BITS - BITS)) as usize
@@ -92,14 +92,14 @@ pub const fn salted(number: u64, salt: u32) -> u16 {
     ((mixed ^ mixed >> 29).wrapping_mul(P1) >> 48) as u16
 }
 
-/// A short hash of each bucket of owners. The receiver compares them with its own, and answers with listings of the
-/// buckets that differ.
+/// A digest of the replicated state: a short hash for each range of node ids (bucket). The receiver compares the hashes
+/// with its own, and answers with the versions that it holds in the buckets that differ.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawStateSums {
     /// The salt with which the hashes were computed.
     pub salt: U32,
-    /// For each bucket of owners, a salted 16-bit hash of the fingerprint of their entries.
+    /// For each range of node ids (bucket), a salted 16-bit hash of the entries that these nodes have written.
     pub marks: [U16; STATE_BUCKETS],
 }
 
