@@ -8,8 +8,8 @@ use super::stranger_budget::{Overspent, StrangerBudget};
 use crate::bounded::TokenBucket;
 use crate::config::Params;
 
-/// The minimum rate per second of the budgets for acks to [strangers](super::stranger_budget) and for data from them,
-/// whatever the configuration says. A new member pings, writes keys and publishes rumors before all members know it.
+/// The minimum rate per second of the budgets for acks to non-members and for data from non-members, whatever the
+/// configuration says. A new member pings, writes keys and publishes rumors before all members know it.
 const STRANGERS_MIN: u32 = 100;
 
 /// The rate limits for all messages except the immediate ones, such as probes and their answers. They delay
@@ -71,13 +71,13 @@ impl Context {
         self.is_admitted(spent)
     }
 
-    /// Like [`Self::admit_stranger`], for the answer to a ping.
+    /// Charges the ack to a non-member's ping to the rate limit for such acks. Returns whether it may be sent.
     pub(crate) fn admit_ping_of_stranger(&mut self, stranger: SocketAddr) -> bool {
         let spent = self.budgets.stranger_acks.spend(self.now, stranger.ip());
         self.is_admitted(spent)
     }
 
-    /// Like [`Self::admit_stranger`], for a section with rumors or with changes of keys.
+    /// Charges rumors or key changes from a non-member to their rate limit. Returns whether they are accepted.
     pub(crate) fn admit_data_of_stranger(&mut self, stranger: SocketAddr) -> bool {
         let spent = self.budgets.stranger_data.spend(self.now, stranger.ip());
         self.is_admitted(spent)

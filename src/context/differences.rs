@@ -17,9 +17,9 @@ use crate::types::{BootId, Instant, Span};
 
 /// The maximum number of [`Comparison`]s, one for each peer and kind. In a full list, a new one replaces the oldest.
 const COMPARISONS_MAX: usize = 96;
-/// The maximum backoff exponent if either fingerprint has changed since the last comparison.
+/// The wait between comparisons with a peer doubles at most this often, if its or this node's data have changed.
 const DOUBLINGS_AFTER_CHANGE: u8 = 6;
-/// The maximum backoff exponent if neither fingerprint has changed since the last comparison.
+/// The wait between comparisons with a peer doubles at most this often, if neither node's data have changed.
 const DOUBLINGS_UNCHANGED: u8 = 14;
 /// The maximum backoff between two comparisons with the same peer.
 const LONGEST_WAIT: Span = Span::secs(3_600);
@@ -37,7 +37,8 @@ pub enum FingerprintKind {
     State,
 }
 
-/// Two fingerprints that differ: the lower 32 bits of this node's fingerprint, and the known bits of the peer's.
+/// This node's fingerprint (a hash of its data; the lower 32 bits), and the known bits of a peer's that differs from
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FingerprintPair {
     ours: u32,
@@ -58,8 +59,8 @@ impl FingerprintPair {
         Self { ours: ours as u32, theirs }
     }
 
-    /// Fills in the unknown halves of the peer's fingerprint from `other`. Returns whether both pairs agree in all bits
-    /// that both have.
+    /// Copies from `other` the bits of the peer's fingerprint that `self` lacks (a datagram may carry only 16 of the
+    /// 32). Returns whether `self` and `other` agree in all bits that are known in both.
     fn merge(&mut self, other: &Self) -> bool {
         let mut same = self.ours == other.ours;
         for (known, new) in self.theirs.iter_mut().zip(other.theirs) {

@@ -16,13 +16,13 @@ use crate::wire::Datagram;
 /// The work of one event loop, if several work for the node.
 #[derive(Debug)]
 pub(crate) struct Division {
-    /// The origins whose rumors this event loop handles.
+    /// The range of rumor publishers (origins) that this event loop handles.
     pub part: Part,
-    /// Whether this is a rumor loop, which handles nothing but rumors.
+    /// Whether this is an additional event loop of the node, which handles nothing but rumors.
     pub only_rumors: bool,
     /// The packet counter that all event loops of the node share. `None` if there is only one loop.
     pub packet_counter: Option<Arc<AtomicU64>>,
-    /// In a rumor loop, a copy of the first event loop's fingerprints: (members, replicated state).
+    /// In an event loop that handles only rumors: a copy of the main loop's fingerprints (members, replicated state).
     pub fingerprints: (u64, u64),
 }
 
@@ -54,7 +54,8 @@ impl Division {
             )
     }
 
-    /// Returns the fingerprints (members, replicated state) for a header: `own`, or in a rumor loop the copied ones.
+    /// Returns the fingerprints (members, replicated state) for a datagram's header. An event loop that handles only
+    /// rumors returns its copy of the main loop's fingerprints instead of `own`.
     pub(crate) const fn fingerprints(&self, own: (u64, u64)) -> (u64, u64) {
         if self.only_rumors { self.fingerprints } else { own }
     }

@@ -6,7 +6,7 @@ use zerocopy::{Immutable, IntoBytes, TryFromBytes};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SendMode {
     /// Sent even if the budgets are used up or the driver is congested, with other content piggybacked: probes, their
-    /// answers, leave messages, and votes for fences.
+    /// answers, leave messages, and votes for majority leases (fences).
     Immediate,
     /// Sent within the budgets, with other content piggybacked.
     WithUpdates,
@@ -23,7 +23,7 @@ pub(crate) trait QueuedExtension: IntoBytes + TryFromBytes + Immutable {
     /// The kind of the section on the wire.
     const CODE: u8;
     const MODE: SendMode;
-    /// Whether rumor loops send the message too.
+    /// Whether the event loops that handle only rumors may send the message.
     const IS_ABOUT_RUMORS: bool = false;
     /// Whether the message falls back to sections of older kinds if sender or receiver lacks this kind.
     const HAS_OLDER_FORM: bool = false;

@@ -23,7 +23,7 @@ impl Context {
         self.implausible.found = Some("incarnation");
     }
 
-    /// Counts a rumor or digest with an implausible sequence number. `is_own` says that its origin is this node. The
+    /// Counts a rumor or digest with an implausible sequence number. `is_own` says that its publisher is this node. The
     /// sender is then not reported: only this node can tell that it never published the rumor.
     pub(crate) fn note_implausible_rumor(&mut self, is_own: bool) {
         self.counters.rumors_implausible += 1;
@@ -38,7 +38,8 @@ impl Context {
         self.implausible.found = Some("version");
     }
 
-    /// Emits a notice about the sender if the current section had implausible data. Rumor loops emit none.
+    /// Emits a notice about the sender if the current section had implausible data. Event loops that handle only rumors
+    /// emit none.
     pub(crate) fn report_implausible(&mut self, at: SocketAddr, sender: impl FnOnce() -> Named) {
         let Some(what) = self.implausible.found.take() else { return };
         if !self.division.only_rumors && self.implausible.last_notice.begin(self.now) {

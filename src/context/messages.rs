@@ -42,7 +42,7 @@ macro_rules! messages {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Message {
             $($(#[$doc])* $name $({ $($field: $type),* })?,)*
-            /// A message with a section of a kind above 30.
+            /// A message that an extension of the protocol defines. Its section kind is above 30.
             Extension(Extension),
         }
 
@@ -107,13 +107,13 @@ messages! {
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
     RumorWants { origin: OriginSlot } WithUpdates,
-    /// Requested rumors of one origin. `which` is a bitmap: bit `n` stands for the sequence number `base + 1 + n`.
+    /// Requested rumors of one publisher. Bit `n` of `which` stands for the sequence number `base + 1 + n`.
     RumorSupply { origin: OriginSlot, base: u64, which: u64 } Alone,
     /// Tells a sender which of its rumors were duplicates. `base` and `which` are as in `RumorSupply`.
     RumorFeedback { origin: OriginSlot, base: u64, which: u64 } WithUpdates,
-    /// Requests the digests of all origins. The answer is a `RumorPage`.
+    /// Asks which rumors the receiver has from each publisher. The answer is a `RumorPage`.
     RumorSync WithUpdates,
-    /// Answers a `RumorSync`: the digests of the origins from the id `from` on, as many as fit into one datagram.
+    /// Answers a `RumorSync`: which rumors this node has from each publisher, from the id `from` on, in one datagram.
     RumorPage { nonce: u32, from: NodeId } Alone,
 
     /// Sends urgent changes of replicated state, without other content.
@@ -135,7 +135,7 @@ messages! {
     StateSpan { nonce: u64, from: StatePoint, part: u8, parts: u8 } Alone,
     /// Asks a member up to which version it holds all writes of an owner.
     Survey { nonce: u32 } Alone,
-    /// Answers a survey: this node holds all writes of the owner up to the version `complete`.
+    /// Answers a `Survey`: this node holds all writes of the requested key owner up to the version `complete`.
     Surveyed { nonce: u32, complete: u64 } Alone,
 
     /// The flows of gossip averaging: for each average, the total that this node has transferred to the receiver.

@@ -92,8 +92,8 @@ impl Context {
         }
     }
 
-    /// Reports that a new member or origin was refused because a capacity is exhausted. Emits at most one event in a
-    /// probe interval, and returns whether it did.
+    /// Reports that a new member or rumor publisher was refused because a capacity is exhausted. Emits at most one
+    /// event in a probe interval, and returns whether it did.
     pub(crate) fn report_full(&mut self, (refused, name): Named, capacity: Capacity, (used, max): (u32, u32)) -> bool {
         let now = self.now;
         self.report_too_small(capacity.into(), (refused, name), u64::from(used) + 1);

@@ -19,16 +19,16 @@ const NETWORKS: u32 = 32;
 /// 70 other networks shares both of its counters with them.
 const COUNTERS: usize = 256;
 
-/// The reason why a stranger gets no answer.
+/// The reason why a non-member gets no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overspent {
-    /// The limit for all strangers is reached, and the stranger's network has used up its share.
+    /// The limit for all non-members is reached, and the sender's IP network has used up its share.
     Network,
-    /// The limit for all strangers is reached, and the reserve for networks within their share is used up too.
+    /// The limit for all non-members is reached, and the reserve for IP networks within their share is used up too.
     Total,
 }
 
-/// The rate limit for the work that strangers cause.
+/// The rate limit for the work that senders outside the member table cause.
 #[derive(Debug)]
 pub struct StrangerBudget {
     total: TokenBucket,
@@ -52,7 +52,7 @@ impl StrangerBudget {
         Self { total: TokenBucket::new(per_second, burst), reserve: burst, networks }
     }
 
-    /// Counts one answer to a stranger, or returns an error if it must not be sent.
+    /// Counts one answer to a non-member, or returns an error if it must not be sent.
     pub fn spend(&mut self, now: Instant, stranger: IpAddr) -> Result<(), Overspent> {
         let has_share = self.networks.count(now, stranger);
         if self.total.spend(now, 1) {

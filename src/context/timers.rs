@@ -12,7 +12,7 @@ use crate::types::{Instant, Span};
 pub(crate) struct TimerKeys {
     /// The key of the first [`Timer::ProbeInFlight`].
     probes: u32,
-    /// The key of the first [`Timer::Relay`].
+    /// The key of the first [`Timer::Relay`], the timer of a ping that this node sends for another member.
     relays: u32,
     /// The key of the first [`Timer::Suspicion`].
     suspicions: u32,
@@ -54,7 +54,7 @@ pub(crate) enum Timer {
     Probe,
     /// Run a gossip round.
     Gossip,
-    /// Add the changes to the membership fingerprint that are older than the settle time.
+    /// Add to the member table's fingerprint the changes that are old enough to have reached all members.
     Settle,
     /// Try to reach a dead member, a forgotten member or a seed.
     Reconnect,
@@ -65,8 +65,7 @@ pub(crate) enum Timer {
     Leave,
     /// Compare the member table with that of a random peer, because many members have joined at once.
     CatchUp,
-    /// Service the origins of rumors: request missing rumors, add idle origins to the rumor fingerprint, and forget
-    /// origins that have been idle for long.
+    /// Request missing rumors, add idle publishers to the rumor fingerprint, and forget those that are idle for long.
     Rumors,
     /// Request the next page of rumor digests again, because the peer has not answered.
     RumorWalk,
@@ -85,7 +84,7 @@ pub(crate) enum Timer {
     StateResend,
     /// Ask the next members whether they have received a write, or ask again. Only runs during a survey.
     Survey,
-    /// Exchange flows with another member, for gossip averaging.
+    /// Exchange values with another member, to compute cluster-wide averages by gossip.
     Averages,
     /// Send rumors that a rate limit has delayed.
     RumorPush,
@@ -93,12 +92,12 @@ pub(crate) enum Timer {
     Admission,
     /// Renew this node's fence (its proof that it belongs to the majority of the voters), and report if it has expired.
     Fence,
-    /// Ask the voters whether a member that is down still holds a fence.
+    /// Ask the voters whether a member that is down still holds a fence (a lease granted by their majority).
     Release,
     /// Continue the probe at this index, because no ack has arrived in time: ping again, ask helpers, or suspect the
     /// member.
     ProbeInFlight(u32),
-    /// Continue the relay at this index: ping again, send a nack, or give up.
+    /// Continue the ping that this node sends for another member: ping again, send a nack, or give up.
     Relay(u32),
     /// Decide whether to declare a suspect dead. The value identifies the record of the suspicion that has timed out.
     Suspicion(NonZeroU16),

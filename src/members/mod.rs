@@ -274,5 +274,5 @@ impl Members {
     }
 }
 
-/// The burst size of the limit `claims_per_second`, in updates. Each update is sent to `fanout` peers.
+/// The burst size of the rate limit `claims_per_second`, in updates. Each update is sent to `fanout` peers.
 pub(crate) const CLAIMS_BURST: u32 = 4;

@@ -14,7 +14,8 @@ use crate::wire::State;
 /// is longer than `stable_for` divided by this number, only that much of it counts, because members may have changed
 /// unnoticed.
 const CALLS_PER_STABLE_TIME: u32 = 4;
-/// Each failure of a member doubles the time for which it must be stable, but only up to this number of failures.
+/// Each failure of a member doubles the time for which it must be up before it is added or promoted, but only up to
+/// this number of failures.
 const FAILURES_MAX: u32 = 20;
 
 /// A change to the members of a consensus group, for the group to decide on.
@@ -31,15 +32,16 @@ pub enum Proposal {
         /// The learner.
         member: NodeId,
     },
-    /// Make this learner a voter and remove a voter that is gone, both in one change (joint consensus). If your library
-    /// can only change one voter at a time, first add the new one, and then remove the old one.
+    /// Make this learner a voter and remove a voter that has been down for `gone_for`, both in one change (joint
+    /// consensus). If your library can only change one voter at a time, first add the new one, and then remove the old
+    /// one.
     Replace {
         /// The learner.
         member: NodeId,
         /// The voter to remove.
         gone: NodeId,
     },
-    /// Remove this voter or learner, which is gone.
+    /// Remove this voter or learner, which has been down for `gone_for`.
     Remove {
         /// The member to remove.
         member: NodeId,
@@ -76,8 +78,9 @@ impl fmt::Display for Proposal {
 pub enum ProposalOutcome {
     /// The group has made the change.
     CarriedOut,
-    /// The group or an operator does not want the change now. The same change is proposed again only after its
-    /// [member](Proposal::member) has been stable, or gone, for the required time once more.
+    /// The group or an operator does not want the change now. The waiting time of the [member](Proposal::member) starts
+    /// over. Before the same change is proposed again, the member must stay up for at least `stable_for` (to be added
+    /// or promoted), or down for `gone_for` (to be removed).
     Refused,
     /// The outcome is not known, or this node does not lead the group any more. If the change is still needed, it is
     /// proposed again.

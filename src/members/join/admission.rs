@@ -17,11 +17,12 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Claim, Cookie, SeedStatus, State};
 
-/// The number of members asked in one admission check. The majority of the answers decides.
+/// The number of members that a new node asks whether they have room for it. The majority of the answers decides.
 const ASKED_MEMBERS: usize = 3;
-/// The maximum number of admission checks after a join.
+/// The maximum number of times that a new node asks the others whether they have room for it.
 const TRIES_MAX: u8 = 5;
-/// Admission checks run only for this many settle times after a join.
+/// After a join, a node checks for a limited time that the others have room for it. That time is this multiple of the
+/// time that an update needs to reach all members.
 const CHECKED_FOR: u32 = 64;
 /// The maximum number of members that are probed at once because they have been silent for long.
 const PROBED_MAX: usize = 4;
@@ -46,7 +47,7 @@ enum GivingUp {
 /// The state of the admission check: whether the other members have a slot for this node.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// The nonces of the hellos of this check. A nonce becomes 0 when its hello is answered.
+    /// The nonces of the hellos that ask members whether they have room for this node. An answered one becomes 0.
     nonces: [u64; ASKED_MEMBERS],
     /// The number of members that have a slot for this node.
     admitted: u8,
@@ -54,9 +55,9 @@ pub(crate) struct Admission {
     refused: u8,
     /// One of the members that have no slot for this node.
     refused_by: Option<SocketAddr>,
-    /// The number of admission checks so far.
+    /// The number of times that this node has asked other members whether they have room for it.
     tries: u8,
-    /// Whether a whois has arrived although all members should know this node by now.
+    /// Whether a member has asked this node to introduce itself, although all members should know it by now.
     is_doubtful: bool,
     giving_up: GivingUp,
 }
@@ -99,14 +100,14 @@ impl Admission {
 }
 
 impl Members {
-    /// Schedules the admission check of a new member for the time at which all members should know it.
+    /// Plans to check that the other members have room for this new node, once all of them should know it.
     pub(super) fn schedule_admission_check(&mut self, cx: &mut Context) {
         self.admission = Admission::default();
         cx.arm(Timer::Admission, self.join.known_from);
     }
 
-    /// Begins an admission check after a whois. Once the join has settled, only a member without a slot for this node
-    /// would send one.
+    /// Checks again that the others have room for this node, because a member has asked it to introduce itself. Once
+    /// all members have heard of the join, only a member with a full table would ask.
     pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
         let now = cx.now();
         if now >= self.join.known_from
@@ -136,7 +137,7 @@ impl Members {
         }
     }
 
-    /// Whether this node has joined within the last [`CHECKED_FOR`] settle times.
+    /// Whether this node has joined so recently that it still checks whether the others have room for it.
     fn is_recent_member(&self, now: Instant) -> bool {
         now.since(self.join.known_from) < self.settle_time() * CHECKED_FOR
     }
@@ -159,8 +160,8 @@ impl Members {
         cx.arm(Timer::Admission, now + cx.params.ack_ceiling);
     }
 
-    /// Makes room for `newcomer` in a full table by evicting an unsettled new member with a higher id. All tables thus
-    /// keep the same members, in whatever order they hear of them. Returns whether there is room now.
+    /// Makes room for `newcomer` in a full table by evicting a member that has only just joined and has a higher id.
+    /// All tables thus keep the same members, in whatever order they hear of them. Returns whether there is room now.
     pub(in crate::members) fn replace_newcomer(
         &mut self,
         cx: &mut Context,
@@ -180,7 +181,7 @@ impl Members {
         }
         let claim = Claim { state: State::Left, ..member.claim() };
         self.apply_member_state(cx, last, &claim, now);
-        // Not `forget`, which would reject later claims about this generation, in which the member may come back.
+        // `forget` would reject later claims about this generation, in which the evicted member may come back.
         let forgotten = self.member_ref(cx, last);
         self.greetings.end(forgotten.id, forgotten.addr);
         self.free_slot(cx, last);
@@ -190,7 +191,8 @@ impl Members {
         true
     }
 
-    /// Evaluates the admission check: leaves if most answers were refusals, and asks again if the result is in doubt.
+    /// Evaluates whether the asked members have room for this node. Leaves if most have none, and asks again if in
+    /// doubt.
     pub(crate) fn check_admission(&mut self, cx: &mut Context) {
         let most_refuse = self.admission.refused > self.admission.admitted;
         if let Some(refused_by) = self.admission.refused_by.filter(|_| most_refuse) {
@@ -217,7 +219,7 @@ impl Members {
         self.send_hellos_rarely(cx);
     }
 
-    /// Finishes leaving after a failed admission check. Returns the address of a member that has refused this node.
+    /// Finishes leaving a cluster that has no room for this node. Returns the address of a member that has refused it.
     pub(crate) fn end_refused_membership(&mut self, cx: &mut Context) -> Option<SocketAddr> {
         let GivingUp::Leaving { refused_by } = self.admission.giving_up else { return None };
         self.admission.giving_up = GivingUp::Left;

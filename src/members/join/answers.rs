@@ -46,8 +46,8 @@ impl Members {
         cx.answer(sender, Message::Cookie { nonce: hello.nonce, asker: sender.id, status })
     }
 
-    /// Dispatches a cookie, by its nonce, to the sender of the hello. Returns whether it is the answer of a join
-    /// target.
+    /// Passes the answer to a hello (a cookie) to the code that sent the hello, found by its nonce. Returns whether the
+    /// answer comes from an address in the list of join targets.
     pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
         let (now, id) = (cx.now(), sender.id);
         if self.reachability.note_cookie(sender, &cookie) {

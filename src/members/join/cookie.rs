@@ -7,8 +7,8 @@ use siphasher::sip::SipHasher24;
 
 use crate::types::{BootId, Instant, Span};
 
-/// Makes cookies. A cookie is the SipHash-2-4 of a stranger's address, its boot id and the present epoch, keyed with a
-/// secret of this node.
+/// Makes cookies. A cookie is the SipHash-2-4 of a non-member's address, its boot id and the present epoch, keyed with
+/// a secret of this node.
 #[derive(Clone, Copy, Debug)]
 pub struct CookieIssuer {
     secret: (u64, u64),
@@ -24,7 +24,7 @@ impl CookieIssuer {
         Self { secret }
     }
 
-    /// Returns the cookie for a stranger at an address.
+    /// Returns the cookie with which a non-member proves that it receives datagrams at `addr`.
     #[must_use]
     pub fn make(&self, now: Instant, addr: SocketAddr, boot: BootId) -> u64 {
         self.cookie_of_epoch(now.as_nanos() / EPOCH.as_nanos(), addr, boot)

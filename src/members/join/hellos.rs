@@ -17,7 +17,7 @@ use crate::wire::{Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawWhois, SE
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
-/// After this many doublings, the interval between two rounds of hellos has reached its maximum.
+/// The interval between two rounds of hellos (join requests) has reached its maximum after this many doublings.
 pub(super) const DOUBLINGS_MAX: u32 = 6;
 
 const _: () = assert!(BACKOFF_MAX <= 1 << DOUBLINGS_MAX);
@@ -40,7 +40,7 @@ impl Members {
         cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message });
     }
 
-    /// Marks a seed as [wanted](super::targets::JoinTarget::wanted), unless its address is one of this node's own.
+    /// Marks a seed for frequent hellos although this node is a member, unless the address is one of this node's own.
     pub(super) fn mark_wanted(&mut self, seed: SocketAddr) {
         self.join
             .targets
@@ -49,8 +49,8 @@ impl Members {
             .for_each(|target| target.wanted = !target.leads_back_directly());
     }
 
-    /// Sends a round of hellos to the [wanted](super::targets::JoinTarget::wanted) targets, while this node is a
-    /// member. After [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to [`Self::on_reconnect_timer`].
+    /// While this node is a member, sends a round of hellos to the addresses marked `wanted`, such as new seeds. After
+    /// [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to [`Self::on_reconnect_timer`].
     pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {
         let now = cx.now();
         if self.join.walk().is_some() || !self.join.targets.iter().any(|target| target.wanted) {
@@ -79,7 +79,7 @@ impl Members {
         }
     }
 
-    /// Permits at least two more rounds of hellos to wanted seeds. This is called at each attempt to reconnect.
+    /// Permits at least two more rounds of hellos to the seeds marked `wanted`. Called at each attempt to reconnect.
     pub(in crate::members) fn allow_more_hellos(&mut self) {
         self.join.hello_rounds = self.join.hello_rounds.min(EAGER_ROUNDS - 2);
     }
@@ -98,8 +98,8 @@ impl Members {
             self.join.silence_notice_at = Some(now + (waited * SILENCE_FACTOR).min(SILENCE_MAX));
             if self.join.targets.iter().any(|target| target.other_cluster) {
                 if !is_first {
-                    // The other cluster was reported when its datagram arrived. Clear the flag, so that its next
-                    // datagram is reported again. The first time, that report is still recent, so the flag stays.
+                    // Clear `other_cluster`, so that the next datagram of a foreign cluster from the address is
+                    // reported again. At the first notice, the last such report is still recent, so the flag stays.
                     self.join.targets.iter_mut().for_each(|target| target.other_cluster = false);
                 }
                 return;
@@ -127,7 +127,7 @@ impl Members {
                     cx.notify(Notice::OtherCluster { at: from });
                 }
             }
-            // The answer contains no introduction, so two nodes never go on answering each other.
+            // The answer does not introduce this node, so it gets no answer itself. Two nodes thus never loop.
             Phase::Joined
                 if header.intro.is_some()
                     && header.receiver.is_none()
@@ -209,8 +209,8 @@ impl Members {
             return true;
         }
         if translated > 0 && joiners == 0 && !any_member && silent == 0 {
-            // The seeds are behind NAT or a load balancer, and may yet lead other joining nodes here. So wait for
-            // those.
+            // The seeds are behind NAT or a load balancer, and may yet lead other joining nodes to this node. So wait
+            // for them.
             return long_enough;
         }
         // Another joining node may become a member of an existing cluster at any moment. So it has to answer another

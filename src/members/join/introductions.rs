@@ -34,7 +34,8 @@ impl Predecessors {
         self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()
     }
 
-    /// Records a predecessor that another member has in its table. Ignores this node's own boot id.
+    /// Records the boot id of an earlier instance of this node that another member still lists. Ignores the current
+    /// one.
     pub(crate) fn note(&mut self, cx: &Context, boot: u16) {
         if boot != cx.me.boot.short() && !self.0.contains(&boot) {
             if self.0.is_full() {
@@ -69,7 +70,7 @@ impl Members {
             return;
         }
         if self.is_asking_about_key(sender.id) {
-            // This whois refuses a key. It does not indicate that the member's table is full.
+            // The member cannot decrypt this node's datagrams. Its whois does not mean that its table is full.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
         }
         self.introduce_to(cx, slot);

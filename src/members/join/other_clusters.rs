@@ -20,16 +20,16 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{BootId, Incarnation, NodeId, Phase};
 use crate::wire::{Cookie, Section, Sections, SeedStatus};
 
-/// The number of lost members of which a node remembers that their successors belong to another cluster.
+/// The maximum number of dead or forgotten members whose name and address are remembered as taken by another cluster.
 const FOREIGN_MAX: usize = 32;
 
-/// This node's findings about the successors of lost members.
+/// What this node knows about new processes that use the name and address of a dead or forgotten member.
 #[derive(Debug, Default)]
 pub(crate) struct Successors {
-    /// The last successor that has shown a higher generation than the lost member.
+    /// The last process that has proven to be a restart of a dead or forgotten member, by its higher generation.
     verified: Option<BootId>,
-    /// The lost members whose name and address were seen in another cluster, oldest first. Restarts there raise the
-    /// generation too, so a higher generation proves nothing for them.
+    /// The dead or forgotten members whose name and address were seen in another cluster, oldest first. Restarts there
+    /// raise the generation too, so a higher generation proves nothing for them.
     foreign: ArrayVec<NodeId, FOREIGN_MAX>,
 }
 
@@ -42,21 +42,21 @@ impl Successors {
         self.foreign.push(id);
     }
 
-    /// Forgets what is known about the successor of a member, because the member is up again.
+    /// Forgets that another cluster was seen using a member's name and address, because the member is up again.
     pub(in crate::members) fn forget(&mut self, id: NodeId) {
         self.foreign.retain(|other| *other != id);
     }
 }
 
-/// Returns the nonce for page requests that only read a successor's generation. The nonce is constant, so that even a
-/// late page is recognized, and is not applied to the table.
+/// Returns the nonce for page requests that only read the generation of a process at a dead member's address. The nonce
+/// is constant, so that even a late page is recognized, and is not applied to the table.
 const fn verifying_nonce(cx: &Context) -> u64 {
     !cx.me.get().boot.as_u64()
 }
 
 impl Members {
-    /// Whether to drop a datagram from an unknown instance, because it answers one for a lost member and may come from
-    /// another cluster. `is_bound` says whether the datagram names this node as its receiver.
+    /// Whether to drop a datagram from an unknown process, because another cluster may have taken over the address of a
+    /// dead or forgotten member. `is_bound` says whether the datagram names this node as its receiver.
     pub(in crate::members) fn may_be_of_other_cluster(
         &mut self,
         cx: &mut Context,
@@ -87,8 +87,8 @@ impl Members {
         }
     }
 
-    /// Whether a cookie's sender may be trusted to be of this cluster: it is a seed, a fellow joiner, or a former
-    /// member.
+    /// Whether the node that has answered a hello may be trusted to be of this cluster: it is a seed, a fellow joiner,
+    /// or a former member.
     fn accepts_cookie(&mut self, cx: &mut Context, sender: &Sender, cookie: &Cookie) -> bool {
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.join.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
@@ -109,13 +109,13 @@ impl Members {
         }
     }
 
-    /// Whether the node that has answered at a lost member's address `addr` is an acceptable successor. If that depends
-    /// on its generation, requests the page that contains its profile.
+    /// Whether the node that has answered at `addr`, the address of a dead or forgotten member, counts as a restart of
+    /// that member. If that depends on its generation, requests the page of the member list that contains its profile.
     fn accepts_successor(&mut self, cx: &mut Context, sender: &Sender, addr: SocketAddr, cookie: &Cookie) -> bool {
         let is_successor = self.last_seen(sender.id).is_some_and(|(_, last_addr)| last_addr == addr);
         let own_addr = self.table.addr(LOCAL_SLOT);
         if is_successor && cookie.held.is_some_and(|held| held.state.is_up() && held.addr != Some(own_addr)) {
-            // The successor's cluster has another member with this node's name.
+            // The sender's cluster has another member with this node's name.
             self.join.successors.note_foreign(sender.id);
         }
         if !is_successor || self.join.successors.foreign.contains(&sender.id) {
@@ -133,8 +133,8 @@ impl Members {
         counts
     }
 
-    /// Reads a successor's generation from its page. If it exceeds the lost member's, sends the successor another
-    /// hello.
+    /// Checks that the sender is a restart of a dead or forgotten member: its page of the member list must show a
+    /// higher generation. If so, sends it another hello.
     fn verify_successor(&mut self, cx: &mut Context, sender: &Sender, sections: Sections<'_>) {
         let Some((last, addr)) = self.last_seen(sender.id) else { return };
         for section in sections {

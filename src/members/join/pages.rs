@@ -52,8 +52,9 @@ impl Members {
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
     }
 
-    /// Writes the page of the member list that begins at the point `cursor`. `left` counts the pages still to send,
-    /// including this one; if there are more, queues the next. With `leaves_room`, the page covers only one point.
+    /// Writes the page of the member list that begins at `cursor`, the upper half of an id. `left` counts the pages
+    /// still to send, including this one; if there are more, queues the next. With `leaves_room`, the page covers only
+    /// the ids with that upper half.
     pub(crate) fn write_page(
         &mut self,
         cx: &mut Context,
@@ -97,8 +98,9 @@ impl Members {
         let fitting = fits.count();
         if fitting < found.len() {
             next = found[fitting].point;
-            // Members with the same point must share a page, so end the page before the group that does not fit. If
-            // that is the first group, truncate it instead, or the receiver would request this page for ever.
+            // Members whose ids have the same upper half must share a page, so end the page before the group that does
+            // not fit. If that is the first group, truncate it instead, or the receiver would request this page for
+            // ever.
             let whole = found.iter().take_while(|member| member.point < next).count();
             found.truncate(if whole > 0 { whole } else { fitting });
             next = if whole > 0 { next } else { next.saturating_add(1) };
@@ -106,8 +108,8 @@ impl Members {
         (found, next)
     }
 
-    /// Returns the up members from the point `cursor` to an end point, unsorted, and that end point. The range holds
-    /// about twice as many members as fit into `room` bytes.
+    /// Returns the unsorted candidates for a page of the member list, and the end of their id range. The range begins
+    /// at `cursor` (the upper half of an id), and holds about twice as many up members as fit into `room` bytes.
     fn candidates(&self, cursor: u32, room: usize) -> (Candidates, u32) {
         let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
         let mut width = (wanted << 32) / u64::from(self.table.len().max(1));

@@ -16,10 +16,10 @@ use crate::wire::State;
 
 /// The maximum number of addresses that get a hello in one round.
 const GREETED_MAX: usize = 8;
-/// The number of rounds at the shortest interval after each address has had one hello. The interval then doubles up to
-/// `revive_interval`.
+/// A node restored from a snapshot sends hellos to its former members. After each has had one, this many more rounds
+/// follow at the shortest interval. The interval then doubles up to `revive_interval`.
 const EAGER_ROUNDS: u32 = 10;
-/// For this many times `revive_interval`, a restored node that is alone still reports its recalled members as missing.
+/// A node restored from a snapshot, and still alone, reports members as missing for this many `revive_interval`s.
 const MISSED_FOR: u32 = 60;
 
 /// The last known state of a member, with its code in a snapshot.
@@ -51,12 +51,12 @@ pub(crate) struct Known {
     pub presence: Presence,
 }
 
-/// A cursor over all known members: first the member table, then the recalled members, then the forgotten ones.
+/// A cursor over all known members: first the member table, then those of a restored snapshot, then the forgotten ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KnownCursor {
     /// A slot of the member table.
     Table(MemberSlot),
-    /// Among the recalled members, after this id. `None` is before the first.
+    /// Among the members of a restored snapshot, after this id. `None` is before the first.
     Recalled(Option<NodeId>),
     /// An index among the forgotten members.
     Forgotten(usize),
@@ -70,7 +70,7 @@ impl KnownCursor {
 /// The search of a restored node for its former members.
 #[derive(Debug, Default)]
 pub(crate) struct Recall {
-    /// The recalled members that are not in the table yet, sorted by id.
+    /// The members of the restored snapshot that are not in the table yet, sorted by id.
     missing: Vec<Known>,
     /// The index in `missing` of the member that gets the next hello.
     next: usize,
@@ -85,12 +85,12 @@ pub(crate) struct Recall {
 }
 
 impl Recall {
-    /// Returns a recalled member that is not in the table yet.
+    /// Returns a member of the restored snapshot that is not in the table yet.
     pub fn get(&self, id: NodeId) -> Option<&Known> {
         self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
     }
 
-    /// Returns the number of recalled members that were up or dead in the snapshot, and are not in the table yet.
+    /// Returns the number of members that were up or dead in the restored snapshot, and are not in the table yet.
     fn missed(&self) -> u32 {
         self.missing.iter().filter(|known| known.presence.is_awaited()).count() as u32
     }
@@ -147,7 +147,7 @@ impl Members {
         }
     }
 
-    /// Sorts and deduplicates the recalled members, after the last one was added.
+    /// Sorts and deduplicates the members read from a snapshot, after the last one was added.
     pub(crate) fn sort_recalled(&mut self) {
         let missing = &mut self.recall.missing;
         missing.sort_unstable_by_key(|known| (known.id, known.presence as u8));
@@ -166,7 +166,7 @@ impl Members {
         self.greet_recalled(cx);
     }
 
-    /// Sends hellos to the next recalled members that are not in the table.
+    /// Sends hellos to the next members of the restored snapshot that are not in the table.
     pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
         if !self.recall.is_restored {
             return;
@@ -215,7 +215,7 @@ impl Members {
         self.recall.may_found.then_some(wait)
     }
 
-    /// Whether this node was restored, and has found all recalled members that it expects back.
+    /// Whether this node was restored from a snapshot, and has found all members in it that it expects back.
     pub(crate) fn has_met_all_recalled(&self) -> bool {
         self.recall.is_restored && self.recall.missed() == 0
     }

@@ -96,8 +96,8 @@ impl Members {
         self.report_silent_seeds(cx);
         self.try_other_key(cx);
         for index in 0..cx.params.limits.seeds as usize {
-            // An address that is only known from a received hello gets no second hello before it has answered the
-            // first. This prevents amplification of forged hellos.
+            // An address that is only known from a received hello gets just one hello until it answers. This prevents
+            // amplification of forged hellos.
             let is_skipped = |target: &JoinTarget| {
                 target.leads_back_directly() || target.kind == TargetKind::Joiner && target.nonce != 0
             };

@@ -65,8 +65,8 @@ pub struct JoinTarget {
     pub leads_back: LeadsBack,
     /// The time at which the address was last named as a seed; zero for other addresses.
     pub named_at: Instant,
-    /// Whether this node, already a member, sends hellos here at the shortest interval. This is set for new seeds,
-    /// which may be in another partition. It ends when a known up member answers, or after a number of rounds.
+    /// Whether this node, already a member, sends hellos to the address at the shortest interval. This is set for new
+    /// seeds, which may be in another partition. It ends when a known up member answers, or after a number of rounds.
     pub wanted: bool,
     /// The last time at which a datagram with this cluster's label came from the address, but had an unknown key or
     /// lacked a required seal. Such a datagram proves that the cluster exists.

@@ -18,24 +18,25 @@ use crate::seal::{KeyId, SealDrop, Sealing};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER, State};
 
-/// The pause after the first notice about unopened datagrams. Each further pause is twice as long.
+/// The pause after the first notice about datagrams with an unknown key or no seal. Each further pause is twice as
+/// long.
 const PAUSE_MIN: Span = Span::secs(10);
-/// The longest pause between two notices about unopened datagrams.
+/// The longest pause between two notices about datagrams with an unknown key or without a required seal.
 const PAUSE_MAX: Span = Span::secs(3_600);
 
-/// A node counts as locked out for this many times `revive_interval` after the last datagram that has shown it. That
-/// covers three attempts to reconnect at their longest interval.
+/// A node assumes that it lacks the cluster's key for this many times `revive_interval` after the last datagram that
+/// has shown it. That covers three attempts to reconnect at their longest interval.
 const LOCKED_OUT_FOR: u32 = 30;
 
-/// The conclusions from unopened datagrams, and the rate limit for notices about them.
+/// What this node has concluded from datagrams that it cannot authenticate, and the rate limit for notices on them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unopened {
     next_notice_at: Option<Instant>,
     pause: Span,
     locked_out: Option<LockedOut>,
-    /// The last time at which an unopened datagram caused a count of the dead members. This rate-limits the count.
+    /// When a datagram with an unknown key last made this node count its dead members. This rate-limits the count.
     counted_at: Option<Instant>,
-    /// The number of reachable members at the time when this node began to forget at least as many dead ones.
+    /// The number of reachable members when this node began to forget dead members that were at least as many.
     outnumbered_at: Option<u32>,
 }
 
@@ -43,13 +44,14 @@ pub(crate) struct Unopened {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LockedOut {
     pub key: KeyId,
-    /// The number of members that were up. If it rises, the cluster may be whole again.
+    /// The number of members that were up when the missing key was noticed. If it rises, the cluster may be whole
+    /// again.
     up: u32,
     until: Instant,
 }
 
 impl Unopened {
-    /// Handles a change of this node's keys. Resets the pause between notices, and ends a lockout if its key was added.
+    /// Handles a change of this node's keys. Resets the pause between notices, and checks if the missing key was added.
     pub(in crate::members) fn on_settings(&mut self, sealing: &Sealing) {
         (self.next_notice_at, self.pause) = (None, Span::ZERO);
         self.locked_out = self.locked_out.filter(|locked| sealing.keys().get(locked.key).is_none());
@@ -107,7 +109,8 @@ impl Members {
         }
     }
 
-    /// Notes that an unopened datagram came from a join target. Returns `false` if `from` is not a join target.
+    /// Notes that a datagram with an unknown key or no seal came from `from`. Returns `false` if that is no join
+    /// target.
     pub(in crate::members) fn note_unopened(&mut self, cx: &Context, from: SocketAddr) -> bool {
         let target = self.join.targets.iter_mut().find(|target| target.addr == from);
         target.map(|target| target.unopened_at = Some(cx.now())).is_some()
@@ -118,7 +121,8 @@ impl Members {
         self.join.targets.iter().any(|target| target.addr == addr && target.nonce != 0)
     }
 
-    /// Schedules an early repeat of the unanswered hello to `to`, which has sent a challenge instead of a cookie.
+    /// Schedules an early repeat of the unanswered hello to `to`, which has sent a replay check (a challenge) instead
+    /// of an answer.
     pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
         if !self.awaits_cookie_from(to) || !matches!(self.join.step, JoinStep::Hellos { .. }) {
             return;
@@ -135,14 +139,15 @@ impl Members {
         self.shown_state(slot) == State::Dead
     }
 
-    /// Whether this node has lost at least `count` of the members in its table.
+    /// Whether at least `count` of the members in the table are dead or in an unreachable zone.
     fn has_lost(&self, count: u32) -> bool {
         let Some(dead) = count.checked_sub(self.zones.unreachable_len()).filter(|dead| *dead > 0) else { return true };
         let mut lost = self.roster.down().iter().filter(|slot| self.is_lost(**slot));
         self.roster.down_len() >= dead && lost.nth(dead as usize - 1).is_some()
     }
 
-    /// Whether this node had lost at least half of its members when it began to forget them, and has gained none since.
+    /// Whether half of the members or more were dead or unreachable when this node began to forget them, and it has
+    /// gained none since.
     fn has_forgotten_half(&self) -> bool {
         self.unopened.outnumbered_at.is_some_and(|up| self.reachable_count() <= up)
     }
@@ -159,11 +164,11 @@ impl Members {
         self.unopened.locked_out.filter(|locked| cx.phase() == Phase::Joined && lasts(locked))
     }
 
-    /// Concludes that this node is locked out, if a lost member seals with an unknown key, and at least half of the
-    /// members are lost.
+    /// Concludes that this node has missed a change of keys, if a member that seems dead or unreachable encrypts with
+    /// an unknown key, and at least half of the members seem dead or unreachable.
     fn look_for_lockout(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>, key: KeyId) {
         let (header, now, up) = (&datagram.header, cx.now(), self.reachable_count());
-        // If this node has retired the key, it is the sender that is locked out.
+        // If this node has stopped using the key, it is the sender that has missed the change of keys.
         if self.has_retired(key) || self.unopened.counted_at.is_some_and(|at| now.since(at) < cx.params.hello_interval)
         {
             return;
@@ -175,8 +180,8 @@ impl Members {
             None => None,
         };
         let Some((boot, addr)) = known else { return };
-        // A restarted sender may simply be misconfigured. So it counts only if it answers as a member at its old
-        // address, and more than half of the members are lost.
+        // A restarted sender may simply have a wrong key. So it shows a missed key change only if it answers as a
+        // member at its old address, and more than half of the members are dead or unreachable.
         let lost = match boot.tag() == header.boot_tag {
             true => up,
             false if header.intro.is_none() && addr == from => up + 1,

@@ -36,8 +36,8 @@ impl Members {
     pub(crate) fn retry_walk(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
         let now = cx.now();
         if !walk.note_request() {
-            // The member has stopped answering. Abandon the walk, and send hellos to all join targets again. Other
-            // joiners are forgotten, because they may be members by now.
+            // The member has stopped answering. Stop fetching the member list, and send hellos to all join targets
+            // again. Other joiners are forgotten, because they may be members by now.
             self.join
                 .targets
                 .iter_mut()
@@ -45,7 +45,7 @@ impl Members {
                 .for_each(|target| target.answer = None);
             cx.arm(Timer::Join, now);
         } else if walk.is_stuck() == walk.next_nonce.is_none() {
-            // The current member is stuck, or the last replacement has not answered. Try another member.
+            // The member that sends the member list is stuck, or its replacement has not answered. Try another member.
             self.ask_other_member(cx, walk);
         } else {
             self.continue_walk_here(cx, walk);

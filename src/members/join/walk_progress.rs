@@ -17,9 +17,10 @@ pub const PAGES_AT_ONCE: u8 = 8;
 pub const PAGES_AT_FIRST: u8 = 2;
 /// The position after the last page of the member list. A position in the list is the upper half of a member's id.
 pub const MEMBER_LIST_END: u32 = u32::MAX;
-/// The maximum number of out-of-order pages that are tracked. Further ones are applied, but requested again later.
+/// The maximum number of out-of-order pages of the member list that are tracked. Further ones are applied, but
+/// requested again later.
 const AHEAD_MAX: usize = 16;
-/// The walk is abandoned after this many consecutive requests without progress.
+/// Fetching the member list is abandoned after this many consecutive requests without progress.
 const FRUITLESS_REQUESTS_MAX: u8 = 20;
 
 const _: () = assert!(PAGES_AT_FIRST <= PAGES_AT_ONCE && PAGES_AT_ONCE as usize <= AHEAD_MAX);
@@ -96,7 +97,7 @@ impl MemberListWalk {
         self.fruitless_requests <= FRUITLESS_REQUESTS_MAX
     }
 
-    /// Continues the walk at another member: `peer` has answered a hello and will send the remaining pages.
+    /// Continues to fetch the member list from another member: `peer` has answered a hello and will send the rest.
     pub const fn continue_at(&mut self, peer: (NodeId, BootId, SocketAddr), nonce: u64, cookie: u64) {
         self.peer = peer;
         self.nonce = nonce;

@@ -16,24 +16,24 @@ use crate::members::table::MembershipChange;
 use crate::types::{BootId, Instant, NodeId};
 use crate::wire::State;
 
-/// The maximum number of absent processes outside the member table that are remembered one by one.
+/// The maximum number of processes outside the member table that are tracked because they may hold unseen writes.
 const ABSENCES_MAX: usize = 1_024;
 
-/// An absent process.
+/// A process that is not up, but may still run and hold writes that no member has.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::members) struct Absence {
     id: NodeId,
     since: Instant,
-    /// The boot id and address, if known. Then only this instance, or another at this address, ends the absence.
+    /// The boot id and address of the missing process, if known. Then the wait for it ends only when this instance, or
+    /// another at this address, comes up.
     process: Option<(BootId, SocketAddr)>,
 }
 
-/// The absent processes that the member table does not show.
+/// The processes outside the member table that are not up, but may still run and hold writes that no member has.
 #[derive(Debug)]
 pub(crate) struct Absences {
     list: Vec<Absence>,
-    /// The latest absence that did not fit into `list`. It represents all such absences, so no returning member ends
-    /// it.
+    /// The latest missing process that did not fit into `list`. It stands for all of them, so no return clears it.
     unlisted: Option<(NodeId, Instant)>,
     /// The latest members that an operator has removed, and when.
     removed: ArrayVec<(NodeId, Instant), 8>,
@@ -54,7 +54,7 @@ impl Absences {
 }
 
 impl Members {
-    /// Remembers that a process has been absent since a time.
+    /// Remembers since when a process has not been up, because it may hold writes that no member has.
     pub(crate) fn note_absence(
         &mut self,
         cx: &Context,
@@ -75,7 +75,7 @@ impl Members {
         }
     }
 
-    /// Records the instance at `slot` as absent before it is evicted or replaced, unless it has left the cluster.
+    /// Before the instance at `slot` is evicted or replaced, notes that it may hold unseen writes, unless it has left.
     pub(in crate::members) fn note_displaced(&mut self, cx: &Context, slot: MemberSlot) {
         let member = *self.table.get(slot);
         let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
@@ -84,7 +84,7 @@ impl Members {
         }
     }
 
-    /// Ends the absences that match the member at `slot`, which has come up.
+    /// Stops waiting for the missing processes that match the member at `slot`, which has come up.
     pub(in crate::members) fn end_absences(&mut self, slot: MemberSlot) {
         let (member, mut earliest) = (self.table.get(slot), None::<Instant>);
         self.absences.list.retain(|absence| {
@@ -100,7 +100,8 @@ impl Members {
         }
     }
 
-    /// Ends the absences of a member that has left or was removed. With `boot`, those of other known instances remain.
+    /// Stops waiting for a member that has left or was removed. With `boot`, its other known instances are still
+    /// awaited.
     pub(in crate::members) fn end_absence_of_name(&mut self, id: NodeId, boot: Option<BootId>) {
         let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|((absent, _), boot)| absent == boot);
         self.absences.list.retain(|absence| absence.id != id || !has_left(absence));
@@ -139,7 +140,7 @@ impl Members {
         self.absent(cx).find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
     }
 
-    /// Adopts an absence that this node's seed has reported. With `stands_for_more`, it represents several absences.
+    /// Waits for a missing process that this node's seed has reported. With `stands_for_more`, it represents several.
     pub(crate) fn inherit_absence(&mut self, cx: &Context, (id, since): (NodeId, Instant), stands_for_more: bool) {
         if !stands_for_more {
             self.note_absence(cx, id, since, None);
@@ -148,7 +149,7 @@ impl Members {
         }
     }
 
-    /// Whether any process is absent, apart from a joiner at this address.
+    /// Whether any process that may hold unseen writes is missing, apart from a joiner at this address.
     pub(crate) fn has_absent_besides(&self, cx: &Context, joiner: SocketAddr) -> bool {
         let is_joiner = |id| {
             self.absences
@@ -159,7 +160,7 @@ impl Members {
         self.absent(cx).any(|(id, _)| !is_joiner(id))
     }
 
-    /// Whether any current absence did not fit into the list.
+    /// Whether more processes with possibly unseen writes are missing than the list could hold.
     pub(crate) fn has_unlisted_absences(&self, cx: &Context) -> bool {
         self.absences.unlisted.is_some_and(|(_, since)| cx.now() < since + cx.params.down_retention)
     }

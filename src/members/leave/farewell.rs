@@ -13,19 +13,19 @@ use crate::members::updates::queue::Form;
 use crate::types::{DropReason, Phase, Refusal};
 use crate::wire::{Claim, RawLeave, State};
 
-/// The maximum number of gossip intervals during which a leaving node sends its farewell.
+/// The maximum number of gossip intervals during which a leaving node sends its leave message.
 const ROUNDS_MAX: u32 = 3;
-/// The maximum number of peers that get the farewell in each interval.
+/// The maximum number of peers that get this node's leave message in each interval.
 const PEERS_MAX: usize = 2 * FANOUT_MAX;
 
-/// The progress of this node's farewell.
+/// The progress of telling other members that this node leaves.
 #[derive(Debug, Default)]
 pub(crate) struct Farewell {
-    /// The nonce of the farewell. An ack repeats it.
+    /// The nonce of the leave message. An ack repeats it.
     nonce: u32,
-    /// The number of gossip intervals in which the farewell was sent.
+    /// The number of gossip intervals in which the leave message was sent.
     rounds: u32,
-    /// The slots of the peers that have acked the farewell.
+    /// The slots of the peers that have acked the leave message.
     acked: arrayvec::ArrayVec<MemberSlot, PEERS_MAX>,
 }
 
@@ -36,15 +36,15 @@ impl Members {
         match cx.phase() {
             Phase::Joined => {}
             Phase::Idle | Phase::Joining => {
-                // No member knows this node, so there is nobody to send a farewell to.
+                // No member knows this node, so there is nobody to send a leave message to.
                 self.stop_after_leaving(cx);
                 return Ok(());
             }
             Phase::Leaving if self.admission.rejoins_after_leaving() => {
-                // This node is already leaving after a failed admission check. The command cancels the rejoin.
+                // This node is already leaving, because the others have no room for it. The command cancels the rejoin.
                 self.admission.leave_for_good();
                 if cx.is_armed(Timer::Admission) {
-                    // The farewell is over, and this timer would have begun to join again.
+                    // The node has finished leaving, and this timer would have begun to join again.
                     self.stop_after_leaving(cx);
                 }
                 return Ok(());
@@ -65,7 +65,7 @@ impl Members {
         Ok(())
     }
 
-    /// Sends the farewell to a few peers, until enough have acked it or the time is over.
+    /// Sends the leave message to a few peers, until enough have acked it or the time is over.
     pub(crate) fn on_leave_timer(&mut self, cx: &mut Context) {
         debug_assert!(cx.phase() == Phase::Leaving && self.farewell.rounds <= ROUNDS_MAX);
         let now = cx.now();
@@ -86,12 +86,12 @@ impl Members {
         cx.arm(Timer::Leave, now + cx.params.gossip_interval);
     }
 
-    /// Handles an ack. Returns whether it belongs to this node's farewell.
+    /// Handles an ack. Returns whether it belongs to this node's leave message.
     pub(in crate::members) fn on_leave_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
         cx.phase() == Phase::Leaving && self.note_farewell_ack(cx, slot, nonce)
     }
 
-    /// Notes an ack of this node's farewell, and stops if there are enough. Returns `false` if the ack belongs to
+    /// Notes an ack of this node's leave message, and stops if there are enough. Returns `false` if the ack belongs to
     /// another message.
     fn note_farewell_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
         let is_own = nonce == self.farewell.nonce;
@@ -104,7 +104,7 @@ impl Members {
         is_own
     }
 
-    /// Ends the farewell. The node then stops, or joins again if it has left because there was no slot for it.
+    /// Finishes leaving. The node then stops, or joins again if it has left because there was no slot for it.
     fn stop_after_leaving(&mut self, cx: &mut Context) {
         if self.admission.rejoins_after_leaving() {
             // When this timer fires, `Node::on_admission_timer` begins to join again. This function cannot do so,
@@ -118,14 +118,14 @@ impl Members {
         cx.emit(Event::LeaveDone { told: self.farewell.acked.len() as u32 });
     }
 
-    /// Handles the farewell of another member.
+    /// Handles the leave message of another member.
     pub(crate) fn on_leave(&mut self, cx: &mut Context, sender: Sender, raw: &RawLeave) -> Result<(), DropReason> {
         let now = cx.now();
         let Some(slot) = sender.slot else { return Err(DropReason::UnknownSender) };
         let member = self.table.get(slot);
-        // The checksum has shown that the farewell comes from the known instance of the sender, and is meant for this
-        // instance of this node (rule R3 in `docs/rules.md`). A farewell from another generation of the sender changes
-        // nothing, and is only acked.
+        // The checksum has shown that the leave message comes from the known instance of the sender, and is meant for
+        // this instance of this node (rule R3 in `docs/rules.md`). A leave message from another generation of the
+        // sender changes nothing, and is only acked.
         if raw.incarnation().generation() == member.incarnation.generation() && member.state != State::Left {
             let claim =
                 Claim { state: State::Left, incarnation: raw.incarnation().max(member.incarnation), ..member.claim() };

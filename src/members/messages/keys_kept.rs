@@ -26,7 +26,7 @@ impl Body<'_> for KeysKept {
 }
 
 impl Members {
-    /// Records a member that has left as [absent](crate::members::leave::absences), so that folds wait for it.
+    /// Notes that a member has left with unconfirmed shared keys on its disk, so that their compaction waits for it.
     pub(crate) fn on_keys_kept(&mut self, cx: &Context, sender: Sender) {
         if sender.slot.is_some_and(|slot| self.table.get(slot).state == State::Left) {
             self.note_absence(cx, sender.id, cx.now(), None);

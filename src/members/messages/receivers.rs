@@ -7,9 +7,9 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{BootId, Instant};
 
 impl Members {
-    /// Whether a member may not know this node: it has sent a whois, or this node's join has not settled and the member
-    /// has not acked yet. Datagrams to it then carry the full boot id, and pings the profile. Introductions stop after
-    /// the settle time to keep pings short: a member that still lacks the profile sends a whois.
+    /// Whether a member may not know this node: it has asked for an introduction (a whois), or this node has only just
+    /// joined and the member has not acked yet. Datagrams to it then carry the full boot id, and pings carry the
+    /// profile. To keep pings short, this ends once all should know of the join: a member that missed it sends a whois.
     pub(crate) fn may_be_unknown_to(&self, now: Instant, slot: MemberSlot) -> bool {
         let member = self.table.get(slot);
         member.needs_introduction() || now < self.join.known_from && !member.has_acked

@@ -50,7 +50,7 @@ impl Members {
         }
     }
 
-    /// Returns the sender of a datagram and its full 64-bit packet counter. Sends a whois if the sender is unknown.
+    /// Returns the sender of a datagram and its full 64-bit packet counter. Asks an unknown sender to introduce itself.
     pub(crate) fn identify(
         &mut self,
         cx: &mut Context,

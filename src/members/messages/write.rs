@@ -13,8 +13,8 @@ use crate::wire::{
     Writer,
 };
 
-/// One in this many pings carries this node's profile, to a member that keeps sending whois and so seems to have a full
-/// table. That is enough to notice when it has room again.
+/// One in this many pings carries this node's profile, if the receiver keeps asking who this node is and so seems to
+/// have a full table. That is enough to notice when it has room again.
 const PROFILE_ONE_IN: u64 = 16;
 
 impl Members {

@@ -25,11 +25,11 @@ use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
 
 /// A length counts as lost after this many unacked padded pings, if other datagrams came from the member meanwhile.
 const LOST_PINGS_MAX: u8 = 3;
-/// The search ends when the longest proven length and the shortest lost one are within this many bytes.
+/// The path MTU search ends when the longest length that arrived and the shortest lost one are within this many bytes.
 const PRECISION: u16 = 64;
 /// After this time, a padded ping checks again whether datagrams of the longest known length still arrive.
 const PROVEN_FOR: Span = Span::secs(60);
-/// After this time, the search begins again, because the path may have changed (RFC 8899, §5.1.1).
+/// After this time, the path MTU search begins again, because the path may have changed (RFC 8899, §5.1.1).
 const SETTLED_FOR: Span = Span::secs(600);
 
 /// The minimum time between two notices about a small path MTU, so that one bad link causes no notice for each member.
@@ -79,7 +79,7 @@ pub(in crate::members) struct Path {
     /// The length of the longest datagram received from the member, which therefore accepts at least this length.
     received: u16,
     fragments: Fragments,
-    /// The number of the last padded ping.
+    /// The sequence number of the last ping that was padded to test a datagram length.
     number: u8,
     /// Which reports about the path were made since the last search, indexed by [`PathReport`].
     reported: [bool; 2],
@@ -171,7 +171,7 @@ impl Path {
         ping
     }
 
-    /// Returns the next padded ping of the search. Returns `None` and ends the search if no further one is needed.
+    /// Returns the next ping that tests a datagram length. Returns `None` and ends the search if none is needed.
     fn search(&mut self, now: Instant, max_len: u16) -> Option<PaddedPing> {
         let next = self.next_len(max_len);
         debug_assert!(
@@ -363,7 +363,8 @@ impl Paths {
         let is_new = matches!(path.stage, SearchStage::Settled { .. }) && !path.reported[report as usize];
         if is_new {
             path.reported[report as usize] = true;
-            // `Undeliverable` implies `Narrow`, so no separate report follows.
+            // A report that content was too long to send implies that the path MTU is small. So skip the report on
+            // that.
             path.reported[PathReport::Narrow as usize] = true;
             self.reported_at[report as usize] = Some(now);
         }

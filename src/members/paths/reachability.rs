@@ -35,13 +35,13 @@ pub(crate) struct ReachabilityChecks {
     /// The time at which a member last pinged this node. Members send pings to the advertised address, so a ping shows
     /// that this address works.
     pinged_at: Instant,
-    /// The time before which no check begins.
+    /// The time before which this node begins no check of whether others can reach it.
     not_before: Instant,
     /// Whether the advertised address may be wrong: a peer observed another one during the join, or a check failed.
     pub is_doubtful: bool,
-    /// The time at which the present check began.
+    /// The time at which the present check of this node's address began.
     began_at: Instant,
-    /// The members that the present check has asked. Empty if there is no check.
+    /// The members that were asked whether they reach this node. Empty if no check is running.
     asked: ArrayVec<AskedMember, ASKED_MAX>,
     /// The number of checks in a row in which no member reached this node.
     failed_checks: u32,
@@ -126,8 +126,8 @@ impl Members {
         }
     }
 
-    /// Begins a check, because other members suspect this node, or have declared it dead. If a member has pinged it
-    /// lately, its address is right and no check is needed.
+    /// Checks whether this node's address is reachable, because other members suspect this node, or have declared it
+    /// dead. If a member has pinged it lately, its address is right and no check is needed.
     pub(in crate::members) fn check_after_suspicion(&mut self, cx: &mut Context) {
         let now = cx.now();
         if now.since(self.reachability.pinged_at) >= cx.params.probe_interval {

@@ -80,7 +80,8 @@ impl Members {
         let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
         let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
         if self.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
-            // A far target is not accused: its own zone probes it, and a link fails more often than a whole zone.
+            // A target in another large zone is not accused: its own zone probes it, and links fail more often than
+            // zones.
             self.on_far_silence(cx, index);
             return;
         }
@@ -90,7 +91,8 @@ impl Members {
             return;
         }
         if self.has_enough_accusers(cx, target) && !probe.port_closed && !probe.accuses_far {
-            // The suspicion has enough confirmations, and the ping has told the suspect. Helpers would add nothing.
+            // The suspicion has enough confirmations, and the ping has told the suspect about it. Helpers would add
+            // nothing.
             self.end_probe(cx, index);
             return;
         }
@@ -125,8 +127,8 @@ impl Members {
         longest.unwrap_or(timeout)
     }
 
-    /// Fills `chosen` with random helpers for a probe, and returns their number. For a second group, prefers members
-    /// that were not asked yet, and fills up with the silent helpers of the first group.
+    /// Fills `chosen` with random helpers for an indirect probe, and returns their number. If the probe retries because
+    /// some helpers did not respond, prefers members that were not asked yet, and fills up with the silent helpers.
     fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [MemberSlot]) -> usize {
         let can_help = |slot: MemberSlot| self.can_help(slot, probe.target);
         let is_new = |slot: MemberSlot| can_help(slot) && !probe.helpers().contains(&slot);
@@ -256,15 +258,15 @@ impl Members {
             self.on_late_ack(cx, slot);
             return;
         };
-        // A second group of helpers repeats the second and third ping with the same nonces. Their acks are then
-        // ambiguous, and give no round-trip sample (Karn's rule).
+        // A probe that retries with other helpers sends its second and third ping again, with the same nonces. Their
+        // acks are then ambiguous, and give no round-trip sample (Karn's rule).
         let (target, timeout, asks_about_zone) = (probe.target, probe.timeout, probe.asks_about_zone);
         let sent_at = match step {
             ProbeStep::Direct(0) => Some(probe.began_at),
             ProbeStep::Direct(nth) if !probe.asked_second_group => Some(probe.later_pings_at[usize::from(nth > 1)]),
             ProbeStep::Direct(_) | ProbeStep::Helpers => None,
         };
-        // An ack from a helper of the first group counts even after the second group was asked.
+        // An ack through a helper counts even if the probe has since asked other helpers.
         let expected = match step {
             ProbeStep::Direct(_) => slot == target,
             ProbeStep::Helpers => probe.helpers().contains(&slot),

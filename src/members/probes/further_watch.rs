@@ -15,21 +15,22 @@ use crate::members::Members;
 use crate::members::table::{Direction, neighbour};
 use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
 
-/// The maximum number of consecutive older members behind which a node looks for unwatched members, in each direction.
+/// A node also probes the members that ring neighbours below protocol version 4 leave unwatched. It looks past at most
+/// this many such neighbours in each direction.
 pub(crate) const OLDER_PASSED_MAX: usize = 8;
 
-/// The slots of the members that a node watches in one direction besides its neighbour, from both rings.
+/// The slots of the members that a node probes regularly in one direction of the ring, besides its neighbour.
 pub(in crate::members) type Watched = ArrayVec<MemberSlot, { 2 * OLDER_PASSED_MAX + 1 }>;
 
 impl Members {
-    /// Whether this node's zone has a ring of its own that excludes some near members (the outsiders).
+    /// Whether this node's zone has a probe ring of its own, which omits the members that are in no large zone.
     pub(super) fn has_own_ring(&self, cx: &Context) -> bool {
         let near = self.roster.near().len();
         let has_outsiders_and_far = near >= self.zones.own_len() as usize && near < self.roster.up().len();
         has_outsiders_and_far && cx.params.newest_protocol >= ZONE_RINGS_VERSION
     }
 
-    /// Returns the members that this node watches in one direction, besides `first`, its neighbour there.
+    /// Returns the members that this node probes regularly in one direction of the ring, besides its neighbour `first`.
     pub(super) fn further_watched(&self, cx: &Context, first: Option<MemberSlot>, direction: Direction) -> Watched {
         let mut watched = Watched::new();
         if self.has_own_ring(cx) || first.is_some_and(|slot| self.is_older(slot)) {

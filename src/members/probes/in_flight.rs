@@ -34,14 +34,14 @@ pub struct Probe {
     pub began_at: Instant,
     /// The longest time that an ack may take.
     pub timeout: Span,
-    /// The times at which the second and the third ping left; zero if they have not. If the probe asks a second group
-    /// of helpers, it sends both pings again, and their new times replace the old ones.
+    /// The times at which the second and the third ping left; zero if they have not. If the probe retries with other
+    /// helpers, it sends both pings again, and their new times replace the old ones.
     pub later_pings_at: [Instant; 2],
     /// The progress of the probe.
     pub stage: ProbeStage,
-    /// Whether the probe has asked a second group of helpers, because some helpers of the first group did not respond.
+    /// Whether the probe has retried with other helpers, because some of those asked first did not respond.
     pub asked_second_group: bool,
-    /// Whether a failure accuses the target even if it is far, or already has enough accusers.
+    /// Whether a failure accuses the target even if it is in another large zone, or already has enough accusers.
     pub accuses_far: bool,
     /// Whether only an ack ends the probe, because it tests the route to another zone in both directions.
     pub needs_ack: bool,
@@ -49,15 +49,16 @@ pub struct Probe {
     pub asks_about_zone: bool,
     /// Whether this node's host has received an ICMP message that the target's port is unreachable.
     pub port_closed: bool,
-    /// The number of helpers that were asked, in both groups.
+    /// The number of helpers that were asked, including those of a retry.
     asked_count: u8,
-    /// The index in `asked` of the first helper in the group that was asked last.
+    /// The index in `asked` at which the helpers of the latest attempt begin. A probe may retry once with other
+    /// helpers.
     last_group: u8,
     /// A bitmask over `asked`: the helpers that have sent a nack.
     nacked: u16,
     /// A bitmask over `asked`: the helpers that have reported an ICMP port unreachable for the target.
     port_closed_at: u16,
-    /// The slots of all helpers that were asked: first one group, then perhaps a second one.
+    /// The slots of all helpers that were asked: those of the first attempt, then those of a retry, if any.
     asked: [MemberSlot; 2 * HELPERS_MAX],
 }
 
@@ -98,7 +99,7 @@ impl Probe {
         (self.asked_count, self.last_group, self.nacked, self.port_closed_at) = (0, 0, 0, 0);
     }
 
-    /// Returns the slots of all helpers that were asked. If a second group was asked, its helpers come last.
+    /// Returns the slots of all helpers that were asked. If the probe has retried with other helpers, these come last.
     #[must_use]
     pub fn helpers(&self) -> &[MemberSlot] {
         &self.asked[..usize::from(self.asked_count)]
@@ -130,7 +131,7 @@ impl Probe {
         (self.last_group, self.asked_count) = (self.asked_count, end as u8);
     }
 
-    /// Records a nack from a helper of either group. Returns `false` if the helper was not asked, or has nacked before.
+    /// Records a nack from a helper. Returns `false` if the helper was not asked, or has nacked before.
     pub fn note_nack(&mut self, helper: MemberSlot, reason: NackReason) -> bool {
         // If there were not enough other members, a silent helper was asked twice. Its last entry counts.
         let Some(i) = self.helpers().iter().rposition(|asked| *asked == helper) else { return false };
@@ -152,8 +153,7 @@ impl Probe {
         self.later_pings_at[1] = now;
     }
 
-    /// Whether all helpers of the latest group have sent a nack. Then the fault is not just this node's path to the
-    /// target.
+    /// Whether all helpers of the latest attempt have sent a nack. Then not only this node fails to reach the target.
     #[must_use]
     pub const fn all_helpers_nacked(&self) -> bool {
         self.asked_count > self.last_group && self.missing_nacks() == 0
@@ -165,7 +165,7 @@ impl Probe {
         self.asked_count > 0 && self.nacked == 0
     }
 
-    /// Returns how many helpers in the group that was asked last have not sent a nack.
+    /// Returns how many helpers of the probe's latest attempt have not sent a nack.
     #[must_use]
     pub const fn missing_nacks(&self) -> u32 {
         (self.asked_count - self.last_group) as u32 - (self.nacked as u32 >> self.last_group).count_ones()
@@ -285,7 +285,7 @@ mod tests {
         assert!(probe.note_nack(MemberSlot::new(5), NackReason::Silent) && !probe.all_helpers_nacked());
         assert_eq!(probe.silent_helpers().collect::<Vec<_>>(), [6].map(MemberSlot::new));
         probe.begin_last(Instant::ZERO);
-        // There is only one other member, so the silent helper is asked again.
+        // There is only one other member, so the helper that did not respond is asked again.
         probe.begin_indirect(&[7, 6].map(MemberSlot::new), Instant::ZERO);
         assert_eq!((probe.missing_nacks(), probe.all_helpers_nacked()), (2, false), "of the second group");
         assert!(

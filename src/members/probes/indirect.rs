@@ -54,7 +54,8 @@ impl Members {
         Ok(())
     }
 
-    /// Sends an ack or a nack to the requester of a relay. `message` builds it from the nonce of the request.
+    /// Sends an ack or a nack to the member that asked for an indirect ping. `message` builds it from the request's
+    /// nonce.
     fn answer_requester(&mut self, cx: &mut Context, index: u32, message: impl FnOnce(u32) -> Message) {
         let Some(request) = self.relays.get(index).map(|relay| relay.request) else { return };
         let receiver = Receiver::Member(request.requester.0, request.requester.1);
@@ -79,8 +80,7 @@ impl Members {
         self.end_relay(cx, index);
     }
 
-    /// Advances a relay: sends the second ping, then the nack, and ends the relay when the requester has stopped
-    /// waiting.
+    /// Advances a ping for another member: pings again, then sends the nack, and ends when the requester stops waiting.
     pub(crate) fn on_relay_timer(&mut self, cx: &mut Context, index: u32) {
         let now = cx.now();
         let Some(relay) = self.relays.get(index).copied() else { return };
@@ -116,7 +116,8 @@ impl Members {
         cx.arm(Timer::Relay(index), until);
     }
 
-    /// Ends all relays to the target at `slot` with an early nack, after an ICMP port unreachable for that target.
+    /// Sends an early nack to all members that asked to ping the target at `slot`, after an ICMP port unreachable for
+    /// it.
     pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: MemberSlot) {
         for index in 0..cx.params.limits.relays {
             if self.relays.get(index).is_none_or(|r| r.request.target.0 != slot) {

@@ -16,10 +16,10 @@
 use crate::bounded::MemberSlot;
 use crate::types::{Instant, NodeId, Span};
 
-/// One in this many nodes never shifts its phase. Otherwise each shift would propagate around the ring for ever.
+/// One in this many nodes never shifts the time of its probes. Otherwise each shift would circle the ring for ever.
 pub(crate) const FIXED_PHASE_ONE_IN: u64 = 4;
-/// The tolerance is the probe interval divided by this number. It bounds both the distance of a probe from the midpoint
-/// between two pings of the predecessor, and the jitter of pings that count as regular.
+/// A node aims to probe midway between two pings from its ring predecessor. The probe interval divided by this number
+/// is the tolerance, both for missing that midpoint and for the jitter of pings that count as regular.
 pub(crate) const TOLERANCE_PART: u32 = 5;
 
 /// The last pings that a node has received from its predecessor.
@@ -27,7 +27,7 @@ pub(crate) const TOLERANCE_PART: u32 = 5;
 pub(crate) struct ProbePhase {
     /// The slot of the predecessor, or [`MemberSlot::NONE`].
     predecessor: MemberSlot,
-    /// Whether this node may shift its phase.
+    /// Whether this node may shift its probes in time, so that they fall between the pings from its ring predecessor.
     adjusts: bool,
     /// The arrival times of the last two pings, the later one last.
     pings: [Option<Instant>; 2],
@@ -42,12 +42,11 @@ impl ProbePhase {
         if self.predecessor != slot {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
-        // The node with the lowest id, whose predecessor has a higher one, never shifts. So every ring has a fixed
-        // node.
+        // The node with the lowest id never shifts the time of its probes. So every ring has a node with fixed times.
         self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
     }
 
-    /// Forgets the pings, because the next one has not come in time.
+    /// Forgets the pings from the ring predecessor, because its next ping has not come in time.
     pub const fn forget_pings(&mut self) {
         self.pings = [None; 2];
     }

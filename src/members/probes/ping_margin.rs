@@ -7,16 +7,16 @@
 
 use crate::types::{Instant, Span};
 
-/// The shortest margin is the probe interval divided by this number.
+/// A ping from the ring predecessor may always be late by the probe interval divided by this number.
 pub(crate) const MARGIN_MIN_PART: u32 = 200;
-/// The longest margin is the probe interval divided by this number.
+/// The tolerated lateness of the ring predecessor's pings is at most the probe interval divided by this number.
 const MARGIN_MAX_PART: u32 = 20;
-/// Within its bounds, the margin is this many times the jitter.
+/// Within its bounds, the tolerated lateness of the ring predecessor's pings is this many times their jitter.
 const JITTER_FACTOR: u32 = 3;
 /// Each punctual ping lowers the jitter estimate by `1 / DECAY_PART`.
 const DECAY_PART: u32 = 8;
 
-/// The jitter of the predecessor's pings, from which the margin follows.
+/// The jitter of the ring predecessor's pings. It decides how late a ping may be before the predecessor is probed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PingMargin {
     /// The arrival time of the last ping.
@@ -42,7 +42,7 @@ impl PingMargin {
         }
     }
 
-    /// Returns the margin.
+    /// Returns how late a ping from the ring predecessor may be before this node probes the predecessor.
     pub fn get(&self, interval: Span) -> Span {
         (self.jitter * JITTER_FACTOR).clamp(interval / MARGIN_MIN_PART, interval / MARGIN_MAX_PART)
     }

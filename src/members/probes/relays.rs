@@ -90,7 +90,7 @@ impl Relays {
         self.used_count
     }
 
-    /// Begins a relay. Returns its index and the nonce of its ping, or `None` if the list is full.
+    /// Records a ping for another member. Returns its index and the nonce of its ping, or `None` if the list is full.
     pub fn begin(&mut self, request: RelayRequest) -> Option<(u32, u32)> {
         let n = self.relays.len() as u32;
         if self.used_count == n {
@@ -131,7 +131,7 @@ impl Relays {
         self.get(index).map(|r| nonce::relay(r.sequence, index))
     }
 
-    /// Ends the relay at an index.
+    /// Ends the ping for another member that is recorded at an index.
     pub fn end(&mut self, index: u32) {
         if let Some(relay) = self.get_mut(index) {
             relay.in_use = false;

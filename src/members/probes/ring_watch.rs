@@ -49,7 +49,7 @@ const LARGE: usize = 128;
 /// otherwise leave no room for probes of neighbours, or for the last probe of a suspect.
 const RANDOM_PROBES_PART: u32 = 2;
 
-/// Whether this node watches its neighbours. Otherwise it only probes random members.
+/// Whether this node regularly probes its neighbours in the order of ids. Otherwise it only probes random members.
 fn watches_ring(cx: &Context) -> bool {
     cx.params.ring_watch && cx.params.newest_protocol >= RING_VERSION
 }
@@ -104,7 +104,7 @@ impl Members {
         in_flight_max.saturating_sub(self.probes.len())
     }
 
-    /// Returns the number of near suspects, including those that wait for a suspicion record.
+    /// Returns the number of suspects outside far zones, including those for which no suspicion record is free yet.
     fn near_suspects(&self) -> u32 {
         let recorded = self.suspicions.len();
         if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
@@ -189,7 +189,7 @@ impl Members {
         cx.arm(Timer::Probe, next);
     }
 
-    /// Returns the members that this node watches.
+    /// Returns the members that this node probes regularly, such as its neighbours in the order of ids.
     #[cfg(feature = "sim")]
     pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
         let directions = [Direction::Forward, Direction::Backward].into_iter().filter(|_| watches_ring(cx));

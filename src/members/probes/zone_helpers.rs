@@ -44,7 +44,7 @@ impl Members {
         }
     }
 
-    /// Adds helpers in other zones to the near ones that were chosen for a probe which may end in an accusation.
+    /// Adds helpers in other zones to those already chosen for a probe which may end in an accusation.
     pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
         let target = probe.target;
         if !self.zones.is_any_known() || cx.params.helpers == 0 {
@@ -56,15 +56,16 @@ impl Members {
         if is_elsewhere {
             push_new(helpers, self.proven_helper(target));
         }
-        // Earlier probes have already found any helper that reaches the target. Another far helper would only slow the
-        // last probe, so that probe gets one only if the target's zone is near and silent.
+        // Earlier probes have already found any helper that reaches the target. A helper in a distant zone would only
+        // slow the last probe before the target is declared dead. So add one only if the target's zone is near and
+        // silent.
         let is_last = self.suspicion(target).is_in_last_probe();
         let is_near_and_silent = !self.is_far(target) && self.silent_zone_of(target).is_some();
         if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
             self.add_helper_in_third_zone(cx, target, helpers);
         }
         if is_elsewhere && !self.is_far(target) {
-            // The near members are at several sites, and the random ones may all share one bad route.
+            // The members are spread over several zones, and the random helpers may all share one bad route.
             for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
                 self.add_helper_at(cx, site, target, helpers);
             }

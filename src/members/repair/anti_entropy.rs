@@ -15,7 +15,7 @@ use crate::members::zones::repair_lottery::RepairKind;
 use crate::types::{BootId, Instant, NodeId, Phase};
 use crate::wire::{BUCKETS, Claim, Listing, RawSums, RawWant, SECTION_HEADER, bucket_range};
 
-/// The maximum number of listings in the answer to one `Sums` message.
+/// The maximum number of messages that list members, in the answer to one message with checksums of the table.
 const LISTINGS_MAX: usize = 32;
 /// The maximum number of profiles to request at once, and to send at once.
 const PROFILES_MAX: usize = 128;
@@ -23,13 +23,13 @@ const PROFILES_MAX: usize = 128;
 /// In a *surge*, many members begin a new generation in a short time, for instance because a cluster starts. This node
 /// then compares tables without waiting for a lasting difference. A surge has more than this many new generations.
 const SURGE_MIN: u32 = 4;
-/// In a [surge](SURGE_MIN), more than one in this many up members must have begun a new generation.
+/// Member tables are compared early only if more than one in this many up members has just joined or restarted.
 const SURGE_SHARE: u32 = 8;
-/// A [surge](SURGE_MIN) ends when at most one in this many up members has begun a new generation since the last
-/// comparison. That rate is normal in a large cluster, and gossip alone handles it.
+/// The early comparisons of member tables end when at most one in this many up members has joined or restarted since
+/// the last comparison. That rate is normal in a large cluster, and gossip alone handles it.
 const CALM_SHARE: u32 = 64;
-/// The number of comparisons with random peers after a [surge](SURGE_MIN). One is not enough, because that peer may
-/// lack the same updates as this node.
+/// The number of comparisons with random peers after a wave of joins or restarts. One is not enough, because that peer
+/// may lack the same updates as this node.
 const CALM_COMPARISONS: u32 = 2;
 
 const _: () = assert!(SURGE_SHARE < CALM_SHARE, "the comparisons end at a lower rate than they begin");
@@ -44,7 +44,8 @@ pub(crate) struct Repair {
     last_difference: Option<(FingerprintPair, Instant)>,
     /// The last time at which a peer had the same fingerprint as this node.
     agreed_at: Instant,
-    /// Since when the fingerprint has differed without a comparison: `[from the ring predecessor, from far members]`.
+    /// Since when this node's fingerprint has differed without a comparison of the tables: `[from the ring
+    /// predecessor's, from those of members in other large zones]`.
     witness_differs_since: [Option<Instant>; 2],
     /// Whether the current datagram has claims about unknown members. Their ids are in `profiles_wanted`.
     lacks_subject: bool,
@@ -53,7 +54,7 @@ pub(crate) struct Repair {
     /// The number of members that have begun a new generation since the last comparison by
     /// [`Members::on_catch_up_timer`].
     new_generations: u32,
-    /// The number of comparisons that remain after a [surge](SURGE_MIN).
+    /// The number of comparisons of member tables that remain after a wave of joins or restarts.
     calm_comparisons: u32,
     /// The ids of the members whose profiles are to be requested from the sender of the current datagram.
     pub profiles_wanted: Box<[NodeId]>,
@@ -153,9 +154,9 @@ impl Members {
         }
     }
 
-    /// Returns since when the member at `slot` has differed, if it is a *witness*: the ring predecessor or a far
-    /// member. A group that lacks the same update agrees internally, but at least one of its members has a witness
-    /// outside it.
+    /// Returns since when the fingerprint of the member at `slot` has differed, if it is the ring predecessor or in a
+    /// far zone. These are tracked because a group that lacks the same update agrees internally, but at least one of
+    /// its members hears from such a peer outside the group.
     fn witness_differs_since(&mut self, slot: MemberSlot) -> Option<&mut Option<Instant>> {
         let is_far = self.is_far(slot);
         let is_witness = is_far || self.probe_phase.is_predecessor(slot);
@@ -172,7 +173,7 @@ impl Members {
     fn on_other_fingerprint(&mut self, cx: &mut Context, slot: MemberSlot, theirs: u32) {
         let (now, peer, settle) = (cx.now(), self.peer_at(slot), self.settle_time());
         // Under constant churn the fingerprint is never stable. So compare anyway if no peer has agreed for long, or if
-        // a witness has differed for as long.
+        // the ring predecessor or a far member has differed for as long.
         let witness_since = self.witness_differs_since(slot).map_or(now, |since| *since.get_or_insert(now));
         let is_overdue = now.since(witness_since) > settle * 10;
         let has_not_agreed_for_long = is_overdue || now.since(self.repair.agreed_at) > settle * 10;
@@ -184,7 +185,8 @@ impl Members {
             self.repair.differs_since = None;
             return;
         }
-        // Datagrams from another zone are rare, so a difference from a far member need not last before it is repaired.
+        // Datagrams from another zone are rare, so a difference from a member there need not last before it is
+        // repaired.
         let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
         let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
         if now.since(since) < settle && !is_overdue
@@ -216,7 +218,8 @@ impl Members {
         }
     }
 
-    /// Compares the member table with a random peer's. Repeats during a [surge](SURGE_MIN), and a few times after it.
+    /// Compares the member table with a random peer's. Repeats while many members join or restart, and a few times
+    /// after.
     pub(crate) fn on_catch_up_timer(&mut self, cx: &mut Context) {
         let now = cx.now();
         if cx.phase() != Phase::Joined {
@@ -350,8 +353,7 @@ impl Members {
         if let Some(slot) = self.find_profiles_to_send(listing) {
             self.probe_to_accuse(cx, slot);
         }
-        // Listings are rate-limited, and each causes a bounded number of datagrams. So these need no limit of their
-        // own.
+        // Member listings are rate-limited, and each causes a bounded number of datagrams. So these need no limit.
         if self.repair.wanted_len > 0 {
             cx.push(self.outgoing(slot, Message::Want));
         }

@@ -9,9 +9,10 @@ use arrayvec::ArrayVec;
 
 use crate::types::{Instant, NodeId, Span};
 
-/// The maximum number of addresses that get greetings. Others only get the regular reconnection attempts.
+/// The maximum number of members that get frequent hellos just after they died or left. Others get only the regular
+/// reconnection attempts.
 const GREETINGS_MAX: usize = 4;
-/// The interval between two greetings is the time since the member has gone, divided by this number.
+/// The interval between two hellos to a member that has gone is the time since it went, divided by this number.
 const AGE_PART: u32 = 16;
 
 /// The address of a member that has gone, and the times of the hellos to it.
@@ -27,7 +28,7 @@ pub struct Greeting {
     pub due: Instant,
     /// The time of the last hello, if there was one.
     pub sent_at: Option<Instant>,
-    /// Whether all members know that the member is down. They then share the greetings, and each sends only some.
+    /// Whether all members know that the member is down. Each of them then sends only a share of the hellos to it.
     pub is_shared: bool,
 }
 
@@ -39,13 +40,13 @@ impl Greeting {
     }
 }
 
-/// The addresses that are greeted, the oldest first.
+/// The addresses of members that have just died or left and get hellos, the oldest first.
 #[derive(Debug, Default)]
 pub struct Greetings(ArrayVec<Greeting, GREETINGS_MAX>);
 
 impl Greetings {
-    /// Adds a greeting, in place of any with the same member or address. A full list evicts the oldest greeting that is
-    /// not for a seed, or else the oldest of all.
+    /// Schedules hellos to a member that has gone, in place of any entry with the same member or address. A full list
+    /// evicts the oldest entry that is not for a seed, or else the oldest of all.
     pub fn begin(&mut self, new: Greeting, is_seed: impl Fn(SocketAddr) -> bool) {
         self.end(new.id, new.addr);
         if self.0.is_full() {
@@ -54,12 +55,12 @@ impl Greetings {
         self.0.push(new);
     }
 
-    /// Ends the greetings for a member and for an address.
+    /// Stops the hellos to a member that had gone, and to an address.
     pub fn end(&mut self, id: NodeId, addr: SocketAddr) {
         self.0.retain(|old| old.id != id && old.addr != addr);
     }
 
-    /// Returns the greeting for an address.
+    /// Returns the schedule of hellos to an address.
     pub fn at(&mut self, addr: SocketAddr) -> Option<&mut Greeting> {
         self.0.iter_mut().find(|greeting| greeting.addr == addr)
     }

@@ -20,12 +20,12 @@ const IDLE_FACTOR: u32 = 8;
 const GREETERS: u32 = 3;
 
 impl Members {
-    /// Begins to greet the address of a member that has just died or left.
+    /// Begins to send hellos to the address of a member that has just died or left, in case it restarts.
     pub(in crate::members) fn greet_gone_member(&mut self, cx: &mut Context, slot: MemberSlot) {
         self.begin_greeting(cx, slot, true);
     }
 
-    /// Begins to greet the address of a member that is up, because another instance with its name has sent a datagram.
+    /// Begins to send hellos to a member that is up, because another instance with its name has sent a datagram.
     pub(in crate::members) fn greet_successor(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.roster.is_up(slot) && self.greetings.at(self.table.addr(slot)).is_none() {
             self.begin_greeting(cx, slot, false);
@@ -44,7 +44,7 @@ impl Members {
         cx.arm_earlier(Timer::Greet, due);
     }
 
-    /// Sends the greetings that are due. At the longest interval, only those for seeds and the newest one continue.
+    /// Sends the due hellos to members that have gone. At the longest backoff, only seeds and the latest one get more.
     pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
         let (now, longest) = (cx.now(), cx.params.revive_interval);
         let all = self.greetings.all();
@@ -87,7 +87,7 @@ impl Members {
         self.send_hellos_to_wanted(cx);
     }
 
-    /// Whether an address was greeted within the last `revive_interval`, so that it needs no other hello.
+    /// Whether an address got a hello within the last `revive_interval`, so that it needs no other hello.
     fn was_greeted(&mut self, cx: &Context, addr: SocketAddr) -> bool {
         let sent_at = self.greetings.at(addr).and_then(|greeting| greeting.sent_at);
         sent_at.is_some_and(|at| cx.now().since(at) <= cx.params.revive_interval)
@@ -133,7 +133,7 @@ impl Members {
     }
 
     /// Sends one hello to a dead or forgotten member, in place of the join targets of earlier calls. Skips an address
-    /// that has just had a greeting. Returns `false` if there is no room for another join target.
+    /// that has just had a hello. Returns `false` if there is no room for another join target.
     fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
         let greetings = self.greetings.all();
         let is_greeted = |addr| greetings.iter().any(|greeting| greeting.addr == addr);

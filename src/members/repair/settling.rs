@@ -37,8 +37,8 @@ impl Members {
                 self.fingerprint.settle(member.id, member.incarnation, &mut member.inclusion, now);
                 continue;
             }
-            // If the first queued member has changed again, it may be due later than the next one. Move it to the back,
-            // so that it does not delay the others.
+            // If the first queued member has changed again, it may be due later than the next member. Move it to the
+            // back, so that it does not delay the others.
             let next = self.fingerprint.settling_slot(1).map(|next| self.table.get(next).settles_at());
             if next.is_none_or(|next| next >= due) {
                 cx.arm(Timer::Settle, due);

@@ -16,14 +16,14 @@ use crate::wire::{
     Cookie, Datagram, OVERHEAD_INTRO, OVERHEAD_SEALED, RawHello, SECTION_HEADER, Section, Sections, SeedStatus,
 };
 
-/// The length of a sealed challenge in bytes.
+/// The length in bytes of an encrypted challenge: a hello whose answer proves that its receiver is running.
 const CHALLENGE_LEN: usize = OVERHEAD_INTRO + OVERHEAD_SEALED + SECTION_HEADER + size_of::<RawHello>();
-/// The highest 22 bits of the nonce of every challenge.
+/// The highest 22 bits of a nonce that mark a hello as a challenge (a check for replays or for a key).
 const MARK: u64 = 0x2d_c4a1;
 /// The number of bits that the epoch has in the nonce.
 const EPOCH_BITS: u32 = 35;
-/// A datagram that is bound to this instance proves for this many times `hello_interval` that its sender is running.
-/// That covers several hellos at the longest backoff.
+/// A datagram that names this node's current boot id proves for this many times `hello_interval` that its sender is
+/// running. That covers several hellos at the longest backoff.
 const RUNNING_FOR: u32 = 200;
 
 const _: () = assert!(crate::types::LOOPS_MAX <= 32, "the index of an event loop has 5 bits in the nonce");
@@ -45,7 +45,7 @@ struct Challenge {
     purpose: Purpose,
     /// The event loop that has sent the challenge. Each has replay windows of its own.
     event_loop: u8,
-    /// The epoch of that loop's replay windows when the challenge was sent.
+    /// The epoch of the sending event loop's replay windows when the challenge was sent.
     epoch: u64,
 }
 
@@ -188,7 +188,7 @@ impl Members {
 
     fn challenge_sender(&mut self, cx: &mut Context, datagram: &Datagram<'_>, sender: &Sender) {
         let Some(to) = self.address_to_challenge(datagram, sender) else { return };
-        // Challenges to members use the budget for acks, so that a flood of hellos does not delay them.
+        // Replay checks (challenges) of members use the budget for acks, so that a flood of hellos does not delay them.
         let is_admitted = if sender.slot.is_some() { cx.admit_ping_of_stranger(to) } else { cx.admit_stranger(to) };
         if is_admitted {
             self.challenge(cx, to, Purpose::Freshness, None);

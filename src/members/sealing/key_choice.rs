@@ -22,28 +22,28 @@ use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus};
 
 /// The minimum time between two [`Purpose::PresentKey`] challenges, while peers seal with another key.
 const ASK_EVERY: Span = Span::secs(1);
-/// A non-member gets a key challenge instead of the answer to its hello. So after one has accepted this node's key, no
-/// non-member is challenged for this time.
+/// A non-member that is asked whether it accepts this node's key gets no answer to its hello. So after one has accepted
+/// the key, no non-member is asked for this time.
 const STRANGERS_SPARED_FOR: Span = Span::secs(60);
-/// The number of members whose keys a node remembers after an adoption.
+/// The number of members whose keys a node remembers after it has switched to another member's key.
 const HEARD_MAX: usize = 16;
 
 /// The state of the search for a key that the other members accept.
 #[derive(Debug, Default)]
 pub(super) struct KeyChoice {
-    /// The key that this node has adopted in place of the configured one.
+    /// The key that this node has switched to in place of the configured one, because the other members use it.
     pub adopted: Option<KeyId>,
     /// A bitmap of the *retired* key ids: keys that this node has stopped sealing with, or has removed.
     retired: [u64; 4],
-    /// The key that this node has sealed with before its last adoption.
+    /// The key that this node encrypted with before it last switched to another member's key.
     former: Option<KeyId>,
-    /// The members most recently heard since that adoption, with their keys, oldest first.
+    /// The members most recently heard since this node switched keys, each with its key, oldest first.
     heard: ArrayVec<(NodeId, Option<KeyId>), HEARD_MAX>,
     /// The last peer that was asked whether it accepts this node's key, until it has accepted it.
     asked: Option<(NodeId, SocketAddr)>,
-    /// When a peer was last asked.
+    /// When a peer was last asked whether it accepts this node's key.
     asked_at: Option<Instant>,
-    /// When a stranger has last accepted this node's key.
+    /// When a non-member has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and the address to challenge with it.
     untried: Option<(KeyId, SocketAddr)>,
@@ -86,7 +86,7 @@ impl KeyChoice {
         self.tried.take_if(|(_, to)| *to == sender.addr);
     }
 
-    /// Whether the last adoption replaced `key`, although more reachable members seal with `key` than with `present`.
+    /// Whether this node switched from `key` to `present`, although more reachable members still encrypt with `key`.
     fn was_mistaken(&self, members: &Members, key: KeyId, present: Option<KeyId>) -> bool {
         let is_up = |id: NodeId| members.table.find(id).is_some_and(|slot| members.is_reachable(slot));
         let count = |key: Option<KeyId>| self.heard.iter().filter(|(id, used)| *used == key && is_up(*id)).count();
@@ -113,7 +113,7 @@ impl KeyChoice {
 }
 
 impl Members {
-    /// Whether the peer `id` has a pending challenge about this node's key. A whois from it then refuses the key.
+    /// Whether the peer `id` was asked if it accepts this node's key, and has not accepted it. A whois then means no.
     pub(in crate::members) fn is_asking_about_key(&self, id: NodeId) -> bool {
         self.sealer.as_ref().and_then(|sealer| sealer.choice.asked).is_some_and(|(asked, _)| asked == id)
     }
@@ -130,7 +130,7 @@ impl Members {
         }
     }
 
-    /// Returns the key that this node has adopted.
+    /// Returns the key that this node has switched to in place of the configured one, because other members use it.
     pub(crate) fn adopted_key(&self) -> Option<KeyId> {
         self.sealer.as_ref().and_then(|sealer| sealer.choice.adopted)
     }
@@ -148,8 +148,8 @@ impl Members {
         matches!(cx.phase(), Phase::Joining | Phase::Joined) && !cx.division.only_rumors
     }
 
-    /// Whether this node may adopt the key of a joining node: only if it is the last member up, and the joiner is a
-    /// restarted member. Then no other member could report a key change, or be locked out by the adoption.
+    /// Whether this node may switch to the key of a joining node: only if this node is the last member up, and the
+    /// joiner is a restarted member. Then no other member could report a key change, or be locked out by the switch.
     fn may_follow_joiner(&self, cx: &Context, sender: &Sender) -> bool {
         let has_restarted = |slot| slot != LOCAL_SLOT && sender.slot.is_none();
         cx.phase() == Phase::Joined && self.up_count() == 1 && self.table.find(sender.id).is_some_and(has_restarted)
@@ -216,8 +216,8 @@ impl Members {
         }
     }
 
-    /// Sends a challenge with the key of the last refusal. Runs once per probe interval and round of hellos, so forged
-    /// refusals cause little traffic.
+    /// Tests the key named by the peer that last refused this node's key. Runs once per probe interval and round of
+    /// hellos, so forged refusals cause little traffic.
     pub(crate) fn try_other_key(&mut self, cx: &mut Context) {
         let Some(sealer) = &mut self.sealer else { return };
         if let Some((key, to)) = sealer.choice.untried.take() {
@@ -269,8 +269,9 @@ impl Members {
         }
     }
 
-    /// Whether this node has adopted a key other than the datagram's. It then refuses challenges with the datagram's
-    /// key, so that a whole group that was cut off follows the first of its members that adopts.
+    /// Whether this node has switched to another member's key, and the datagram uses a different key. This node then
+    /// refuses challenges with the datagram's key. So a whole group that missed a key change follows the first of its
+    /// members that switches.
     pub(super) fn knows_key_is_refused(&self, datagram: &Datagram<'_>) -> bool {
         self.adopted_key().is_some_and(|key| Some(key) != datagram.sealed_by())
     }

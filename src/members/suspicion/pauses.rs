@@ -17,8 +17,7 @@ impl Members {
         cx.now() < self.reads_old_until || overdue >= cx.params.pause_to_forgive
     }
 
-    /// Whether verdicts are suspended, because this node's timers fired late. If so, arms `timer` for the end of that
-    /// time.
+    /// Whether this node declares nobody dead for now, because its timers fired late. If so, postpones `timer`.
     pub(super) fn wait_after_lag(&mut self, cx: &mut Context, timer: Timer) -> bool {
         let now = cx.now();
         let must_wait = now < self.grace_until;

@@ -49,7 +49,7 @@ pub enum Evidence {
     Hearsay,
     /// A probe that this node has sent to the suspect has failed.
     ProbeFailed,
-    /// The last probe before the verdict is running, or its failure did not count because this node may be cut off.
+    /// The last probe before the suspect is declared dead is running, or failed while this node may have been cut off.
     LastProbe,
     /// The last probe before this node declares the suspect dead has failed too.
     LastProbeFailed,
@@ -67,7 +67,8 @@ pub struct Suspicion {
     pub evidence: Evidence,
     /// The number of hosts, this one and its helpers, that got an ICMP port unreachable for the suspect.
     pub closed_port_reports: u8,
-    /// The accusers, each as the upper 32 bits of its id, as in a claim. A collision only delays the verdict.
+    /// The accusers, each as the upper 32 bits of its id, as in a claim. A collision only delays declaring the suspect
+    /// dead.
     accusers: [u32; ACCUSERS_MAX],
     accuser_count: u8,
 }
@@ -128,7 +129,7 @@ impl Suspicion {
         true
     }
 
-    /// Whether the last probe before the verdict has begun.
+    /// Whether the last probe before the suspect is declared dead has begun.
     pub(in crate::members) fn is_in_last_probe(&self) -> bool {
         self.evidence == Evidence::LastProbe
     }

@@ -14,7 +14,7 @@ use crate::wire::State;
 
 impl Members {
     /// Returns the suspect's zone if it is not this node's, and has sent nothing since the suspicion began. Returns
-    /// `None` for a far zone whose route is already known to be bad.
+    /// `None` for another large zone whose route is already known to be bad.
     pub(in crate::members) fn silent_zone_of(&self, suspect: MemberSlot) -> Option<&Zone> {
         let is_elsewhere = self.zones.position(suspect) != self.zones.position(LOCAL_SLOT);
         let is_open = is_elsewhere && (!self.is_far(suspect) || self.zones.route(suspect) == Route::Direct);
@@ -41,8 +41,8 @@ impl Members {
             && self.table.slots().any(is_witness)
     }
 
-    /// Returns a silent helper in a third zone, neither this node's nor the target's. Applies only if the target's zone
-    /// is silent and all nacks came from this node's zone, whose members may share the bad route.
+    /// Returns a helper that did not respond and is in neither this node's zone nor the target's. Returns one only if
+    /// the target's zone is silent and all nacks came from this node's zone, whose members may share one bad route.
     fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<MemberSlot> {
         self.silent_zone_of(probe.target)?;
         let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));
@@ -59,8 +59,8 @@ impl Members {
         }
     }
 
-    /// Whether a helper in a third zone was silent although its zone is alive. The ping request was then lost on the
-    /// way.
+    /// Whether a helper outside this node's and the target's zone was silent although its zone is alive. The ping
+    /// request was then lost on the way.
     pub(super) fn lacks_route_to_third_site(&self, probe: &Probe) -> bool {
         let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
         zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)

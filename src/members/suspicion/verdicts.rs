@@ -16,13 +16,13 @@ use crate::members::zones::reach::Route;
 use crate::types::{BootId, Incarnation, Instant, Phase, Span};
 use crate::wire::{Claim, State};
 
-/// From this cluster size on, a verdict needs two live accusers, so that one member with a faulty network cannot
-/// declare others dead.
+/// From this cluster size on, declaring a member dead needs two live accusers, so that one member with a faulty network
+/// cannot declare others dead.
 pub(crate) const TWO_ACCUSERS_FROM: u32 = 4;
 /// After this many times the longest suspicion timeout, a single accuser is enough to declare a suspect dead. Without
 /// this rule, a node that is cut off from all others would suspect them for ever.
 pub(crate) const ONE_ACCUSER_AFTER: u32 = 3;
-/// A probe with one group of helpers fails after this many ack timeouts: first ping, helpers, and last ping.
+/// A probe that asks helpers only once fails after this many ack timeouts: first ping, helpers, and last ping.
 const LAST_PROBE_TIMEOUTS: u32 = 3;
 
 /// Returns the incarnation with which this node refutes a claim about itself. `own` is its current incarnation.
@@ -152,8 +152,8 @@ impl Members {
         }
     }
 
-    /// Returns the minimum suspicion timeout: the longest tolerated pause of a process, plus one settle time for the
-    /// accusation to reach the suspect, and another for the refutation to reach all members.
+    /// Returns the minimum suspicion timeout: the longest tolerated pause of a process, plus the time that gossip needs
+    /// for the accusation to reach the suspect, and the same again for the refutation to reach all members.
     fn shortest_suspicion(&self, cx: &Context) -> Span {
         cx.params.pause_to_forgive + self.settle_time() * 2
     }
@@ -164,7 +164,7 @@ impl Members {
     }
 
     /// Whether enough members have confirmed a suspicion, so that more helpers would add nothing. The last probe before
-    /// the verdict needs helpers anyway, so this is `false` once that probe has begun.
+    /// the suspect is declared dead needs helpers anyway, so this is `false` once that probe has begun.
     pub(in crate::members) fn has_enough_accusers(&self, cx: &Context, slot: MemberSlot) -> bool {
         let suspicion = self.suspicion(slot);
         let before_last_probe = match suspicion.evidence {
@@ -186,8 +186,8 @@ impl Members {
             // so the suspect still gets one ack timeout to refute.
             self.ack_timeout(cx, slot)
         } else {
-            // Without evidence of its own, this node leaves the verdict to the accusers. It acts only after the longest
-            // timeout, in case they die first.
+            // Without evidence of its own, this node lets the accusers declare the death. It acts only after the
+            // longest timeout, in case they die first.
             let is_hearsay = cx.params.accusers > 0 && suspicion.evidence == Evidence::Hearsay;
             let confirmed = if is_hearsay { 0 } else { suspicion.confirmations() };
             let expected = self.confirmations_expected(cx);
@@ -201,7 +201,7 @@ impl Members {
                 Span::ZERO
             };
         let wait = wait.saturating_sub(last_probe_time);
-        // Never arm the timer in the past: it would seem to fire late, and that postpones all verdicts.
+        // Never arm the timer in the past: it would seem to fire late, and that postpones declaring any suspect dead.
         cx.arm(Timer::Suspicion(record), (suspicion.since + wait).max(now));
     }
 
@@ -214,7 +214,7 @@ impl Members {
         self.suspicion(slot).accusers().iter().filter(is_alive).count() as u32
     }
 
-    /// Returns the age of a suspicion from which a single accuser is enough for a verdict.
+    /// Returns the age of a suspicion from which a single accuser is enough to declare the suspect dead.
     fn one_accuser_wait(&self, cx: &Context) -> Span {
         self.shortest_suspicion(cx) * (cx.params.suspicion_factor * ONE_ACCUSER_AFTER)
     }
@@ -297,8 +297,8 @@ impl Members {
         self.declare_dead(cx, slot);
     }
 
-    /// Whether the verdict still needs a failed last probe. It needs none after ICMP port unreachables at two hosts, or
-    /// if the configuration requires no accusers.
+    /// Whether one more probe must fail before the suspect is declared dead. None is needed after ICMP port
+    /// unreachables at two hosts, or if the configuration requires no accusers.
     fn needs_last_probe(&self, cx: &Context, slot: MemberSlot) -> bool {
         let suspicion = self.suspicion(slot);
         cx.params.accusers > 0 && suspicion.closed_port_reports < 2 && suspicion.evidence != Evidence::LastProbeFailed

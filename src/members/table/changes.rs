@@ -25,7 +25,7 @@ pub(crate) enum MembershipChange {
     Forgotten(NodeId),
     /// This node has begun another generation without a restart. The value is the former generation.
     Raised(u32),
-    /// A process that had been [absent](crate::members::leave::absences) since this time is a member again.
+    /// A process that may hold unseen writes, and was missing since this time, is a member again.
     Returned(Instant),
 }
 

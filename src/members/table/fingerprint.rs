@@ -24,9 +24,9 @@ use crate::wire::{BUCKETS, bucket_of};
 pub enum Inclusion {
     /// No sum includes the member, for instance because the member is dead.
     No,
-    /// The bucket sum includes the member. The root will include it when its last change has settled.
+    /// Only the sum of the member's id range includes it. The overall sum follows once all should know its last change.
     Settling,
-    /// Both the bucket sum and the root include the member.
+    /// Both the sum of the member's id range and the overall sum include the member.
     Settled,
 }
 
@@ -35,9 +35,9 @@ pub enum Inclusion {
 pub struct Fingerprint {
     /// For each bucket, the sum of the hashes of its members that are up.
     sums: [u64; BUCKETS],
-    /// The slots of the members whose last change has not settled yet.
+    /// The slots of the members whose last change may not have reached all members yet.
     settling: SetQueue<MemberSlot>,
-    /// The time at which the root last changed.
+    /// The time at which the overall sum (`root`) last changed.
     changed_at: Instant,
     root: u64,
 }
@@ -55,7 +55,7 @@ impl Fingerprint {
         SetQueue::memory_bytes(members)
     }
 
-    /// Returns the root: the sum of the hashes of all members that are up and whose last change has settled.
+    /// Returns the sum of the hashes of all members that are up and whose last change should have reached everybody.
     #[must_use]
     pub const fn root(&self) -> u64 {
         self.root
@@ -67,7 +67,7 @@ impl Fingerprint {
         self.sums[bucket]
     }
 
-    /// Returns the time of the last change of the root, or `None` while any change has not settled yet.
+    /// Returns when the overall sum last changed, or `None` while any change may not have reached all members yet.
     #[must_use]
     pub fn stable_since(&self) -> Option<Instant> {
         if self.settling.is_empty() { Some(self.changed_at) } else { None }
@@ -88,7 +88,7 @@ impl Fingerprint {
         }
     }
 
-    /// Adds a member that is up, and in no sum, to its bucket. [`Fingerprint::settle`] later adds it to the root.
+    /// Adds a member that is up, and in no sum, to its id range. [`Fingerprint::settle`] adds it to the overall sum.
     pub fn add(&mut self, slot: MemberSlot, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion) {
         debug_assert_eq!(*inclusion, Inclusion::No, "the member was removed with its former incarnation");
         let sum = &mut self.sums[bucket_of(id)];
@@ -97,27 +97,28 @@ impl Fingerprint {
         self.settling.push(slot);
     }
 
-    /// Queues a member that has gone down, after [`Fingerprint::remove`]. The root then does not count as
-    /// [stable](Fingerprint::stable_since) until this change has settled.
+    /// Queues a member that has gone down, after [`Fingerprint::remove`]. The fingerprint then does not count as
+    /// [stable](Fingerprint::stable_since) until this change should have reached all members.
     pub fn queue_removal(&mut self, slot: MemberSlot) {
         self.settling.push(slot);
     }
 
-    /// Returns the slot at position `nth` in the queue of unsettled changes. The queue is only roughly in order of
-    /// time, because a member that changes again keeps its position.
+    /// Returns the slot at position `nth` in the queue of recent changes. The queue is only roughly in order of time,
+    /// because a member that changes again keeps its position.
     #[must_use]
     pub fn settling_slot(&self, nth: usize) -> Option<MemberSlot> {
         self.settling.nth(nth)
     }
 
-    /// Moves the first unsettled member to the back, so that it does not delay the others after it has changed again.
+    /// Moves the first member in the queue of recent changes to the back. It has changed again, and would delay the
+    /// rest.
     pub fn settle_later(&mut self) {
         if let Some(front) = self.settling.pop() {
             self.settling.push(front);
         }
     }
 
-    /// Pops the first member from the queue of unsettled changes, and adds it to the root if it is up.
+    /// Pops the first member from the queue of recent changes, and adds it to the overall sum if it is up.
     pub fn settle(&mut self, id: NodeId, incarnation: Incarnation, inclusion: &mut Inclusion, now: Instant) {
         let first = self.settling.pop();
         debug_assert!(first.is_some(), "each change waits in the queue until it settles");

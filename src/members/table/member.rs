@@ -22,7 +22,7 @@ pub struct Member {
     /// The last time at which the member was known to be alive: an authentic datagram from it arrived, or a helper
     /// reported that it had answered.
     pub heard_at: Instant,
-    /// If the member is up, the time at which its last change settles. Otherwise, the time at which it went down.
+    /// If the member is up, the time by which all should know its last change. Otherwise, the time when it went down.
     pub settles_or_down_at: Instant,
     /// The offset of the member's name, zone and tags in the arena. In a free slot, the index of the next free slot.
     pub(in crate::members) texts_or_next_free: u32,
@@ -67,9 +67,9 @@ pub enum Introduction {
     NotNeeded,
     /// The member has sent a whois (it does not know this node), and has not acked a ping since.
     Requested,
-    /// The member has sent a whois, and has acked a ping since.
+    /// The member has asked this node to introduce itself, and has acked a ping since.
     Acked,
-    /// The member has sent another whois after its ack. Its member table probably has no room for this node.
+    /// The member has asked for an introduction again after its ack. Its table probably has no room for this node.
     InVain,
 }
 
@@ -96,8 +96,8 @@ impl Member {
         }
     }
 
-    /// Returns the time at which the member's last change settles. Returns zero if it has settled, or the member is
-    /// down.
+    /// Returns the time by which all members should know the member's last change. Zero once the fingerprint includes
+    /// the change, or if the member is down.
     #[must_use]
     pub fn settles_at(&self) -> Instant {
         match self.inclusion {

@@ -44,8 +44,9 @@ use member::Contact;
 /// The slot of this node itself in the member table.
 pub const LOCAL_SLOT: MemberSlot = MemberSlot::new(0);
 
-/// One in this many bytes for texts is reserved for existing members, which may restart with longer texts. This node
-/// does not admit a joiner into the reserve, but members that have joined through other nodes may use it.
+/// One in this many bytes for names, zones and tags is reserved for existing members, which may restart with longer
+/// texts. This node does not admit a joiner into the reserve, but members that have joined through other nodes may use
+/// it.
 const RESERVED_ONE_IN: usize = 8;
 /// The maximum length in bytes of a member's name, zone and tags together. [`Limits::profile_bytes`] limits only those
 /// of this node itself.
@@ -70,9 +71,9 @@ pub struct Table {
     len: u32,
     /// Slots at and above this one have never been used.
     end: u32,
-    /// The maximum number of bytes for the texts of all members together.
+    /// The maximum number of bytes for the names, zones and tags of all members together.
     text_capacity: usize,
-    /// [`Limits::profile_bytes`]: the maximum number of bytes for the texts of this node itself.
+    /// [`Limits::profile_bytes`]: the maximum number of bytes for the name, zone and tags of this node itself.
     own_text_max: usize,
     /// Names, zones and tags share one arena, since most are far shorter than their limit.
     texts: Arena<TEXT_PACE>,
@@ -250,8 +251,8 @@ impl Table {
         profile.text_len() <= TEXT_MAX
     }
 
-    /// Returns the capacity that is too small for a joiner with `text_len` bytes of texts, or `None` if there is room.
-    /// The reserve for existing members ([`RESERVED_ONE_IN`]) counts as used.
+    /// Returns the capacity that is too small for a joiner with `text_len` bytes of name, zone and tags, or `None` if
+    /// there is room. The reserve for existing members ([`RESERVED_ONE_IN`]) counts as used.
     #[must_use]
     pub fn missing_capacity(&self, text_len: usize) -> Option<Capacity> {
         let may_grow = (self.len as usize * self.own_text_max).saturating_sub(self.text_used());

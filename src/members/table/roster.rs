@@ -16,7 +16,7 @@ use crate::types::{Instant, Rng};
 pub struct Roster {
     listed: Box<[MemberSlot]>,
     up_len: u32,
-    /// The members at `up()[..near_len]` are near. The others are far.
+    /// The members at `up()[..near_len]` are probed regularly (near). The others are in other large zones (far).
     near_len: u32,
     /// The members at `up()[..probed_len]` have been probed in this round, the others have not.
     probed_len: u32,
@@ -66,7 +66,7 @@ impl Roster {
         self.index_of[slot.index()] < self.up_len
     }
 
-    /// Returns the slots of the near members. Their order has no meaning.
+    /// Returns the slots of the up members, except those in distant (far) zones. Their order has no meaning.
     #[must_use]
     pub fn near(&self) -> &[MemberSlot] {
         &self.listed[..self.near_len as usize]
@@ -100,7 +100,7 @@ impl Roster {
         debug_assert!(self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
     }
 
-    /// Sets whether a member that is up counts as near or as far.
+    /// Sets whether a member that is up is near (probed regularly) or far (in another large zone).
     pub fn set_near(&mut self, slot: MemberSlot, near: bool) {
         let index = self.index_of[slot.index()];
         debug_assert!(index < self.up_len, "only members that are up are near or far");
@@ -161,7 +161,7 @@ impl Roster {
         self.swap_up(index, self.up_len);
     }
 
-    /// Moves the near member at an index of `up()` to the far ones. Returns its new index.
+    /// Marks the member at an index of `up()` as far (in another large zone) instead of near. Returns its new index.
     fn make_far(&mut self, mut index: u32) -> u32 {
         if index < self.probed_len {
             self.probed_len -= 1;

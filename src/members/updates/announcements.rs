@@ -9,8 +9,7 @@ use crate::types::Phase;
 use crate::wire::State;
 
 impl Members {
-    /// Queues a received update for forwarding, unless it is from a [`UpdateSource::TableCopy`] that is not to be
-    /// spread.
+    /// Queues a received update for gossip, unless it comes from a copy of a peer's table and is marked not to spread.
     pub(super) fn announce_received(
         &mut self,
         cx: &mut Context,
@@ -104,5 +103,6 @@ impl Members {
     }
 }
 
-/// [`Members::repeat_latest_deaths`] repeats the deaths of this many settle times.
+/// In a mass failure, recent deaths are gossiped again. Recent means within this many times the time that an update
+/// needs to reach all members.
 const LATEST_DEATHS: u32 = 8;

@@ -101,8 +101,8 @@ impl Members {
         }
     }
 
-    /// Counts duplicate claims as receipts ([`note_received`](super::queue::UpdateQueue::note_received)), so that this
-    /// node sends them less often. Urgent claims are exempt. `new_claims` is a bitmask of the claims that may be new.
+    /// Counts received claims that this node already knows, so that this node sends them less often. Urgent claims are
+    /// exempt. `new_claims` is a bitmask of the claims that may be new.
     pub(crate) fn note_redundant_claims(&mut self, cx: &mut Context, claims: &[RawClaim], new_claims: u64) {
         let limits = self.sends(cx);
         for (_, raw) in claims.iter().enumerate().filter(|(at, _)| new_claims & (1 << at) == 0) {
@@ -181,8 +181,8 @@ impl Members {
         let is_doubtful = is_death && self.may_rest_on_one_route(slot, source);
         let is_left_to_zone = self.is_far(slot) && self.zones.route(slot) != Route::Detour;
         if is_death && is_copy && !is_left_to_zone {
-            // The others declared this member dead long ago, and will not confirm a new suspicion. A failed probe of
-            // this node shortens the timeout, which would otherwise be the longest one.
+            // The other members declared this member dead long ago, and will not confirm a new suspicion. A failed
+            // probe of this node shortens the timeout, which would otherwise be the longest one.
             self.probe(cx, slot);
         }
         if is_doubtful && is_new && !self.accuses(cx, slot) {

@@ -87,9 +87,9 @@ impl Members {
         self.unpushed.is_some()
     }
 
-    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other
-    /// zones need are also sent to this node's bridges. Updates that a budget holds back wait for the next gossip
-    /// round.
+    /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other zones
+    /// need are also sent to the members that forward for this node there. Updates that a budget holds back wait for
+    /// the next gossip round.
     pub(crate) fn push_new_updates(&mut self, cx: &mut Context) {
         let now = cx.now();
         let Some(updates) = self.unpushed.take() else { return };

@@ -10,7 +10,7 @@ use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, RawClaim, State};
 
 /// A limit with this value means that updates are sent for ever.
 pub const ENDLESS: u32 = u32::MAX;
-/// The maximum number of datagrams in a [burst](UpdateQueue::begin_burst).
+/// The maximum number of datagrams that are sent in succession to one peer (a burst).
 pub const DATAGRAMS_IN_A_BURST: usize = 8;
 /// The number of claims that fill a datagram of [`MIN_MAX_DATAGRAM`] bytes.
 const MANY_CLAIMS: u32 = (MIN_MAX_DATAGRAM / size_of::<RawClaim>()) as u32;
@@ -177,13 +177,13 @@ impl UpdateQueue {
         self.waiting.begin_burst();
     }
 
-    /// Whether any update for gossip rounds is not in the current burst yet.
+    /// Whether any update for gossip rounds is missing from the datagrams just written to the current peer.
     #[must_use]
     pub fn has_more(&self) -> bool {
         [Form::Claim, Form::Profile].into_iter().any(|form| self.least_sent(form).is_some())
     }
 
-    /// Whether the datagrams of the present burst contain the update about the member at a slot.
+    /// Whether the datagrams just written to the current peer contain the update about the member at a slot.
     #[must_use]
     pub fn is_in_burst(&self, slot: MemberSlot) -> bool {
         self.waiting.is_in_burst(slot)

@@ -18,14 +18,14 @@ use crate::wire::State;
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(crate) type Bridges = ArrayVec<MemberSlot, { BRIDGES * ZONES_MAX }>;
 
-/// Returns the id from which the node `id` searches the ring for its `nth` bridge to `zone`.
+/// Returns the id from which the node `id` searches for the `nth` member of `zone` that forwards its data there.
 fn bridge_point(id: NodeId, zone: NodeId, nth: u64) -> NodeId {
     let mixed = xxhash_rust::xxh3::xxh3_64_with_seed(&id.as_u64().to_le_bytes(), zone.as_u64().wrapping_add(nth));
     NodeId::from_u64(mixed)
 }
 
-/// Chooses this node's bridges to the zone at index `at` of [`Zones::all`]. Suspects and unresponsive members are only
-/// chosen if there are no others.
+/// Chooses the members that forward this node's data within the zone at index `at` of [`Zones::all`]. Suspects and
+/// unresponsive members are only chosen if there are no others.
 fn choose_bridges(
     cx: &Context,
     (zones, table, roster): (&Zones, &Table, &Roster),
@@ -51,7 +51,7 @@ fn choose_bridges(
 }
 
 impl Members {
-    /// Returns this node's bridges to the zone at index `at` of [`Zones::all`]. There are none unless the zone is far.
+    /// Returns the members that forward this node's data within the zone at index `at`. Only far zones have any.
     pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<MemberSlot, BRIDGES> {
         if !self.zones.is_far_zone(at) {
             return ArrayVec::new_const();
@@ -109,8 +109,8 @@ impl Members {
             let is_far = self.zones.is_far_zone(at);
             let zone = &mut self.zones.all_mut()[at];
             if !is_far {
-                // Near members are probed individually, so reset the route. An unreachable zone stays so until it
-                // answers.
+                // The members of this zone are probed individually, so reset its route. An unreachable zone stays so
+                // until it answers.
                 if zone.reach.unreachable_since().is_none() {
                     zone.reach = Reach::default();
                 }
@@ -131,17 +131,18 @@ impl Members {
         self.zones.is_far(slot)
     }
 
-    /// Returns this node's bridges to all far zones.
+    /// Returns the members that forward this node's data within the other large zones (its bridges).
     pub(crate) fn bridges(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |_| true)
     }
 
-    /// Returns the bridges to those zones in which a bridge has failed to answer since the last call.
+    /// Returns the members that forward for this node in those zones where such a member was silent since the last
+    /// call.
     pub(crate) fn bridges_after_a_loss(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |zone| core::mem::take(&mut zone.has_lost_bridge))
     }
 
-    /// Returns the bridges to the far zones for which `wanted` holds.
+    /// Returns the members that forward this node's data within those other zones for which `wanted` holds.
     fn bridges_where(&mut self, cx: &Context, wanted: impl Fn(&mut Zone) -> bool) -> Bridges {
         let mut all = Bridges::new();
         let Self { zones, table, roster, .. } = self;
@@ -155,8 +156,7 @@ impl Members {
         all
     }
 
-    /// Whether this node forwards updates about the near member at `slot` to other zones. See
-    /// [`Self::is_in_charge_of`].
+    /// Whether this node forwards updates about the member at `slot` to other zones. See [`Self::is_in_charge_of`].
     pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
         self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
     }

@@ -18,7 +18,7 @@ use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, Phase, Span};
 use crate::wire::State;
 
-/// While a zone does not answer, this node contacts it this many times as often as usual.
+/// While a zone does not answer, this node pings it this many times as often as usual.
 const RETRIES_IN_INTERVAL: u32 = 4;
 /// The number of near members that are asked to ping a zone which does not answer. On a slow link, one is asked.
 const NEAR_HELPERS: usize = 3;
@@ -26,7 +26,7 @@ const NEAR_HELPERS: usize = 3;
 const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
 
 impl Members {
-    /// Contacts the far zones for which this is due, and arms the timer for the next contact.
+    /// Pings the other large zones for which a ping is due, and arms the timer for the next one.
     pub(crate) fn contact_due_zones(&mut self, cx: &mut Context) {
         let now = cx.now();
         for at in 0..self.zones.all().len() {
@@ -44,7 +44,7 @@ impl Members {
         }
     }
 
-    /// Returns the time between two contacts with a zone that does not answer this node.
+    /// Returns the time between two pings to a zone that does not answer this node.
     fn retry_interval(&self, at: usize) -> Span {
         (self.zones.all()[at].link.interval / RETRIES_IN_INTERVAL).max(self.zones.pause_between_pings(at))
     }
@@ -87,7 +87,7 @@ impl Members {
         }
     }
 
-    /// Makes sure that the next contact with a zone is not later than `latest`.
+    /// Makes sure that the next ping to a zone is not later than `latest`.
     fn contact_by(&mut self, cx: &mut Context, at: usize, latest: Instant) {
         let zone = &mut self.zones.all_mut()[at];
         zone.contact_at = zone.contact_at.min(latest);
@@ -123,7 +123,7 @@ impl Members {
         }
     }
 
-    /// Whether a member is in another large zone, but counts as near because this node is in no large zone.
+    /// Whether a member is in another large zone, but is probed like a local one because this node is in no large zone.
     fn is_near_in_large_zone(&self, slot: MemberSlot) -> bool {
         let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
         self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
@@ -163,7 +163,8 @@ impl Members {
         }
     }
 
-    /// Probes a bridge to which this node has just sent data, unless it was heard recently or its zone does not answer.
+    /// Probes a member that forwards for this node in another zone, after data was sent to it. Does nothing if the
+    /// member was heard recently, or if its zone does not answer.
     pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: MemberSlot) {
         let is_silent = cx.now().since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
         if cx.phase() == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
@@ -171,8 +172,8 @@ impl Members {
         }
     }
 
-    /// Takes the next step of a probe whose far target has not answered: asks helpers if a verdict on the zone depends
-    /// on them, and otherwise ends the probe.
+    /// Continues a probe whose target in another large zone has not answered. Asks helpers if they are needed to decide
+    /// whether the zone is reachable, and otherwise ends the probe.
     pub(in crate::members) fn on_far_silence(&mut self, cx: &mut Context, index: u32) {
         let Some(probe) = self.probes.get(index).copied() else { return };
         let Some(zone) = self.zones.get(probe.target).filter(|zone| zone.reach.needs_helpers()) else {
@@ -195,8 +196,8 @@ impl Members {
         }
     }
 
-    /// Ends a probe that a far member has not answered. While the route is undecided, pings another member of the zone
-    /// at once. On a slow link, only one such retry in each interval is immediate, and the others wait.
+    /// Ends a probe that a member of another large zone has not answered. While it is unclear whether the zone can be
+    /// reached, pings another member of it at once. On a slow link, only one such retry in each interval is immediate.
     pub(in crate::members) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
         let now = cx.now();
         let Some((slot, pinged_at)) = self.probes.get(index).map(|probe| (probe.target, probe.began_at)) else {
@@ -210,7 +211,7 @@ impl Members {
         let before = zone.reach;
         zone.reach.note_silence(silence, zone.last_sign_of_life());
         let reach = zone.reach;
-        // Replace a silent bridge, unless its whole zone does not answer.
+        // Replace a silent member that forwards for this node, unless its whole zone does not answer.
         zone.has_lost_bridge |= is_bridge && reach.route() == Route::Direct;
         if reach.is_settled() {
             if reach.route() != before.route() {
@@ -229,7 +230,8 @@ impl Members {
         }
     }
 
-    /// Pings the zones that still count as responsive. They may be cut off too, and then cannot provide helpers.
+    /// After one zone has stopped answering, pings the zones that still count as responsive. If the same failure has
+    /// cut them off, their members cannot help with indirect probes.
     fn contact_other_zones(&mut self, cx: &mut Context) {
         for at in 0..self.zones.all().len() {
             if self.zones.is_far_zone(at) && self.zones.all()[at].reach.answers() {

@@ -14,7 +14,7 @@ impl Zones {
         sum
     }
 
-    /// Whether a member is far, and the link to its zone has a limited bandwidth.
+    /// Whether a member is in another large zone, and the link to that zone has a limited bandwidth.
     #[must_use]
     pub fn is_limited(&self, slot: MemberSlot) -> bool {
         self.is_far(slot) && self.get(slot).is_some_and(|zone| zone.link.bytes_per_second > 0)
@@ -91,9 +91,9 @@ impl Zones {
 /// advance, or send [`BURST_BYTES`] at once if that is more.
 const ADVANCE_MAX: Span = Span::secs(1);
 
-/// The minimum burst size, however small a node's share of the link is. It fits a rumor or a write to both bridges, and
-/// the messages of one repair. With less, a tiny share would permit only isolated datagrams, and no repair would
-/// finish.
+/// The minimum burst size, however small a node's share of the link is. It fits a rumor or a write to both forwarding
+/// members of a zone, and the messages of one repair. With less, a tiny share would permit only isolated datagrams, and
+/// no repair would finish.
 pub(super) const BURST_BYTES: u64 = 4_800;
 
 /// The bytes charged for one ping: three times a ping and its ack with all headers, because pings get a third as much

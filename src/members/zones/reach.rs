@@ -5,11 +5,13 @@
 
 use crate::types::Instant;
 
-/// The route is reclassified after this many unanswered pings, if no datagram has come from the zone meanwhile.
+/// This node gives up the direct route to a zone after this many unanswered pings, if no datagram has come from the
+/// zone meanwhile.
 const SILENT_MAX: u8 = 10;
-/// The route is reclassified after this many unanswered pings, even if other datagrams come from the zone.
+/// This node gives up the direct route to a zone after this many unanswered pings, even if other datagrams come from
+/// the zone.
 const UNANSWERED_MAX: u8 = 30;
-/// The number of final pings before a reclassification for which helpers are asked too.
+/// Helpers are asked as well for this many of the last pings before the direct route to a zone is given up.
 const ASKED: u8 = 3;
 /// Helpers must have reached the zone this often before it counts as reachable only through them. After a single
 /// success, the link may just have been repaired.

@@ -17,40 +17,40 @@ use crate::wire::MIN_MAX_DATAGRAM;
 
 /// The expected length of one datagram of a repair.
 const DATAGRAM_BYTES: u64 = MIN_MAX_DATAGRAM as u64;
-/// The maximum credit for a request for rumors. All nodes of a zone may make their first
-/// draw at once, and the answers then occupy the link for this long.
+/// The most waiting time that counts towards a node's chance to request rumors over a slow link. All nodes of a zone
+/// may try at once, and the answers then occupy the link for this long.
 const REQUEST_CREDIT_MAX: Span = Span::secs(1);
 
-/// A repair that a node wants to begin. Each kind has its own credit, so that none can starve another.
+/// A repair that a node wants to begin over a slow link. Each kind is limited separately, so none starves another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairKind {
     /// A comparison of the member tables.
     Members,
     /// A comparison of the replicated state.
     State,
-    /// A walk through the digests of all origins.
+    /// A comparison of which rumors two nodes have from each publisher.
     RumorWalk,
     /// A request for at most this many missing rumors.
     RumorRequest(u64),
 }
 
-/// The times of this node's last draws, for each zone. Each kind of repair has a lottery of its own.
+/// For each zone, when this node last drew lots for the right to begin one kind of repair over the slow link there.
 #[derive(Debug)]
 pub struct RepairLottery([Option<Instant>; ZONES_MAX]);
 
 impl RepairLottery {
-    /// Creates the record of a node that has not drawn yet.
+    /// Creates the record of a node that has not tried to begin a repair yet.
     #[must_use]
     pub const fn new() -> Self {
         Self([None; ZONES_MAX])
     }
 
     /// Returns whether this node may begin a repair with the member at `slot` now. It always may if the link to the
-    /// member has no limit. It may not begin a comparison or a walk while it exceeds its share of the link.
+    /// member has no limit. It may not begin a comparison while it exceeds its share of the link.
     pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: MemberSlot, kind: RepairKind) -> bool {
         let Some(at) = zones.position(slot).filter(|_| zones.is_limited(slot)) else { return true };
         let zone = &zones.all()[at];
-        // The maximum credit for a comparison is the average time between two of this node's contacts with the zone.
+        // Waiting raises the chance to begin a comparison only up to the average time between two pings to the zone.
         let comparison = (DATAGRAM_BYTES + BURST_BYTES, zone.link.interval / zone.link.fanout.max(1));
         let (bytes, credit_max) = match kind {
             RepairKind::Members | RepairKind::State | RepairKind::RumorWalk => comparison,

@@ -21,12 +21,13 @@ impl Members {
 
     fn timeout_of_zone(&self, slot: MemberSlot) -> Span {
         let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
-        // A ping to a far member is not repeated, so wait a quarter longer even if the round-trip time hardly varies.
+        // A ping to another large zone is not repeated, so wait a quarter longer even if the round-trip time hardly
+        // varies.
         let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
         zone.rtt.timeout(floor, Span::ZERO, WAIT_MAX)
     }
 
-    /// Adds a round-trip time to the estimate for a member's zone, if the member is far.
+    /// Adds a round-trip time to the estimate for a member's zone, if that zone and this node's are distinct and large.
     pub(in crate::members) fn note_far_round_trip(&mut self, slot: MemberSlot, rtt: Span) {
         if !self.is_far(slot) {
             return;

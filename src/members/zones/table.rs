@@ -24,7 +24,7 @@ use crate::types::{Instant, Name, Span};
 pub const ZONES_MAX: usize = 32;
 /// The maximum number of remembered members that did not answer a ping.
 const SILENT_MAX: usize = 16;
-/// For this time after a member did not answer, it is chosen as a bridge only if there is no other.
+/// For this time after a member did not answer, it is chosen to forward data in its zone only if there is no other.
 const SILENT_FOR: Span = Span::secs(30);
 
 /// The lowest bits of an entry in `Zones::by_slot` are the index of the zone plus 1; 0 stands for no zone.
@@ -39,7 +39,7 @@ const SILENT_ZONE: u8 = 1 << 5;
 
 const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
 
-/// Which members may have switched between near and far because of a change.
+/// Which members a change may have moved between near (probed regularly) and far (in another large zone).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Regrouped {
     /// Only the member that has changed.
@@ -57,11 +57,12 @@ pub struct Zones {
     pub(super) known: Vec<Zone>,
     /// The index of this node's own zone in `known`, plus 1; 0 if this node is in no zone.
     own: u8,
-    /// Whether this node's own zone is large, so that the node reaches other large zones only through bridges.
+    /// Whether this node's zone is large, so that it sends data to other large zones only through a few members of
+    /// each.
     uses_bridges: bool,
     /// The members that did not answer this node, each with the time of the ping.
     silent: ArrayVec<(MemberSlot, Instant), SILENT_MAX>,
-    /// Incremented whenever the cached bridges may be out of date.
+    /// Incremented whenever the cached choice of the members that forward for this node may be out of date.
     version: u32,
     /// The number of members for which [`Zones::is_unreachable`] holds.
     unreachable_len: u32,
@@ -100,7 +101,7 @@ impl Zones {
         !self.known.is_empty()
     }
 
-    /// Whether this node reaches other large zones only through bridges. This is so if its own zone is large.
+    /// Whether this node sends data to other large zones only through a few members of each. True if its zone is large.
     #[must_use]
     pub const fn uses_bridges(&self) -> bool {
         self.uses_bridges
@@ -161,7 +162,7 @@ impl Zones {
         self.own != 0 && self.by_slot[slot.index()] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
     }
 
-    /// Whether a member is near although it is not in this node's zone.
+    /// Whether a member is outside this node's zone but treated as local (near), for instance as its zone is small.
     #[must_use]
     pub fn is_near_outsider(&self, slot: MemberSlot) -> bool {
         !self.is_own(slot) && !self.is_far(slot)
@@ -264,7 +265,7 @@ impl Zones {
         self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
     }
 
-    /// Whether a member [takes part](Self::takes_part) in an unreachable zone. A timer then marks it as unreachable.
+    /// Whether a member is up, supports zones, and is in an unreachable zone. A timer then marks it as unreachable.
     #[must_use]
     pub fn is_in_unreachable_zone(&self, slot: MemberSlot) -> bool {
         self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
@@ -318,7 +319,7 @@ impl Zones {
             zone.up_count = changed(zone.up_count);
         }
         if zone.up_count == 0 || !zone.is_large() {
-            // This node does not contact such a zone, so it knows nothing about the route.
+            // This node sends no regular pings to this zone as a whole, so it knows nothing about the route.
             zone.reach = Reach::default();
         }
         let has_crossed_limit = was_large != zone.is_large();
@@ -372,7 +373,7 @@ impl Zones {
     }
 
     /// Notes that a member did not answer a ping. Until a datagram from it arrives, at most for [`SILENT_FOR`], it is
-    /// chosen as a bridge only if there is no other member.
+    /// chosen to forward data in its zone only if there is no other member.
     pub fn note_silent(&mut self, slot: MemberSlot, pinged_at: Instant) {
         self.silent.retain(|(silent, at)| *silent != slot && *at + SILENT_FOR > pinged_at);
         if self.silent.is_full() {
@@ -382,7 +383,7 @@ impl Zones {
         self.version = self.version.wrapping_add(1);
     }
 
-    /// Removes and returns the time of a member's last unanswered ping. The member may then be a bridge again.
+    /// Removes and returns the time of a member's last unanswered ping. It may then forward for this node again.
     pub fn take_unanswered_ping(&mut self, slot: MemberSlot) -> Option<Instant> {
         let at = self.silent.iter().position(|(silent, _)| *silent == slot)?;
         Some(self.silent.remove(at).1)
@@ -395,14 +396,14 @@ impl Zones {
         !self.silent.iter().any(|(silent, at)| *silent == slot && heard_at <= *at && now < *at + SILENT_FOR)
     }
 
-    /// Returns the cached bridges to the zone at index `at` of [`Zones::all`], or `None` if they are out of date.
+    /// Returns the cached members that forward for this node in the zone at index `at`, or `None` if out of date.
     #[must_use]
     pub fn current_bridges(&self, at: usize) -> Option<&ArrayVec<MemberSlot, BRIDGES>> {
         let (version, bridges) = &self.known[at].bridges;
         (*version == self.version).then_some(bridges)
     }
 
-    /// Returns the bridges to the zone at index `at` of [`Zones::all`]. Calls `choose` if the cache is out of date.
+    /// Returns the members that forward for this node in the zone at index `at`. Calls `choose` if the cache is stale.
     pub fn bridges(&mut self, at: usize, choose: impl FnOnce(&Self) -> ArrayVec<MemberSlot, BRIDGES>) -> &[MemberSlot] {
         if self.known[at].bridges.0 != self.version {
             let chosen = choose(self);
@@ -411,7 +412,7 @@ impl Zones {
         &self.known[at].bridges.1
     }
 
-    /// Whether the member at a slot is one of this node's bridges.
+    /// Whether the member at a slot forwards this node's data within its own zone.
     #[must_use]
     pub fn is_bridge(&self, slot: MemberSlot) -> bool {
         self.get(slot).is_some_and(|zone| zone.bridges.1.contains(&slot))

@@ -11,8 +11,8 @@ use crate::types::{Instant, Name, Span};
 /// never be declared dead, because this needs two accusers.
 pub(super) const LARGE_MIN: u32 = 3;
 
-/// The number of [bridges](super::bridges) to each far zone. A third would only help if both copies are lost, and the
-/// next contact between the zones detects that.
+/// The number of members in each other large zone that forward this node's data there. A third would only help if both
+/// copies are lost, and the next ping between the zones detects that.
 pub const BRIDGES: usize = 2;
 
 /// The datagrams and bytes that this node has exchanged with a zone.
@@ -67,7 +67,8 @@ pub struct Zone {
     pub(super) listed: u32,
     /// The time at which the last datagram from any member of the zone arrived.
     pub received_at: Instant,
-    /// The later of `received_at` and the time at which the zone became far. Silence is measured from this time.
+    /// The time from which the zone's silence is measured: `received_at`, or if later, the time at which both this zone
+    /// and this node's own had become large.
     pub heard_at: Instant,
     /// The round-trip time to the members of the zone, if they are far.
     pub rtt: Rtt,
@@ -88,9 +89,10 @@ pub struct Zone {
     pub contact_at: Instant,
     /// The time until which the datagrams sent so far occupy this node's share of the link.
     pub(super) busy_until: Instant,
-    /// The cached bridges to the zone, with the value of `Zones::version` at which they were chosen.
+    /// The members of the zone that forward this node's data there, with the `Zones::version` at which they were
+    /// chosen.
     pub(super) bridges: (u32, ArrayVec<MemberSlot, BRIDGES>),
-    /// Whether a bridge has not answered and must be replaced.
+    /// Whether a member of the zone that forwards this node's data there has not answered, and must be replaced.
     pub has_lost_bridge: bool,
 }
 
@@ -107,14 +109,14 @@ impl Zone {
         self.heard_at.max(self.heard_by_helper_at)
     }
 
-    /// Returns [`Zone::newcomer`], unless its time is over.
+    /// Returns the member that came up while the zone was unresponsive, unless the time for its ack is over.
     #[must_use]
     pub fn awaited_newcomer(&self, now: Instant) -> Option<(MemberSlot, Instant)> {
         self.newcomer.filter(|(_, until)| now < *until)
     }
 
     /// Whether at least [`LARGE_MIN`] members are up. An unreachable zone stays large while its members are marked
-    /// dead. Otherwise its last members would become near, and be accused.
+    /// dead. Otherwise its last members would be probed individually, and be accused.
     #[must_use]
     pub const fn is_large(&self) -> bool {
         self.up_count >= LARGE_MIN || self.reach.unreachable_since().is_some()
