@@ -65,7 +65,7 @@ pub struct AveragingLink {
 /// Says how to apply a neighbour's report about an averaged number.
 #[derive(Clone, Copy, Debug)]
 pub struct Exchange {
-    /// Whether the report is a request. If so, this node equalizes the two [shares](Averages::share), and answers.
+    /// Whether the report is a request. If so, this node evens out its own value and the neighbour's, and answers.
     pub is_request: bool,
     /// Whether the neighbour's [`Flow`] wins if both nodes have changed it concurrently.
     pub neighbour_decides: bool,
@@ -76,7 +76,7 @@ pub struct Exchange {
 pub struct Averages {
     numbers: Box<[Option<Number>]>,
     links: [Option<AveragingLink>; LINKS],
-    /// The flow for each number and link, at the index `number * LINKS + link`.
+    /// The amount given to each neighbour for each averaged number, at the index `number * LINKS + link`.
     flows: Box<[Flow]>,
 }
 
@@ -220,20 +220,20 @@ impl Averages {
         Some(at)
     }
 
-    /// Removes a neighbour, and resets all flows to it to zero.
+    /// Removes a neighbour, and undoes all transfers between it and this node.
     pub fn drop_link(&mut self, at: usize) {
         self.links[at] = None;
         self.flows.iter_mut().skip(at).step_by(LINKS).for_each(|flow| *flow = Flow::default());
     }
 
-    /// Returns the flow of an average to a neighbour.
+    /// Returns how much of an averaged number this node has given to a neighbour so far.
     #[must_use]
     pub fn flow(&self, number: usize, link: usize) -> Flow {
         self.flows[number * LINKS + link]
     }
 
-    /// Applies a neighbour's report about an average. If it is a request, also adjusts the flow so that both
-    /// [shares](Self::share) become equal.
+    /// Applies a neighbour's report about an average. If it is a request, also transfers so much that both nodes hold
+    /// the same [value](Self::share).
     pub fn apply_report(&mut self, number: usize, link: usize, report: &FlowReport, exchange: Exchange) {
         debug_assert!(self.numbers[number].is_some() && self.links[link].is_some());
         let at = number * LINKS + link;

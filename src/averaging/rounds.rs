@@ -194,7 +194,7 @@ impl Averaging {
         }
     }
 
-    /// Writes the announcement of the active averages, with this node's [share](Averages::share) of each.
+    /// Writes the announcement of the averages that have contributors, with this node's present value of each.
     pub(crate) fn write_averages_notice(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         let averages = &self.averages;
         if averages.numbers(false).next().is_none() {
@@ -308,8 +308,8 @@ impl Averaging {
         cx.arm(Timer::Averages, if next > now { next } else { now + interval });
     }
 
-    /// Writes this node's [share](Averages::share) of each average, and its [`Flow`] to the receiver. Writes nothing if
-    /// the receiver is no longer a neighbour.
+    /// Writes, for each average, what this node holds now and what it has given to the receiver so far (the [`Flow`]).
+    /// Writes nothing if the receiver is no longer a neighbour.
     pub(crate) fn write_averages(
         &mut self,
         cx: &mut Context,
@@ -321,7 +321,7 @@ impl Averaging {
         let averages = &self.averages;
         let (slot, boot) = members.resolve(outgoing.receiver);
         let Some(link) = slot.zip(boot).and_then(|(slot, boot)| averages.link_to(slot, boot)) else { return };
-        // The last number may have ended while the message waited. A section without one would be malformed.
+        // The last average may have ended while the message waited. A section without any would be malformed.
         if averages.numbers(answer).next().is_none() {
             return;
         }

@@ -16,13 +16,14 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::State;
 
-/// How many times a new member requests the [`Seating`] from a voter, unless it learns valid seats earlier.
+/// How many times a new member asks a voter for the agreed list of voters, unless it learns a valid list earlier.
 const QUESTIONS_AT_START: u32 = 4;
 /// How long a voter waits for the preferred leader before it starts a ballot itself, in probe intervals. Without
 /// fences, this is also the timeout of a ballot.
 const PATIENCE_INTERVALS: u32 = 4;
-/// How long a member without the voters' tag keeps its seat after a change of the seats, in vote lifetimes (without
-/// fences, in probe intervals). This leaves time for releases even while the voters disagree about the tag.
+/// How long a member without the voters' tag stays in the list of voters after that list has changed. The unit is a
+/// vote's lifetime or, without fences, a probe interval. Each change delays the votes that dead members hold no fence,
+/// so this leaves time for them even while the voters disagree about the tag.
 const CALM_TIMES: u32 = 3;
 /// The maximum backoff between two retries, in probe intervals.
 const WAIT_INTERVALS_MAX: u32 = 32;
@@ -35,7 +36,8 @@ struct Ballot {
     number: u64,
     /// The voters that have promised or, once there is a proposal of this ballot, have accepted it.
     agreed: Seats,
-    /// The timeout. It expires before a voter that has restarted, and so forgotten its promise, takes part again.
+    /// The timeout of the ballot. It expires before a voter that has restarted, and so forgotten its promise, takes
+    /// part again.
     until: Instant,
 }
 
@@ -43,11 +45,11 @@ struct Ballot {
 #[derive(Debug, Default)]
 pub(super) struct Agreement {
     ballot: Option<Ballot>,
-    /// Since when this node has seen a need to change the seats.
+    /// Since when this node has seen a need to change the list of voters.
     unsettled_since: Option<Instant>,
-    /// When the seats of voters that have left may be removed, if there are any. Until then, these voters may restart.
+    /// When the voters that have left may be removed from the list, if there are any. Until then, they may restart.
     pub shrinks_at: Option<Instant>,
-    /// The time from which members without the tag of the voters lose their seats.
+    /// The time from which members without the tag of the voters are removed from the list of voters.
     retires_from: Instant,
     /// The earliest start of this node's next ballot. This limits the traffic of duelling leaders.
     leads_from: Instant,
@@ -64,7 +66,7 @@ impl Agreement {
         self.hurry(cx);
     }
 
-    /// Notes that the seats have changed.
+    /// Notes that the agreed list of voters has changed.
     pub fn note_new_seats(&mut self, cx: &mut Context, ttl: Option<Span>) {
         self.retires_from = cx.now() + ttl.unwrap_or(cx.params.probe_interval) * CALM_TIMES;
         self.hurry(cx);
@@ -79,8 +81,8 @@ impl Agreement {
 }
 
 impl Fences {
-    /// Starts a ballot if the seats should change and this node may lead. Otherwise requests the [`Seating`] from a
-    /// voter if the local copy may be stale.
+    /// Starts a Paxos ballot if the list of voters should change and this node may lead. Otherwise requests the list
+    /// from a voter if the local copy may be stale.
     pub(super) fn tend_seats(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         self.agreement.retry_at = None;
@@ -107,7 +109,7 @@ impl Fences {
             self.adopt(cx, members, Seating { promised: number, ..self.seating.clone() });
         }
 
-        // With fences, each vote shows whether the seats have changed.
+        // With fences, each vote shows whether the list of voters has changed.
         let is_minority = self.electorate.seen().standing() == Standing::Minority;
         let is_new_here = self.agreement.questions_left > 0 && self.seating.is_void;
         let may_have_seats = !self.seating.is_void || self.electorate.declared.count <= SEATS_MAX;
@@ -167,7 +169,7 @@ impl Fences {
     /// Whether a leader may count this node's [`Seating`] as a Paxos promise or acceptance.
     ///
     /// Promises are not stored on disk, so a restarted process must first catch up with a majority. And this node's
-    /// votes for a release must have expired before new seats could give the released member a fence.
+    /// votes that a member holds no fence must have expired before new voters could give that member one.
     pub(super) fn is_binding(&self, now: Instant) -> bool {
         let is_free = !self.seating.has_proposal() || !self.given_votes.is_bound_by_a_release(now);
         self.ttl.is_none() || self.is_informed && self.given_votes.may_vote(now) && is_free
@@ -204,12 +206,12 @@ impl Fences {
         }
     }
 
-    /// Ends this node's ballot if its time is over, or if a higher ballot or other seats have replaced it.
+    /// Ends this node's ballot if its time is over, or if a higher ballot or another list of voters has replaced it.
     fn end_lost_ballot(&mut self, now: Instant) {
         self.agreement.ballot.take_if(|ballot| now >= ballot.until || ballot.number != self.seating.promised);
     }
 
-    /// Whether the member is an acceptor in the Paxos instance for the next seats.
+    /// Whether the member is an acceptor in the Paxos instance for the next list of voters.
     fn is_decider(&self, members: &Members, slot: MemberSlot) -> bool {
         if self.seating.is_void {
             self.electorate.counts(members, &self.seating, slot)
@@ -236,8 +238,8 @@ impl Fences {
             && (may_step_in || !self.electorate.up().iter().any(comes_first))
     }
 
-    /// Whether a change justifies a ballot by another voter than the preferred leader. Each change delays releases, so
-    /// ballots that only undo each other would block them for ever.
+    /// Whether a change justifies a ballot by another voter than the preferred leader. Each change of the voters delays
+    /// the votes that dead members hold no fence. Ballots that only undo each other would block those votes for ever.
     fn is_change_urgent(&self, cx: &Context, members: &Members, wanted: Option<&Seats>) -> bool {
         let is_lost = |id: &NodeId| {
             wanted.is_some_and(|wanted| !wanted.contains(id))
@@ -249,7 +251,7 @@ impl Fences {
             || self.seating.seats.iter().any(is_lost)
     }
 
-    /// Returns the seats that this node would choose, or `None` if it would change nothing.
+    /// Returns the list of voters that this node would choose, or `None` if it would change nothing.
     fn wanted_seats(&self, cx: &Context, members: &Members) -> Option<Seats> {
         self.chosen_seats(cx, members, self.agreement.shrinks_at.is_some_and(|at| at <= cx.now()))
     }
@@ -266,7 +268,7 @@ impl Fences {
         if self.electorate.counted() > SEATS_MAX {
             return None;
         }
-        // The first seats need all declared voters: voters that this node has never seen might form a majority
+        // The first list must have all declared voters: voters that this node has never seen might form a majority
         // elsewhere.
         let voters = |have_left| {
             let all = self.electorate.voters(members);
@@ -294,12 +296,12 @@ impl Fences {
         }
     }
 
-    /// Returns the slots of the other voters that are up and support the agreement on seats.
+    /// Returns the slots of the other voters that are up and support the agreement on the list of voters.
     fn peers<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
         self.electorate.up().iter().copied().filter(|slot| *slot != LOCAL_SLOT && !is_older(members.table.get(*slot)))
     }
 
-    /// Sends this node's seating to the voters, those with a seat first.
+    /// Sends this node's list of voters and its Paxos state to the voters, first to those in the list.
     fn tell_voters(&self, cx: &mut Context, members: &Members, asks: bool) {
         let peers = |have_seats| self.peers(members).filter(move |slot| self.is_decider(members, *slot) == have_seats);
         for slot in peers(true).chain(peers(false)).take(TOLD_MAX) {

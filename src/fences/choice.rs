@@ -3,7 +3,7 @@
 use super::seating::{SEATS_MAX, Seats, majority_of};
 use crate::types::NodeId;
 
-/// Removing the seats of voters that have left never leaves fewer than this. Fewer seats tolerate no failure.
+/// Dropping voters that have left never makes the list of voters shorter than this. Fewer voters tolerate no failure.
 const SEATS_KEPT: usize = 3;
 
 /// How suitable a member is as a voter. The best comes first.
@@ -21,7 +21,8 @@ pub(super) enum Fitness {
     Left,
 }
 
-/// Returns the desired list of voters. `holders` are candidates whatever their [`Fitness`], `others` only if they vote.
+/// Returns the desired list of voters. `holders` have a place (*seat*) in the present list, and are candidates whatever
+/// their [`Fitness`]. `others` are candidates only if they vote.
 ///
 /// Every voter that votes gets a seat. The other holders keep theirs only to fill the `declared` number, so a departed
 /// voter loses its seat as soon as there is a successor. With `may_shrink`, there may be fewer seats than declared.
@@ -39,7 +40,7 @@ pub(super) fn choose(
     let spare = [Fitness::Retiring, Fitness::Silent, Fitness::Down].into_iter().flat_map(those);
     seats.extend(spare.take(vacant(&seats)));
 
-    // Drop the seats of voters that have left if that lowers the quorum, and a majority of `declared` remains.
+    // Drop the voters that have left if that lowers the quorum, and a majority of `declared` remains.
     let left = those(Fitness::Left).count().min(vacant(&seats));
     let is_enough = may_shrink && seats.len() >= SEATS_KEPT.max(majority_of(declared));
     if !is_enough || majority_of(seats.len()) == majority_of(seats.len() + left) {

@@ -9,16 +9,16 @@ use crate::members::Members;
 use crate::types::{NodeId, Phase};
 
 impl Fences {
-    /// Returns the seats as this node knows them.
+    /// Returns the agreed list of voters, as this node knows it.
     pub(crate) const fn seating(&self) -> &Seating {
         &self.seating
     }
 
     /// Whether members may become voters or stop being voters while they run.
     ///
-    /// Without seats, the votes of a former voter may still count for a while, and those of a new voter would count at
-    /// once. So more votes could count at the same time than are declared. This cannot happen after a restart, because
-    /// a voter first waits until the votes of its earlier instance have expired.
+    /// Without an agreed list of voters, the votes of a former voter may still count for a while, and those of a new
+    /// voter would count at once. So more votes could count at the same time than are declared. This cannot happen
+    /// after a restart, because a voter first waits until the votes of its earlier instance have expired.
     fn may_change_voters(&self, phase: Phase) -> bool {
         phase == Phase::Idle || self.ttl.is_none() || !self.seating.is_void
     }

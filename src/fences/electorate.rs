@@ -11,7 +11,7 @@ use crate::members::{Members, Tags};
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
 
-/// The first protocol version with the agreement on [`Seating`]s, and with the wide margin for clock drift.
+/// The first protocol version in which the voters agree on their list by Paxos, and allow more clock drift.
 pub(super) const SEATS_VERSION: u8 = 4;
 
 /// Whether a member speaks a protocol version below [`SEATS_VERSION`].
@@ -57,18 +57,19 @@ struct Remembered {
 #[derive(Debug)]
 pub(super) struct Electorate {
     pub declared: Declared,
-    /// The slots of the members that are up and whose votes count: the voters, and others that still have a seat.
+    /// The slots of the members that are up and whose votes count: the voters, and former voters that are still in the
+    /// agreed list.
     up: Vec<MemberSlot>,
-    /// The voters with a seat or, without valid seats, the largest set of voters that were up together. This keeps the
-    /// quorum from shrinking when the member table forgets dead voters.
+    /// The voters in the agreed list or, without a valid list, the largest set of voters that were up together. This
+    /// keeps the quorum from shrinking when the member table forgets dead voters.
     remembered: Vec<Remembered>,
-    /// The voters with a proposed seat that have left. The member table may have forgotten them.
+    /// The voters in the proposed next list that have left. The member table may have forgotten them.
     left_proposal: Seats,
-    /// The number of voters if seats are ignored.
+    /// The number of voters, regardless of the list on which they have agreed.
     counted: usize,
     /// The number of members with the tag of the voters that are up and can be reached.
     reachable: usize,
-    /// Whether members with a seat count although they lack the tag of the voters.
+    /// Whether members in the agreed list of voters count although they lack the tag of the voters.
     counts_retiring: bool,
     seen: SeenVoters,
 }
@@ -107,10 +108,10 @@ impl Electorate {
         member.state != State::Left && (self.is_voter(members, slot) || self.counts_retiring && seating.has(member.id))
     }
 
-    /// Updates `remembered` after the seats have changed from `former` to `seating`.
+    /// Updates `remembered` after the agreed list of voters has changed from `former` to `seating`.
     pub fn note_seats(&mut self, members: &Members, former: &Seating, seating: &Seating) {
         if seating.is_void {
-            // The sender of the seating may know that voters have left which this node's table has forgotten.
+            // The sender of the list may know that voters have left which this node's member table has forgotten.
             let is_given_up = |id| former.epoch == seating.epoch && !seating.seats.contains(&id);
             for voter in &mut self.remembered {
                 voter.is_gone |= is_given_up(voter.id) && members.table.find(voter.id).is_none();
@@ -145,7 +146,7 @@ impl Electorate {
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
     }
 
-    /// Whether so many of the proposed voters have left that the proposed seats can never have a majority.
+    /// Whether so many voters in the proposed next list have left that it can never have a majority.
     pub fn is_proposal_lost(&self, seating: &Seating) -> bool {
         let remaining = seating.proposal.iter().filter(|id| !self.left_proposal.contains(id)).count();
         seating.has_proposal() && remaining < majority_of(seating.proposal.len())
@@ -172,7 +173,8 @@ impl Electorate {
             up += usize::from(is_up(slot));
         }
 
-        // A member without the tag counts only during a transition, in which enough tagged voters are up to take over.
+        // A member without the tag of the voters counts only during a transition, in which enough tagged voters are up
+        // to take over.
         let (declared, seats) = (self.declared.count, seating.seats.len());
         self.counts_retiring = up >= majority_of(declared.min(seats));
         self.up.clear();
@@ -192,7 +194,8 @@ impl Electorate {
         (self.counted, self.reachable) = (known.max(declared), up);
 
         let holders = seating.seats.iter().filter_map(|id| table.find(*id)).map(|slot| table.get(slot));
-        // A member below `SEATS_VERSION` ignores seats, so it may belong to any majority of the declared voters.
+        // A member of an older protocol version ignores the agreed list, so it may belong to any majority of the
+        // declared voters.
         let has_older_seat = holders.filter(|member| member.state != State::Left).any(is_older);
         let (declared, up, known) = if seating.is_void {
             (declared, up, known)
@@ -209,7 +212,7 @@ impl Electorate {
         &self.up
     }
 
-    /// Returns the number of voters if seats are ignored.
+    /// Returns the number of voters, regardless of the list on which they have agreed.
     pub const fn counted(&self) -> usize {
         self.counted
     }
@@ -219,7 +222,7 @@ impl Electorate {
         self.counted > self.declared.count && self.reachable < majority_of(self.counted)
     }
 
-    /// Returns a value that changes whenever the seats may have to change.
+    /// Returns a value that changes whenever the agreed list of voters may have to change.
     pub fn summary(&self) -> impl Eq + use<> {
         (self.counted, self.reachable, self.up.len(), self.seen)
     }
@@ -237,8 +240,8 @@ impl Electorate {
             let until = |seats: &Seats| poll.until_among(seats, majority_of(seats.len()), only_informed);
             lists.into_iter().filter(|(applies, _)| *applies).map(|(_, seats)| until(seats)).min()
         };
-        // A restarted voter may have forgotten a change of the seats. A quorum that needs its vote must also be a
-        // majority by number.
+        // A restarted voter may have forgotten a change of the agreed list of voters. A quorum that needs its vote must
+        // also be a majority by number.
         let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
         match by_seats(true) {
             Some(informed) if !seating.is_void => with_all.max(informed.min(poll.until(self.seen.majority() as usize))),

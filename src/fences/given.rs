@@ -6,10 +6,10 @@ use crate::types::{Instant, NodeId, Span};
 /// as long as the voter's clock is not faster than the requester's by more than this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Margin {
-    /// A quarter. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be 22.4 % faster than
-    /// another.
+    /// A quarter of the vote's lifetime. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be
+    /// 22.4 % faster than another.
     Wide,
-    /// One part in 32, which members of protocol versions below 4 use.
+    /// A 32nd of the vote's lifetime, which members of protocol versions below 4 use.
     Narrow,
 }
 
@@ -22,8 +22,8 @@ impl Margin {
         }
     }
 
-    /// Returns how long a vote with the lifetime `span`, given with this margin, may be used so that the wide margin
-    /// holds.
+    /// Returns for how long a vote with the lifetime `span` may be used. If the voter has allowed for less clock drift
+    /// than [`Self::Wide`], the time is shortened to make up for that.
     pub fn safe_time(self, span: Span) -> Span {
         self.binding_time(span).permille(800)
     }
@@ -58,7 +58,7 @@ pub(super) struct GivenVotes {
     /// No vote is given before this time. Votes are not stored on disk, so an earlier instance of this node may have
     /// given votes that are still valid.
     votes_from: Instant,
-    /// The time until which this node must honour its last vote for a release.
+    /// The time until which this node must honour its last vote that some member holds no fence.
     releases_until: Instant,
     margin: Margin,
 }
@@ -76,7 +76,7 @@ impl GivenVotes {
         now >= self.votes_from
     }
 
-    /// Whether a vote of this node for a release may still be valid at its receiver.
+    /// Whether a vote of this node that some member holds no fence may still be valid at its receiver.
     pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
         now < self.releases_until
     }

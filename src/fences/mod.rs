@@ -43,37 +43,39 @@ use seating::{SEATS_MAX, Seating};
 /// The time between two requests to the same voter, in thousandths of a vote's lifetime. If two requests in a row are
 /// lost, the third one still renews the vote before it expires.
 const REQUEST_INTERVAL_PERMILLE: u64 = 300;
-/// The number of recent [`Seating`] hashes for which votes are accepted. One change of the seats takes three steps.
+/// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
+/// list takes three steps.
 const DIGESTS_KEPT: usize = 4;
-/// The grace period in which a node learns of the voters in a new [`Seating`], in probe intervals.
+/// The grace period in which a node learns of the members in a new list of voters, in probe intervals.
 const NEWS_INTERVALS: u32 = 4;
 /// The delay from a membership change to the recount of the voters, for each member in the table. So recounting takes a
 /// bounded share of the time while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
 
-/// The state of the [fence protocol](self): the voters, this node's fence, and the members that await their release.
+/// The state of the [fence protocol](self): the voters, this node's lease from them (its *fence*), and the departed
+/// members that may still hold a lease.
 #[derive(Debug)]
 pub(crate) struct Fences {
     /// The lifetime of a vote. `None` if this node has no fence.
     ttl: Option<Span>,
-    /// Whether this node speaks at least [`SEATS_VERSION`].
+    /// Whether this node's protocol version has the Paxos agreement on the list of voters.
     knows_seats: bool,
     seating: Seating,
     /// The hashes of the present [`Seating`] and of those before it, the newest first.
     digests: [u32; DIGESTS_KEPT],
     agreement: Agreement,
-    /// Whether this process has held a fence. It has then merged the [`Seating`]s of a majority since its start.
+    /// Whether this process has held a fence. If so, it has seen the list of voters of a majority since its start.
     is_informed: bool,
     /// Whether members have changed since the voters were last counted.
     is_outdated: bool,
     /// When the next voters are asked to renew this node's fence.
     poll_at: Instant,
-    /// Whether a vote was ignored because it had the hash of an unknown [`Seating`].
+    /// Whether a vote was ignored because it named a list of voters that this node does not know.
     has_missed_a_vote: bool,
-    /// The voter count from before the last change of the seats, and until when it is still reported. This avoids a
+    /// The voter count from before the list of voters last changed, and until when it is still reported. This avoids a
     /// false minority while the node has not heard of the new voters yet.
     former_count: Option<(SeenVoters, Instant)>,
-    /// No member is released before this time, because it may hold a fence from the majority of an earlier [`Seating`].
+    /// Before this time, no member is declared to hold no fence: it may have one from an earlier list of voters.
     releases_from: Instant,
     electorate: Electorate,
     given_votes: GivenVotes,
@@ -83,7 +85,7 @@ pub(crate) struct Fences {
     pub valid_until: Instant,
     /// Whether the last [`Notice::Fence`] said that the fence is valid.
     was_valid: bool,
-    /// The votes for the release of `release_subject`.
+    /// The votes which confirm that the departed member `release_subject` holds no fence any more.
     release_poll: Poll,
     release_subject: Option<NodeId>,
     /// The slots of the members that are down and may still hold a fence, except for `release_subject`.
@@ -145,7 +147,8 @@ impl Fences {
         }
     }
 
-    /// Handles a membership change: schedules a recount of the voters, and the release of a member that has gone down.
+    /// Handles a membership change: schedules a recount of the voters. If a member has gone down, also schedules the
+    /// vote that it holds no fence any more.
     pub(crate) fn on_change(&mut self, cx: &mut Context, members: &Members, change: MembershipChange) {
         let now = cx.now();
         self.is_outdated = true;
@@ -159,7 +162,8 @@ impl Fences {
         }
     }
 
-    /// Counts the voters again if members have changed. Declares the seats void if they can never change again.
+    /// Counts the voters again if members have changed. Declares the agreed list of voters invalid if too few of them
+    /// are left to ever change it.
     fn refresh(&mut self, cx: &mut Context, members: &Members) {
         if !core::mem::take(&mut self.is_outdated) {
             return;
@@ -171,14 +175,15 @@ impl Fences {
         }
     }
 
-    /// Declares the seats void, so that voters are only counted until they have agreed anew.
+    /// Declares the agreed list of voters invalid. Until the next agreement, a majority is computed from their number.
     fn void_seats(&mut self, cx: &mut Context, members: &Members) {
         let remaining = self.seating.seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
         self.adopt(cx, members, Seating::new(self.seating.epoch, true, remaining));
     }
 
-    /// Declares the seats void if a lost proposal keeps all members from their fences. A majority of the seats must hold
-    /// that proposal, so that no member elsewhere can still get a fence by the seats.
+    /// Declares the agreed list of voters invalid if so many proposed voters have left that no member can get a fence.
+    /// A majority of the listed voters must hold that proposal, so that no member elsewhere still gets a fence by the
+    /// list.
     fn give_up_lost_proposal(&mut self, cx: &mut Context, members: &Members) {
         let seats = &self.seating.seats;
         let is_known = || self.own_poll.until_among(seats, seating::majority_of(seats.len()), false) > cx.now();
@@ -193,7 +198,7 @@ impl Fences {
         let was_proposal_lost = self.electorate.is_proposal_lost(&self.seating);
         self.electorate.update(members, &self.seating);
         if self.electorate.is_proposal_lost(&self.seating) && !was_proposal_lost {
-            // From here on, only votes count that show the proposal to be known.
+            // From here on, a vote counts only if it shows that the voter knows the proposed list of voters.
             self.own_poll.clear();
         }
         let (electorate, seating) = (&self.electorate, &self.seating);
@@ -208,7 +213,8 @@ impl Fences {
         }
     }
 
-    /// Installs a newer [`Seating`]. If its seats differ, recounts the voters and delays releases.
+    /// Installs a newer [`Seating`]. If the voters differ, recounts them, and for a while declares no member to be
+    /// without a fence.
     fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
         if seating == self.seating {
             return;
@@ -225,13 +231,13 @@ impl Fences {
                 self.former_count = Some((seen, cx.now() + cx.params.probe_interval * NEWS_INTERVALS));
             }
             self.delay_releases(cx);
-            // The new seats may be out of date already.
+            // The new list of voters may be out of date already.
             self.is_outdated = true;
             self.agreement.note_new_seats(cx, self.ttl);
         }
     }
 
-    /// Blocks releases until all votes given so far have expired.
+    /// Declares no member to be without a fence until all votes given so far have expired.
     fn delay_releases(&mut self, cx: &Context) {
         self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
     }
@@ -263,8 +269,7 @@ impl Fences {
         }
     }
 
-    /// Requests votes again soon if some were ignored for an unknown [`Seating`], which this node may now have
-    /// received.
+    /// Requests votes again soon if some were ignored for naming an unknown list of voters, which may be known by now.
     fn repeat_missed_poll(&mut self, cx: &mut Context) {
         if core::mem::take(&mut self.has_missed_a_vote) {
             self.poll_at = self.poll_at.min(cx.now() + self.request_interval() / 8);
@@ -272,8 +277,8 @@ impl Fences {
         }
     }
 
-    /// Requests votes for the release of a member that is down. Such members are polled round-robin, each until it is
-    /// released, comes back or is forgotten.
+    /// Requests votes which confirm that a member that is down holds no fence (its *release*). Such members are polled
+    /// round-robin, each until it is released, comes back or is forgotten.
     pub(crate) fn on_release_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         if !self.is_valid(cx) {
@@ -289,7 +294,8 @@ impl Fences {
             return;
         }
         if self.release_poll.begins_anew() {
-            // A full poll has not released `release_subject`. Move it to the end of the queue.
+            // All voters were asked, but no majority has confirmed that the member holds no fence. Move it to the end
+            // of the queue.
             self.release_poll.clear();
             if let Some(unreleased) = self.release_subject.take() {
                 self.await_release(members, unreleased);
@@ -307,7 +313,7 @@ impl Fences {
         cx.arm_earlier(Timer::Release, now + wait);
     }
 
-    /// Queues a member that is down for its release.
+    /// Queues a member that is down for the vote that it holds no fence any more.
     fn await_release(&mut self, members: &Members, id: NodeId) {
         if let Some(slot) = members.table.find(id) {
             self.unreleased.push(slot);
@@ -338,7 +344,7 @@ impl Fences {
                 votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
                 continue;
             }
-            // A voter that has just started may have no other source for the seats.
+            // A voter that has just started may have no other way to learn the agreed list of voters.
             let voter = members.table.get(*slot);
             let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
             if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
@@ -353,14 +359,14 @@ impl Fences {
         wait
     }
 
-    /// Whether this voter sends its whole [`Seating`] with each vote. It does so while it knows valid seats, but may
-    /// not put their hash into votes yet (see `is_informed`).
+    /// Whether this voter sends the whole list of voters with each vote. It does so while it knows a valid list, but
+    /// may not yet name it by its hash in votes (see `is_informed`).
     const fn sends_seating_with_votes(&self) -> bool {
         !self.is_informed && !self.seating.is_void
     }
 
-    /// Whether the [`Seating`] permits this kind of vote. A proposal of new seats must wait until all votes for
-    /// releases have expired, so none are given while a proposal is pending or imminent.
+    /// Whether this kind of vote may be given now. No vote that a member holds no fence is given while a change of the
+    /// voters is pending or imminent, because the change must wait until all such votes have expired.
     fn may_give(&self, now: Instant, vote: Vote) -> bool {
         let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
         vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
@@ -377,7 +383,8 @@ impl Fences {
     ) {
         let Some(ttl) = self.ttl else { return };
         let (now, subject) = (cx.now(), request.subject());
-        // A request about its own sender asks for a fence. A request about another member asks for its release.
+        // A member that asks about itself wants a fence. One that asks about another member wants it confirmed that the
+        // other holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
         let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
@@ -385,7 +392,8 @@ impl Fences {
             // The requester may not know the voters across a partition, and mistake its side for a majority.
             self.knows_seats && self.electorate.is_outnumbered()
         } else {
-            // A member below `SEATS_VERSION` would count the vote of a voter that has no seat yet.
+            // A requester of an older protocol version would count the vote even if this voter is not in the agreed
+            // list yet.
             asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
         };
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
@@ -420,7 +428,7 @@ impl Fences {
         }
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
             cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
-            // The voter may know of seats among which this node has no majority.
+            // The voter may know a list of voters among which this node has no majority.
             if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(&self.seating) {
                 self.has_missed_a_vote = true;
                 return;
@@ -428,7 +436,7 @@ impl Fences {
         }
         let is_older = self.knows_seats && is_older(members.table.get(slot));
         let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
-        // A voter below `SEATS_VERSION` never accepts a proposal, so it cannot have forgotten one.
+        // A voter of an older protocol version takes no part in Paxos, so it cannot have forgotten a proposal.
         let is_informed = is_older || digest.is_some();
         let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
         self.count_vote(cx, members, vote.subject(), received);

@@ -13,7 +13,7 @@ pub(super) struct ReceivedVote {
     pub voter: NodeId,
     /// The expiry of the vote.
     pub until: Instant,
-    /// Whether the vote proves that the voter has accepted no [`Seating`](super::Seating) unknown to this node.
+    /// Whether the vote proves that the voter has accepted no list of voters that this node does not know.
     pub is_informed: bool,
 }
 
@@ -79,7 +79,8 @@ impl Poll {
         self.votes.iter().any(|vote| vote.voter == voter && now < vote.until)
     }
 
-    /// Whether this voter has an unexpired vote with [`ReceivedVote::is_informed`].
+    /// Whether this voter has an unexpired vote which proves that it has accepted no list of voters unknown to this
+    /// node.
     pub fn has_informed_vote(&self, voter: NodeId, now: Instant) -> bool {
         self.votes.iter().any(|vote| vote.voter == voter && now < vote.until && vote.is_informed)
     }

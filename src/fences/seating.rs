@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::types::NodeId;
 
-/// The maximum number of seats. Two lists of this length fit into a datagram.
+/// The maximum length of the agreed list of voters. Two lists of this length fit into a datagram.
 pub const SEATS_MAX: usize = 32;
 
 /// The ids of the voters that have a *seat*, which means that they count towards the quorum. In ascending order.
@@ -25,34 +25,34 @@ pub(super) const fn majority_of(count: usize) -> usize {
 /// that decides the next list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seating {
-    /// The number of agreements that have led to these seats.
+    /// The number of Paxos instances that have been decided so far. Each one replaces the list of voters.
     pub epoch: u64,
-    /// Whether the seats are invalid, so that a majority is computed from the number of voters instead. This holds
-    /// before the first agreement, and after too many voters with a seat have gone. `seats` then has the remaining
-    /// ones.
+    /// Whether the agreed list of voters is invalid (*void*), so that a majority is computed from the number of voters
+    /// instead. This holds before the first agreement, and after too many listed voters have gone. `seats` then has the
+    /// remaining ones.
     pub is_void: bool,
-    /// The voters with a seat.
+    /// The agreed list of voters.
     pub seats: Seats,
-    /// The highest known ballot for the next epoch, or 0.
+    /// The highest known Paxos ballot for the next list of voters, or 0.
     pub promised: u64,
-    /// The highest known ballot in which seats were proposed for the next epoch, or 0.
+    /// The highest known ballot in which a next list of voters was proposed, or 0.
     pub proposed: u64,
-    /// The seats of that proposal. Empty if there is none.
+    /// The voters that were proposed in the ballot `proposed`. Empty if there is no proposal.
     pub proposal: Seats,
 }
 
 impl Seating {
-    /// Returns the seating of a node that knows of no agreement.
+    /// Returns the state of a node that knows of no agreement on the voters.
     pub(super) fn none() -> Self {
         Self::new(0, true, Seats::new())
     }
 
-    /// Returns a seating without any ballot for the next epoch.
+    /// Returns an agreed list of voters, without any Paxos ballot for the next list.
     pub(super) fn new(epoch: u64, is_void: bool, seats: Seats) -> Self {
         Self { epoch, is_void, seats, promised: 0, proposed: 0, proposal: Seats::new() }
     }
 
-    /// Whether the member has a seat, and the seats are not void.
+    /// Whether the member is in the agreed list of voters, and that list is valid.
     pub(super) fn has(&self, id: NodeId) -> bool {
         !self.is_void && self.seats.binary_search(&id).is_ok()
     }
@@ -61,9 +61,9 @@ impl Seating {
         self.proposed > 0
     }
 
-    /// Returns the sort key by which one seating supersedes another. Within an epoch, void seats win, and the shorter
-    /// void list is the newer one. Valid seats of one epoch differ only between separately founded clusters: the larger
-    /// wins.
+    /// Returns the sort key by which one list of voters supersedes another. Within an epoch, a list that is marked
+    /// invalid wins, and the shorter of two such lists is the newer one. Valid lists of one epoch differ only between
+    /// separately founded clusters: the larger wins.
     pub(super) fn rank(&self) -> impl Ord + use<'_> {
         let len = self.seats.len();
         (self.epoch, self.is_void, if self.is_void { SEATS_MAX - len } else { len }, &self.seats)
@@ -82,7 +82,7 @@ impl Seating {
         }
     }
 
-    /// Returns a hash of this seating, by which a vote refers to it.
+    /// Returns a hash of this list of voters, by which a vote refers to it.
     #[must_use]
     pub fn digest(&self) -> u32 {
         let head = [self.epoch, self.promised, self.proposed, self.seats.len() as u64, u64::from(self.is_void)];

@@ -71,7 +71,7 @@ impl Node {
         id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));
     }
 
-    /// Carries out the membership changes that `States` has requested, such as the end of joining.
+    /// Carries out the membership changes that the replicated state has requested, such as the end of joining.
     pub(super) fn serve_state_requests(&mut self) {
         if self.states.requests.is_empty() {
             return;

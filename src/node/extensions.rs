@@ -101,7 +101,7 @@ extensions! {
     Seating(seating::SeatingSection<'a>) = (seating::CODE, "seating")
         => node.with_fences(|fences, cx, members| fences.on_seating(cx, members, sender, &body)),
         seating::OwnSeating => node.with_fences(|fences, cx, _| fences.write_seating(cx.now(), content.asks, writer));
-    /// A vote with a hash of the voter's [`seating::Seating`].
+    /// A vote with a hash of the list of voters that the voter holds.
     SeatingVote(&'a seating_vote::RawSeatingVote) = (seating_vote::CODE, "seating_vote")
         => node.with_fences(|fences, cx, members| {
             fences.on_vote(cx, members, sender, (&body.vote(), Some(body.digest())));
@@ -119,28 +119,30 @@ extensions! {
     RumorEnds(&'a [rumor_ends::RawRumorEnd]) = (rumor_ends::CODE, "rumor_ends")
         => node.rumors.on_ends(&mut node.cx, &node.members, sender, body),
         rumor_ends::NextEnds => node.rumors.write_ends(&node.cx, writer);
-    /// Asks whether the receiver holds several logs of the replicated state, or has them on disk.
+    /// Asks whether the receiver holds the writes of several owners, or has them on disk.
     SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
         => node.states.on_survey_of_logs(&mut node.cx, sender, &body),
         survey_of_logs::Question => node.states.write_survey_of_logs(content.nonce, writer);
-    /// The answer to a survey of logs.
+    /// Says whether the sender holds the writes of several owners, in answer to a survey of logs.
     LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) = (survey_of_logs::ANSWER_CODE, "logs_surveyed")
         => node.states.on_logs_surveyed(&mut node.cx, sender, body),
         survey_of_logs::Answer => {
             let roots = [node.members.fingerprint.root(), node.rumors.root(), node.states.root()];
             write_record(writer, code, content.record(roots));
         };
-    /// Asks a member to confirm a proposed checkpoint of the shared keys.
+    /// Asks a member to confirm a proposed checkpoint: a compaction of the shared keys into one entry for each key.
     FoldRequest(&'a fold_request::RawFoldRequest) = (fold_request::CODE, "fold_request")
         => node.states.on_fold_request(&mut node.cx, &node.members, sender, body),
         fold_request::Asking => if let Some(request) = node.states.fold_request() {
             write_record(writer, code, request);
         };
-    /// Answers a fold request: the sender has promised to accept the proposed checkpoint, and may also confirm it.
+    /// Answers a proposal to compact the shared keys: the sender has promised to accept that checkpoint, and may also
+    /// confirm it.
     FoldVote(&'a fold_vote::RawFoldVote) = (fold_vote::CODE, "fold_vote")
         => node.states.on_fold_vote(&mut node.cx, sender, body),
         fold_vote::RawFoldVote => write_record(writer, code, content);
-    /// Tells a joining node which checkpoints its seed has promised to accept, and which members are absent.
+    /// Tells a joining node which compactions of the shared keys its seed has promised to accept, and which absent
+    /// members may still hold writes.
     FoldNotes(fold_notes::FoldNotes<'a>) = (fold_notes::CODE, "fold_notes")
         => node.on_fold_notes(sender, &body);
     /// Says that the sender leaves with shared keys on its disk that no member has confirmed.

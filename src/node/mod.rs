@@ -93,13 +93,13 @@ pub enum Input<'a> {
     Survey {
         /// The owner of the writes.
         owner: NodeId,
-        /// The generation of the owner in which it made the writes.
+        /// The generation of the owner in which it made the writes. Each restart begins a new generation.
         life: u32,
         /// The version up to which the members should hold all writes.
         version: u64,
     },
-    /// End the survey. Otherwise the node keeps asking the members that have not confirmed the version, for up to 600
-    /// gossip intervals.
+    /// End the survey of which members hold a write. Otherwise the node keeps asking the members that have not
+    /// confirmed it, for up to 600 gossip intervals.
     EndSurvey,
     /// Rebuild the replicated state of the whole cluster. Every member forgets the keys of the others, and every owner
     /// sends its own again.
@@ -149,7 +149,7 @@ pub struct Node {
     /// `None` if no voters are declared.
     fences: Option<Box<Fences>>,
     readiness: Readiness,
-    /// The last handover, if there was one.
+    /// The last attempt to make sure that another member holds this node's keys before it stops, if there was one.
     handing: Option<Handing>,
     /// `None` unless [`Node::keep_snapshots`] was called.
     snapshots: Option<Box<Snapshots>>,
@@ -173,7 +173,7 @@ impl Node {
     ) -> Result<Self, ConfigError> {
         let mut params = params.into();
         if params.sealing.is_some() {
-            // Take a copy if the parameters are shared, so that `set_sealing` can remove keys from them.
+            // Copy the parameters if they are shared, so that `set_sealing` can remove encryption keys from them.
             Arc::make_mut(&mut params);
         }
         let mut rng = Rng::from_seed(seed);
@@ -303,8 +303,8 @@ impl Node {
         self.cx.notices.pop().or_else(|| self.states.poll_dropped_write())
     }
 
-    /// Like [`Node::poll_notice`], but leaves the notices about dropped writes queued. They may be many, and are not
-    /// repeated, so they must not be lost in a full queue.
+    /// Like [`Node::poll_notice`], but leaves the notices about dropped writes in the node. There may be many of these,
+    /// and they are never repeated, so they must not be lost in a full queue of the driver.
     #[cfg(feature = "net")]
     pub(crate) fn poll_other_notice(&mut self) -> Option<Notice> {
         self.cx.notices.pop()

@@ -99,7 +99,7 @@ impl Node {
         self.members.try_other_key(&mut self.cx);
     }
 
-    /// Sends hellos to the next of the members that were restored from a snapshot.
+    /// Sends hellos to the next of the former members that this node has read from its snapshot on disk.
     fn on_recall_timer(&mut self) {
         let had_met_all = self.members.has_met_all_recalled();
         self.members.greet_recalled(&mut self.cx);
@@ -145,7 +145,8 @@ impl Node {
     }
 }
 
-/// A change of a zone's reachability fills at most the event queue's capacity divided by this number at once.
+/// When a zone becomes unreachable or reachable, the events about its members come in batches. A batch is at most the
+/// capacity of the event queue divided by this number.
 const EVENTS_PART: u32 = 4;
 
 /// The delay between two batches of events about a zone's members, so that the program can drain the queue.

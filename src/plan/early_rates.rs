@@ -35,11 +35,11 @@ pub struct EarlyRates {
 /// The expected numbers of nodes that one node informs, separately for pushes and pulls. A node that is informed t
 /// steps later counts only as e^(-growth · t) nodes, as the Euler-Lotka equation requires.
 struct Offspring {
-    /// Nodes informed by pushes, if the first tick of the informing node comes at a random moment of the interval.
+    /// Nodes that this node informs by pushes, if its first tick comes at a random moment of the interval.
     pushed: f64,
-    /// Nodes informed by pushes, if the informing node was informed by its own pull.
+    /// Nodes that this node informs by pushes, if it got the update by its own pull.
     pushed_after_pull: f64,
-    /// Nodes that pull from the informing node.
+    /// Nodes that get the update by pulling it from this node.
     pulled: f64,
 }
 

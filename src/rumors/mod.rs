@@ -50,7 +50,8 @@ use store::RumorStore;
 /// The capacity of the queue for eager push. The rate limit permits about as many short rumors in a few gossip
 /// intervals. Further urgent rumors are sent in gossip rounds instead.
 const PUSH_QUEUE_MAX: usize = 4_096;
-/// The maximum number of entries in `Rumors::settling`. Further checks are scheduled in `Rumors::next_checks`.
+/// The capacity of the FIFO of origins whose new rumors are still spreading. Further origins wait in the heap
+/// `Rumors::next_checks`.
 const SETTLING_MAX: usize = 256;
 /// The maximum number of rumors in one datagram. `gossip_queue` tracks this many for each
 /// [burst](Rumors::begin_rumor_burst).
@@ -63,7 +64,8 @@ const DIGESTS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawDigest>();
 pub(crate) struct Rumors {
     /// The store indexes of the rumors that wait for gossip rounds, by class.
     gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
-    /// This event loop's part of the fingerprint: the sum of [`origins::settled_sum`] over its settled origins.
+    /// This event loop's part of the fingerprint: the sum of [`origins::settled_sum`] over its origins whose rumors
+    /// have had time to spread.
     root: u64,
     /// The part of the fingerprint that the other event loops of this node contribute.
     root_of_others: u64,
@@ -71,7 +73,7 @@ pub(crate) struct Rumors {
     walk_pace: WalkPace,
     /// Whether this node still has to learn how many rumors each origin had published before this node joined.
     pub starting: bool,
-    /// Whether a peer's header has shown a non-zero fingerprint while `starting` was set.
+    /// Whether a peer's header has shown that rumors exist, while this node was learning which ones predate its join.
     others_have_rumors: bool,
     /// The rumors that wait for eager push.
     push_queue: PushQueue,
@@ -85,11 +87,11 @@ pub(crate) struct Rumors {
     pub origins: Origins,
     forgotten: ForgottenOrigins,
     end_rounds: EndRounds,
-    /// The last time at which any origin's watermark advanced past a rumor that was not stored. That rumor was
-    /// published before this time, but possibly after the `last_published` of its origin.
+    /// The last time at which a rumor of any origin was passed over without being stored. That rumor was published
+    /// before this time, but possibly after the `last_published` of its origin.
     skipped_at: Instant,
     deferred: DeferredLosses,
-    /// When the origins in `deferred` are next queried. `None` if `deferred` is empty.
+    /// When this node next asks whether the lost rumors in `deferred` predate its join. `None` if there are none.
     next_inquiries: Option<Instant>,
     pub store: RumorStore,
     /// The time of each origin's next check for missing rumors, by origin slot.
@@ -105,8 +107,8 @@ pub(crate) struct Rumors {
     digest_queue: TransmitQueue<1, OriginSlot>,
     /// The origins with new rumors whose digests are not queued yet.
     fresh_origins: FreshOrigins,
-    /// The slots of the origins that wait to [settle](crate::rumors#terms), each with the time at which it was queued.
-    /// All wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
+    /// The slots of the origins whose new rumors may still be spreading, each with the time at which it was queued. All
+    /// wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, OriginSlot)>,
     pub budgets: RumorBudgets,
     walk_lottery: RepairLottery,

@@ -36,7 +36,7 @@ pub const VERSION: u8 = 1;
 /// Protection suite 0: datagrams are not encrypted, and a checksum (XXH3-64) shows damage. It detects accidents, not
 /// attacks: anybody who can send into the network can forge these datagrams.
 pub const SUITE_PLAIN: u8 = 0;
-/// Protection suite 1: datagrams are sealed. The key says with which cipher.
+/// Protection suite 1: datagrams are encrypted and authenticated (*sealed*). The key decides which cipher is used.
 pub const SUITE_SEALED: u8 = 1;
 /// Flag: the header has an extension with the high halves of the sender's boot id and packet counter.
 pub const FLAG_INTRO: u8 = 1;
@@ -90,7 +90,7 @@ const HEADER: usize = size_of::<RawHeader>();
 const INTRO: usize = size_of::<RawIntro>();
 const CHECK: usize = 8;
 
-/// The position of the index of the receiver's event loop that shall get the datagram.
+/// The offset of the header byte that says which event loop of the receiver shall get the datagram.
 pub(crate) const EVENT_LOOP_AT: usize = offset_of!(RawHeader, event_loop);
 
 /// The number of bytes that a datagram needs in addition to its sections.

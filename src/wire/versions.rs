@@ -14,11 +14,12 @@ pub(crate) const LONG_DATAGRAMS_VERSION: u8 = 2;
 /// of its own zone (see [`zones`](crate::members::zones::table)).
 pub(crate) const ZONES_VERSION: u8 = 3;
 
-/// The protocol version from which on a member watches its neighbours in the [ring](crate::members::table::ring).
+/// The protocol version from which on a member probes its silent neighbours in the [failure detection
+/// ring](crate::members::table::ring).
 pub const RING_VERSION: u8 = 2;
 
-/// The protocol version from which on a large zone has a ring of its own, and its members ask others before they give
-/// up another zone.
+/// The protocol version from which on a large zone has a failure detection ring of its own. Its members also ask others
+/// before they declare another zone unreachable.
 pub const ZONE_RINGS_VERSION: u8 = 4;
 
 /// The newest protocol version of this build. `docs/wire.md` lists what each version adds.
@@ -31,5 +32,6 @@ pub const fn protocols(newest: u8, zone: &str) -> (u8, u8) {
     (VERSION, if newest == ZONES_VERSION && zone.is_empty() { LONG_DATAGRAMS_VERSION } else { newest })
 }
 
-/// The protocol version from which on the header of a page has 0 as its state only if the sender holds no entries.
+/// The protocol version from which on a datagram with a page of the member list has the state fingerprint 0 only if its
+/// sender holds no replicated state.
 pub(crate) const SHOWS_STATE_VERSION: u8 = 4;

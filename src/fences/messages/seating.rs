@@ -25,9 +25,9 @@ pub(crate) const CODE: u8 = 58;
 
 /// Flag for [`Seating::is_void`].
 const VOID: u8 = 1;
-/// The sender wants the receiver's seating in answer.
+/// Flag: the sender wants the receiver's list of voters in answer.
 const ASKS: u8 = 2;
-/// The leader of a ballot may count the section as the sender's promise or acceptance.
+/// Flag: the leader of a Paxos ballot may count the section as the sender's promise or acceptance.
 const BINDING: u8 = 4;
 
 /// The fixed part of the section, in front of the ids.
@@ -44,7 +44,7 @@ struct RawSeating {
 
 const _: () = assert!(size_of::<RawSeating>() == 32 && core::mem::offset_of!(RawSeating, seats) == 24);
 
-/// The seating of a member, as a view into the datagram.
+/// A member's list of voters and its Paxos state, as a view into the datagram.
 #[derive(Clone, Copy, Debug)]
 pub struct SeatingSection<'a> {
     head: &'a RawSeating,
@@ -53,7 +53,7 @@ pub struct SeatingSection<'a> {
 }
 
 impl SeatingSection<'_> {
-    /// Adds a seating to a datagram. Returns whether there was room.
+    /// Adds a list of voters and its Paxos state to a datagram. Returns whether there was room.
     #[must_use]
     pub fn write(writer: &mut Writer<'_>, seating: &Seating, asks: bool, is_binding: bool) -> bool {
         let head = RawSeating {
@@ -72,7 +72,7 @@ impl SeatingSection<'_> {
         true
     }
 
-    /// Returns the seating of the sender.
+    /// Returns the sender's list of voters and its Paxos state.
     #[must_use]
     pub fn seating(&self) -> Seating {
         let ids = |raw: &[U64]| raw.iter().take(SEATS_MAX).map(|id| NodeId::from_u64(id.get())).collect();
@@ -86,7 +86,7 @@ impl SeatingSection<'_> {
         }
     }
 
-    /// Whether the sender wants the receiver's seating in answer.
+    /// Whether the sender wants the receiver's list of voters in answer.
     #[must_use]
     pub const fn asks(&self) -> bool {
         self.head.flags & ASKS != 0
@@ -123,18 +123,18 @@ impl<'a> Body<'a> for SeatingSection<'a> {
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct OwnSeating {
-    /// Whether the receiver is to answer with its own.
+    /// Whether the receiver is to answer with its own list of voters.
     pub asks: bool,
 }
 
 impl QueuedExtension for OwnSeating {
     const CODE: u8 = CODE;
-    // Fences cannot be renewed while their holder lacks the seating.
+    // Send at once: a member cannot renew its fence while it lacks the list of voters.
     const MODE: SendMode = SendMode::Immediate;
 }
 
 impl Fences {
-    /// Writes this node's seating. `asks` is set if the receiver is to answer with its own.
+    /// Writes this node's list of voters and its Paxos state. With `asks`, the receiver answers with its own.
     pub(crate) fn write_seating(&self, now: Instant, asks: bool, writer: &mut Writer<'_>) {
         let written = SeatingSection::write(writer, self.seating(), asks, self.is_binding(now));
         debug_assert!(written, "the datagram is still empty");

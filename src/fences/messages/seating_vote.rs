@@ -20,7 +20,8 @@ use crate::wire::{Record, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 59;
 
-/// A vote with a hash of the voter's [`Seating`](super::seating::Seating). Sent by voters that know the current seats.
+/// A vote with a hash of the voter's [`Seating`](super::seating::Seating). Sent by voters that know the agreed list of
+/// voters.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawSeatingVote {
@@ -33,7 +34,7 @@ pub struct RawSeatingVote {
 const _: () = assert!(size_of::<RawSeatingVote>() == size_of::<RawVote>());
 
 impl RawSeatingVote {
-    /// Returns `vote` with the digest of the voter's seating.
+    /// Returns `vote` with the hash of the list of voters that the voter holds.
     #[must_use]
     pub fn new(vote: RawVote, digest: u32) -> Self {
         let (subject, sent) = (vote.subject().as_u64().into(), vote.sent().as_nanos().into());
@@ -46,13 +47,13 @@ impl RawSeatingVote {
         writer.push_extension(CODE, &(), core::iter::once(*self)) == 1
     }
 
-    /// Returns the vote without the digest.
+    /// Returns the vote without the hash of the list of voters.
     #[must_use]
     pub fn vote(&self) -> RawVote {
         RawVote::new(self.subject, self.sent, Span::millis(self.millis.get().into()))
     }
 
-    /// Returns the digest of the voter's seating.
+    /// Returns the hash of the list of voters that the voter holds.
     #[must_use]
     pub fn digest(&self) -> u32 {
         self.digest.get()

@@ -19,7 +19,7 @@ use crate::wire::{Record, Writer};
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 48;
 
-/// A vote for the [fence](crate::Params::with_fence) of the member `subject`, or for its release.
+/// A vote for the [fence](crate::Params::with_fence) of the member `subject`, or a vote that the member holds none.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawVote {
@@ -79,7 +79,8 @@ impl QueuedExtension for RawVote {
 impl Fences {
     /// Writes a vote of this node.
     pub(crate) fn write_vote(&self, now: Instant, vote: RawVote, writer: &mut Writer<'_>) {
-        // Without the seats, the receiver would compute the majority by number. A separate datagram could be lost.
+        // Without the agreed list of voters, the receiver would compute the majority from their number. So put the list
+        // into the same datagram: a separate one could be lost.
         if self.sends_seating_with_votes() {
             self.write_seating(now, false, writer);
         }

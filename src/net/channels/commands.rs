@@ -64,7 +64,7 @@ pub(crate) fn receive<T>(answer: &Receiver<T>) -> Result<T, CommandError> {
 #[derive(Debug)]
 pub(crate) struct NewTags {
     pub tags: Vec<(String, String)>,
-    /// Whether these are the tags of the configuration, and not the present ones.
+    /// Whether these are the tags for the node's next start, and not the ones that it has now.
     pub are_configured: bool,
     pub refused: OnceLock<TagsError>,
 }

@@ -89,8 +89,8 @@ impl Lead {
             return 0;
         }
         let oldest = all.unsent[self.index].0.swap(ALL_SENT, SeqCst);
-        // Only a counter that is `LEAD_MAX` behind can have blocked another loop. Without this condition, waiting event
-        // loops would wake each other.
+        // Wake the other event loops only if this one was `LEAD_MAX` packet counters behind, since only then can it
+        // have blocked them. Otherwise waiting loops would wake each other.
         let has_stopped_others = all.last.load(SeqCst) >= oldest + LEAD_MAX && all.waiting.load(SeqCst) != 0;
         if has_stopped_others { all.waiting.swap(0, SeqCst) } else { 0 }
     }

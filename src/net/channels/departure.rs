@@ -8,10 +8,10 @@ use crate::events::Event;
 use crate::node::{Handover, Node};
 use crate::types::Span;
 
-/// The longest time for any handover.
+/// The longest time for which a stopping node looks for a member that holds its keys (a *handover*).
 const HANDOVER_MAX: Duration = Duration::from_secs(3_600);
 
-/// The stages of a handover, as [`Departure`] stores them. Before the first one, it stores 0.
+/// The stages of handing the keys over to another member, as [`Departure`] stores them. 0 means never requested.
 const REQUESTED: u8 = 1;
 const RUNNING: u8 = 2;
 const DONE: u8 = 3;
@@ -23,9 +23,9 @@ pub(crate) struct Departure {
     is_requested: AtomicBool,
     /// The number of members that have acknowledged the departure.
     acks: AtomicU32,
-    /// The stage of the last handover.
+    /// The stage of the last attempt to hand the keys over to another member.
     handover: AtomicU8,
-    /// The time limit of the last handover, in nanoseconds.
+    /// The time limit for handing the keys over, in nanoseconds.
     handover_within: AtomicU64,
 }
 
@@ -45,7 +45,7 @@ impl Departure {
         self.acks.load(Relaxed)
     }
 
-    /// Requests a handover with this time limit. The caller then has to wake the event loop.
+    /// Tells the node to hand its keys over within this time. The caller then has to wake the event loop.
     pub(crate) fn request_handover(&self, timeout: Duration) {
         self.handover_within.store(Span::from(timeout.min(HANDOVER_MAX)).as_nanos(), SeqCst);
         self.handover.store(REQUESTED, SeqCst);
@@ -59,7 +59,7 @@ impl Departure {
         })
     }
 
-    /// Returns whether the last handover has succeeded, or `None` if it has not ended.
+    /// Returns whether the keys were handed over to another member, or `None` if the last attempt has not ended.
     pub(crate) fn handover_result(&self) -> Option<bool> {
         let stage = self.handover.load(SeqCst);
         matches!(stage, DONE | FAILED).then_some(stage == DONE)

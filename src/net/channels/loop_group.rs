@@ -104,7 +104,7 @@ impl LoopGroup {
         Inbox::memory_bytes() + size_of::<Inbox>() + size_of::<AtomicU64>() + PacketCounters::memory_bytes()
     }
 
-    /// Registers the shared memory of all event loops. Index 0 is the main loop. Call it once.
+    /// Registers the shared memory of all event loops. Index 0 is the first event loop. Call it once.
     pub(crate) fn set_loops(&self, loops: Box<[Arc<Shared>]>) {
         let is_first_call = self.loops.set(loops).is_ok();
         debug_assert!(is_first_call, "the event loops of a node never change");
@@ -136,8 +136,8 @@ impl LoopGroup {
         others.fold(0, |sum, (_, root)| sum.wrapping_add(root.load(Relaxed)))
     }
 
-    /// Ends the others when one event loop has ended. The first one waits for them, so that the port is free when the
-    /// node counts as ended.
+    /// Ends all event loops of the node when one has ended. The first one waits for them, so that the port is free when
+    /// the node counts as ended.
     pub(crate) fn end_with(&self, index: usize) {
         let Some((first, others)) = self.loops().split_first() else { return };
         if index > 0 {

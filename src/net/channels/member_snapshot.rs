@@ -132,7 +132,8 @@ impl Snapshot {
             let member = decode(record, &mut texts);
             visit(at, member.as_ref().map(|member| (member, counter_high)));
         }
-        // While the table is being written, its version is odd. So the next call looks at the slots again.
+        // While the table is being written, its version is odd. An odd version never matches a finished write, so the
+        // next call looks at the slots again.
         copy.version = version;
     }
 

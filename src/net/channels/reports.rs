@@ -111,7 +111,8 @@ pub(crate) struct Reports {
     pub figures: OnDemand,
     /// The buckets and the sum of each histogram.
     pub ranges: OnDemand,
-    /// An id and a time for each member. These times change with every datagram, so the member snapshot lacks them.
+    /// When each member was last heard from, as an id and a time. These times change with every datagram, so the
+    /// handles' copy of the member table omits them.
     pub last_heard: OnDemand,
     /// The names of the limits.
     usage: Box<[&'static str]>,

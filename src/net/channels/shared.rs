@@ -39,8 +39,8 @@ pub(crate) struct Fixed {
 }
 
 impl Fixed {
-    /// Whether to pass this seed to the node. A node with keys rejects its own hello when it comes back, so it
-    /// would wait for ever for a seed that is its own socket.
+    /// Whether to pass this seed address to the node. A node that encrypts rejects its own hello when it comes back, so
+    /// it would wait for ever for a seed that is its own socket.
     pub(crate) fn needs_seed(&self, seed: SocketAddr) -> bool {
         !self.has_keys || !is_own(self.local_addr, seed)
     }

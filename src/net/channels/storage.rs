@@ -35,13 +35,14 @@ pub struct Storage {
     pub restored_keys: u32,
 }
 
-/// The memory that the thread and the event loop share with the handles. The event loop never takes the lock.
+/// The status of a data folder, which its writer thread and the event loop share with the handles. The event loop never
+/// takes the lock.
 #[derive(Debug)]
 pub(crate) struct StorageStatus {
     pub storage: Mutex<Storage>,
     pub is_current: AtomicBool,
     pub is_closed: AtomicBool,
-    /// The length of all buffers together.
+    /// The total length of the buffers for writing snapshots, in bytes.
     pub memory_bytes: usize,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Vitals {
     phase_after_round: AtomicU8,
     is_ready: AtomicBool,
     single: AtomicBool,
-    /// The ids of two keys, or 0 for none.
+    /// The ids of the encryption key that the node has switched to by itself, and of the one that it lacks. 0 for none.
     adopted_key: AtomicU8,
     missing_key: AtomicU8,
 }

@@ -23,15 +23,17 @@ pub(crate) struct SnapshotSender {
     /// A stack of the free buffers. All buffers together have room for a whole snapshot.
     pub(super) free: Vec<Box<[u8]>>,
     pub(super) in_flight: usize,
-    /// The number of failures so far.
+    /// The number of snapshots that could not be stored so far.
     pub(super) attempt: u64,
-    /// Whether the keys change faster than the thread writes. The rest of the snapshot is then taken in one round.
+    /// Whether the keys change faster than the writer thread stores them. The rest of the snapshot is then copied in
+    /// one round of the event loop.
     pub(super) is_behind: bool,
     pub(super) status: Arc<StorageStatus>,
 }
 
 impl SnapshotSender {
-    /// Returns the time at which the next part can be taken. The thread wakes the loop when it returns a buffer.
+    /// Returns when the next part of a snapshot can be copied. The writer thread wakes the loop when it returns a
+    /// buffer.
     pub(crate) fn due(&self, node: &Node) -> Option<Instant> {
         let has_buffers = if self.is_behind { self.in_flight == 0 } else { self.in_flight < IN_FLIGHT_MAX };
         if has_buffers { node.snapshot_due() } else { None }

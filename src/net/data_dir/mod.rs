@@ -30,7 +30,7 @@ use crate::node::Node;
 /// The length of a buffer in bytes. A round of the event loop fills one, with some thousand entries.
 const BUFFER_LEN: usize = 128 << 10;
 
-/// A folder that was refused.
+/// The reason why a data folder cannot be used.
 #[derive(Debug)]
 struct Refused {
     dir: PathBuf,

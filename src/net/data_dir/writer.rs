@@ -14,7 +14,7 @@ use crate::net::channels::storage::StorageStatus;
 use crate::net::system::folders::survive_file_size_limit;
 use crate::node::{Node, SnapshotPart};
 
-/// A part of a snapshot on its way to the thread.
+/// A part of a snapshot on its way to the thread that writes it to disk.
 #[derive(Debug)]
 pub(super) struct Job {
     /// The number of failed snapshots when the job was made. Results for an earlier number are outdated.
@@ -26,7 +26,7 @@ pub(super) struct Job {
 /// A completed job, with the error code of the system if it has failed.
 pub(super) type Finished = (Job, Result<(), Option<i32>>);
 
-/// Everything that the thread owns.
+/// The state of the thread that writes snapshots to disk.
 pub(super) struct Writer {
     pub folder: Folder<RealDisk>,
     pub jobs: Receiver<Job>,

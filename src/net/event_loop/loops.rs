@@ -247,7 +247,8 @@ impl Loop {
         Ok((all, handle))
     }
 
-    /// Makes a rumor loop for the first node of this event loop. Its events and notices go to the same handle.
+    /// Makes a further event loop that handles only rumors for the first node of this one. Its events and notices go to
+    /// the same handle.
     fn rumor_loop(
         &mut self,
         params: Params,

@@ -63,7 +63,7 @@ pub fn fresh_boot() -> Result<BootId, StartError> {
 /// or several.
 ///
 /// Each node has its own socket and [`Handle`], and knows nothing of the others. Several nodes on one thread cost a
-/// fraction of work a thread for each would cost, because the machine wakes up once for many, and they share caches and
+/// fraction of what a thread for each would cost, because the machine wakes up once for many, and they share caches and
 /// buffers. But a node may have to wait while the event loop serves the others.
 ///
 /// ```no_run
@@ -115,7 +115,7 @@ impl Loop {
     /// cluster. The kernel already stores datagrams that arrive before [`Loop::run`] is called.
     ///
     /// # Errors
-    /// [`StartError`] says work to change so that the node can start.
+    /// [`StartError`] says what to change so that the node can start.
     pub fn new(
         params: Params,
         identity: &Identity<'_>,
@@ -152,7 +152,7 @@ impl Loop {
     /// [`Options::batch`] that one of its nodes asks for.
     ///
     /// # Errors
-    /// [`StartError`] says work to change so that the node can start. The loop is unchanged then.
+    /// [`StartError`] says what to change so that the node can start. The loop is unchanged then.
     pub fn add(
         &mut self,
         params: Params,
@@ -234,7 +234,7 @@ impl Loop {
     #[doc(hidden)]
     pub fn run_pinned_by(mut self, pin: fn(usize) -> io::Result<()>) -> io::Result<()> {
         if let Some((core, Err(error))) = self.core.map(|core| (core, pin(core))) {
-            // The node works without a core of its own, so this is no reason to end it.
+            // The node also works if it cannot be pinned to a core, so this is no reason to end it.
             let notice = Notice::NotPinned { event_loop: core as u32, os_error: error.raw_os_error() };
             let now = self.clock.now();
             for endpoint in self.endpoints.iter_mut().flatten() {
@@ -262,7 +262,7 @@ impl Loop {
         for slot in 0..self.endpoints.len() {
             now = self.round(slot, now, |endpoint, buffers, now| {
                 if endpoint.only_rumors {
-                    // Another event loop makes the node join.
+                    // This event loop handles only rumors. The node's first event loop makes it join.
                     return;
                 }
                 let seeds = core::mem::take(&mut endpoint.seeds);

@@ -61,7 +61,7 @@ fn is_wanted(severity: Severity) -> bool {
     }
 }
 
-/// The state of the reports about a node: their budget, and the values that were reported last.
+/// The state of a node's logging: its rate limit, and the counter values that were logged last.
 #[derive(Debug)]
 pub(crate) struct Traces {
     node: Name,

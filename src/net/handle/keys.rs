@@ -45,7 +45,8 @@ impl Handle {
         self.update_shared(write, Some(ttl), false)
     }
 
-    /// Adds a value beside those that a key has. See [`Node::write_shared_beside`](crate::Node::write_shared_beside).
+    /// Adds a value to a shared key without replacing its present values, as a concurrent writer would. See
+    /// [`Node::write_shared_beside`](crate::Node::write_shared_beside).
     ///
     /// # Errors
     /// When the node refuses the write, or the event loop does not accept or answer the request.
@@ -53,7 +54,7 @@ impl Handle {
         self.update_shared(write, ttl, true)
     }
 
-    /// Returns the state of the folding of shared keys. See [`Node::folding`](crate::Node::folding).
+    /// Returns the status of the compaction (*folding*) of shared keys. See [`Node::folding`](crate::Node::folding).
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
@@ -124,7 +125,7 @@ impl Handle {
         self.update(Update::SurveyStored(of), &[])
     }
 
-    /// Returns the members that cannot confirm the last survey, if that was one of [`Handle::survey_stored`].
+    /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
@@ -174,7 +175,7 @@ impl Handle {
         self.wait_for_share(share, timeout)
     }
 
-    /// Waits until a share of the members has confirmed the present survey, or until `timeout`, and ends the survey.
+    /// Waits until a share of the members has confirmed that it holds the write, or until `timeout`. Then stops asking.
     fn wait_for_share(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
         let began = std::time::Instant::now();
         let mut pause = Duration::from_millis(1);

@@ -16,13 +16,13 @@ use crate::net::error::CommandError;
 use crate::net::wakeups::reader_backoff::poll_until;
 use crate::types::Phase;
 
-/// The longest time for which the drop of the last handle waits until the farewell is on its way. An event loop that is
+/// The longest time for which the drop of the last handle waits until the leave message is sent. An event loop that is
 /// not busy takes microseconds. On a crowded machine, it may have to wait for a core.
 const FAREWELL_WITHIN: Duration = Duration::from_secs(1);
 /// The longest time for which [`Handle::shutdown`] waits for a node that it has stopped.
 const STOPPED_WITHIN: Duration = Duration::from_millis(100);
 
-/// The longest time for a handover if the caller names no limit.
+/// The longest time for handing the keys over to another member, if the caller names no limit.
 const HANDOVER_WITHIN: Duration = Duration::from_millis(500);
 
 /// How a node has ended, as [`Handle::shutdown`] reports it.

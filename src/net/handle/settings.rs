@@ -78,8 +78,8 @@ impl Handle {
         self.command(Request::SetAddr(addr)).map_err(SetAddrError::Command)
     }
 
-    /// Replaces the keys of the node. `sealing` also decides whether the node seals its datagrams and demands seals
-    /// from now on; see [`Node::set_sealing`](crate::Node::set_sealing).
+    /// Replaces the encryption keys of the node. `sealing` also decides whether the node encrypts its datagrams, and
+    /// whether it refuses unencrypted ones; see [`Node::set_sealing`](crate::Node::set_sealing).
     ///
     /// # Errors
     /// When the node was started without keys, or the event loop does not accept or answer the request.
@@ -90,14 +90,14 @@ impl Handle {
         self.command_all(&Request::SetSealing(sealing)).map_err(SetSealingError::Command)
     }
 
-    /// Returns the key with which the node seals because it has missed a change of keys; see
+    /// Returns the encryption key that the node has switched to by itself, after it missed a key rotation; see
     /// [`Node::adopted_key`](crate::Node::adopted_key).
     #[must_use]
     pub fn adopted_key(&self) -> Option<KeyId> {
         self.0.shared.vitals.adopted_key()
     }
 
-    /// Returns the id of the key that the node lacks, if it is locked out of its cluster; see
+    /// Returns the id of the encryption key that the node lacks, if it is locked out of its cluster; see
     /// [`Node::missing_key`](crate::Node::missing_key).
     #[must_use]
     pub fn missing_key(&self) -> Option<KeyId> {

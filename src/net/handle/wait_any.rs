@@ -56,7 +56,7 @@ impl Waiter {
         queues.recv(&self.closed.1);
         let doorbell = queues.recv(self.deliveries.doorbell());
         let began = Instant::now();
-        // The doorbell may still hold a token for deliveries that have been read.
+        // The wake-up channel may still hold a token for deliveries that have been read.
         while !self.deliveries.is_ready_else_clear_doorbell() {
             let ready = queues.ready_timeout(timeout.saturating_sub(began.elapsed()));
             if ready != Ok(doorbell) {

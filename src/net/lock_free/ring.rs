@@ -142,7 +142,8 @@ impl Ring {
     /// Returns the position of the oldest item, or `None` if there is no item.
     fn oldest(&self) -> Option<u64> {
         let head = self.head.0.load(Acquire);
-        // The stamp is even higher if the slot has been read and written again meanwhile. Then the claim of it fails.
+        // The slot's stamp is higher than expected if it has been read and written again meanwhile. The reader's
+        // attempt to advance the head then fails.
         (self.slot(head)[0].load(Acquire) > head).then_some(head)
     }
 

@@ -11,8 +11,8 @@ use crate::net::system::counters::IoCounters;
 use crate::net::system::{Arrived, Calls, Departing, Messages, SendError, refuses_calls, refuses_segments};
 use crate::wire::EVENT_LOOP_AT;
 
-/// The number of datagrams that the first call after a quiet time asks for. The caches are cold then, so preparing the
-/// headers of a whole batch would cost more than receiving the datagram.
+/// The number of datagrams that the first receiving system call after a quiet time asks for. The caches are cold then,
+/// so preparing the headers of a whole batch would cost more than receiving the datagram.
 const FIRST_BATCH: usize = 4;
 
 /// The number of batches for which segmentation offload (GSO, `UDP_SEGMENT`) stays off after the kernel has refused it.
@@ -131,7 +131,7 @@ pub(crate) struct Outbound {
     bytes: Box<[u8]>,
     stride: usize,
     len: usize,
-    /// The number of batches for which GSO is still off.
+    /// The number of further batches that are sent without segmentation offload (GSO).
     gso_pause: u32,
 }
 

@@ -46,8 +46,8 @@ pub fn reaches(bind: SocketAddr, other: SocketAddr) -> bool {
 /// Only asks the routing table, and sends nothing.
 #[must_use]
 pub fn source_towards(bind: SocketAddr, others: &[SocketAddr]) -> Option<SocketAddr> {
-    // Duplicate address detection takes a second or two for a new IPv6 address. In the meantime, it sends from ::1 or
-    // from the link-local address. Ignore these, because hosts on other links cannot reach them.
+    // Duplicate address detection takes a second or two for a new IPv6 address. In the meantime, the host sends from
+    // ::1 or from the link-local address. Ignore these, because hosts on other links cannot reach them.
     let is_near = |addr: &SocketAddr| match addr {
         SocketAddr::V4(addr) => addr.ip().is_loopback(),
         SocketAddr::V6(addr) => addr.ip().is_loopback() || addr.ip().is_unicast_link_local(),

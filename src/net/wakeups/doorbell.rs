@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, Sender};
 
 use crate::net::lock_free::atomic::fence;
 
-/// Both ends of the channel. Clones are the same doorbell.
+/// A channel with room for one token, which wakes a sleeping reader. Clones refer to the same channel.
 #[derive(Clone, Debug)]
 pub(crate) struct Doorbell {
     sender: Sender<()>,

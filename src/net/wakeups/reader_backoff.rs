@@ -19,14 +19,15 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError, never, select}
 const SPINS: u32 = 7;
 /// The number of times that [`spin`] yields afterwards.
 const YIELDS: u32 = 4;
-/// A yield that takes longer than this is slow.
+/// A yield that takes longer than this counts as slow: a sign that other threads keep the core busy.
 const SLOW: Duration = Duration::from_micros(500);
 /// A single slow yield can be chance. But if the next one follows within this many yields, the core is busy.
 const NEAR: u32 = 16;
 /// On a busy core, a thread pauses its yielding for this many times as long as the slow yield took. So slow yields delay
 /// only a few items in a thousand.
 const PAUSE_FACTOR: u32 = 300;
-/// The longest pause. A yield also seems slow if the whole process was stopped.
+/// The longest time for which a thread stops yielding. A limit is needed because a yield also seems slow if the whole
+/// process was stopped.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 thread_local! {
@@ -78,7 +79,7 @@ fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, TryRecvError>) ->
     take()
 }
 
-/// Yields the core, and returns how long that took. During a pause, returns `None` at once.
+/// Yields the core, and returns how long that took. Returns `None` at once while the thread avoids yielding.
 fn try_yield() -> Option<Duration> {
     let began = Instant::now();
     NO_YIELD_BEFORE.get().is_none_or(|time| began >= time).then(|| {

@@ -48,7 +48,7 @@ impl Node {
     }
 
     /// Removes a member that is dead or in an unreachable zone. All members are told that it has left, and no
-    /// [fold](Node::folding) waits for it any more.
+    /// [compaction of shared keys](Node::folding) waits for it any more.
     ///
     /// # Errors
     /// If there is no such member, if it is up, or if this node is no member.
@@ -119,7 +119,7 @@ impl Node {
         self.states.on_survey_command(&mut self.cx, &self.members, write, true)
     }
 
-    /// Ends the survey: this node no longer asks the members that have not answered.
+    /// Ends the survey that [`Node::survey`] began: this node stops asking members whether they hold the write.
     pub fn end_survey(&mut self, now: Instant) {
         self.accept(now, Input::EndSurvey);
     }

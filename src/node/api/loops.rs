@@ -53,7 +53,8 @@ impl Node {
         self.cx.take_needed_by();
     }
 
-    /// Copies the node's phase, and the fingerprints of members and state, from the first event loop to a rumor loop.
+    /// Copies the node's phase, and the fingerprints of members and state, from the first event loop to one that
+    /// handles only rumors.
     #[doc(hidden)]
     pub fn follow(&mut self, now: Instant, phase: Phase, fingerprints: (u64, u64)) {
         debug_assert!(self.cx.division.only_rumors);
@@ -74,8 +75,8 @@ impl Node {
         }
     }
 
-    /// Copies a slot of the member table from the first event loop to a rumor loop. `before` is the slot's previous
-    /// occupant. `member` is the present one, with the high half of its packet counter.
+    /// Copies a slot of the member table from the first event loop to one that handles only rumors. `before` is the
+    /// slot's previous occupant. `member` is the present one, with the high half of its packet counter.
     #[doc(hidden)]
     pub fn copy_member(&mut self, now: Instant, before: Option<NodeId>, member: Option<(&MemberView<'_>, u32)>) {
         debug_assert!(self.cx.division.only_rumors);
@@ -97,7 +98,7 @@ impl Node {
         self.rumors.set_root_of_others(now, root);
     }
 
-    /// Returns a member that has sent rumors to this rumor loop although the round-trip time to it is not known. The
+    /// Returns a member that has sent rumors to this event loop although the round-trip time to it is not known. The
     /// first event loop then measures it, see [`Node::measure`].
     #[doc(hidden)]
     pub fn take_unmeasured(&mut self) -> Option<NodeId> {

@@ -138,14 +138,14 @@ impl Node {
         slot.is_some_and(|slot| self.members.is_unreachable(slot))
     }
 
-    /// Removes a dead member on the operator's command. The member table may have forgotten it already, if it still has
-    /// a voter's [seat](Node::seated_voters) or blocks a [fold](Node::folding).
+    /// Removes a dead member on the operator's command. This works even if the member table has forgotten it, as long
+    /// as it is still a [listed voter](Node::seated_voters) or blocks the [compaction of shared keys](Node::folding).
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
         let is_awaited =
             self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
         let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
-        // A member that is up may have another instance with the same name, which blocks the fold.
+        // Even if the member is up, another instance with its name may block the compaction of shared keys.
         let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
         if is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);

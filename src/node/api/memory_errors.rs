@@ -17,9 +17,9 @@ impl Node {
         self.states.store.flip(EntrySlot::new(slot), bit);
     }
 
-    /// Flips one bit of the sums that make up the fingerprint of the state. There are four sums of 64 bits: the
-    /// fingerprint itself, the sum of the bucket (a range of ids) to which the owner belongs, and the two sums of the
-    /// owner's log.
+    /// Flips one bit of the hash sums that make up the fingerprint of the state. There are four sums of 64 bits: the
+    /// fingerprint itself, the sum over the range of node ids that includes the owner, and two sums over the owner's
+    /// writes.
     #[doc(hidden)]
     pub fn flip_state_sum(&mut self, owner: NodeId, generation: u32, bit: usize) {
         let log = self.states.store.find_log(owner, generation).expect("the owner has written in this generation");

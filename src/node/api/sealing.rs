@@ -48,7 +48,7 @@ impl Node {
         self.members.adopted_key()
     }
 
-    /// Makes a rumor loop seal with the key that the first event loop has adopted.
+    /// Makes an event loop that handles only rumors encrypt with the key to which the first event loop has switched.
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
         self.members.follow_key(adopted);

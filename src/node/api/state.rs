@@ -24,7 +24,7 @@ impl Node {
         self.states.store.recomputed_root()
     }
 
-    /// Returns the value of an owner's key, if the owner is up or the value outlives it.
+    /// Returns the value of an owner's key, if the owner is up or the value is one that outlives its owner.
     #[must_use]
     pub fn state(&self, now: Instant, owner: NodeId, key: &[u8]) -> Option<StateView<'_>> {
         let slot = self.states.store.find(owner, key)?;

@@ -10,12 +10,12 @@ use crate::types::{DropReason, Phase};
 use crate::wire::{RawPageRequest, Writer};
 
 impl Node {
-    /// Handles a request for pages of the member list. Records a joiner as absent, so that a [fold](Node::folding)
-    /// waits for it: it may be cut off before any member hears of it, and then write.
+    /// Handles a request for pages of the member list. Records the joiner, so that the [compaction of shared
+    /// keys](Node::folding) waits for it: it may be partitioned before any member hears of it, and then write.
     pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
         self.members.on_page_request(&mut self.cx, sender, raw)?;
-        // A node whose name is taken may retry for ever, so skip it. If it gets the name, folds wait for the former
-        // holder.
+        // A node whose name is taken may retry for ever, so do not record it. If it gets the name, the compaction of
+        // shared keys waits for the name's former holder.
         let is_taken =
             self.members.table.find(sender.id).is_some_and(|slot| self.members.table.get(slot).state.is_up());
         if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
@@ -24,8 +24,8 @@ impl Node {
         Ok(())
     }
 
-    /// Writes a page of the member list. If there are [`FoldNotes`] to send, the first page has them instead of
-    /// members.
+    /// Writes a page of the member list. If a joiner must be told about pending compactions of shared keys or absent
+    /// writers ([`FoldNotes`]), the first page has that instead of members.
     pub(in crate::node) fn write_page_with_notes(
         &mut self,
         outgoing: &Outgoing,
@@ -42,7 +42,7 @@ impl Node {
         }
     }
 
-    /// Adds a keys-kept section to the leave message, if this node has shared keys on disk that it has not handed over.
+    /// Adds a note to the leave message if this node has shared keys on disk that no other member has confirmed.
     pub(in crate::node) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
         let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
         if has_kept_keys && !self.has_handed_over() && self.knows(ExtensionKind::KeysKept) {
@@ -51,7 +51,8 @@ impl Node {
         }
     }
 
-    /// Copies the promised checkpoints and the absent members from the member whose list this node is fetching.
+    /// Copies from the member whose list this node is fetching which compactions of shared keys it has promised to
+    /// accept, and which absent members may still hold writes.
     pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &FoldNotes<'_>) {
         if self.cx.phase() != Phase::Joining && self.members.join.walk().is_none_or(|walk| walk.peer.1 != sender.boot) {
             self.cx.counters.late_answers += 1;

@@ -28,7 +28,7 @@ pub enum Handover {
     Failed,
 }
 
-/// The progress of the last handover.
+/// The progress of the last handover: the check that another member holds this node's keys before it stops.
 #[derive(Debug)]
 pub(crate) struct Handing {
     status: Handover,
@@ -43,7 +43,7 @@ pub(crate) struct Handing {
     written: u64,
 }
 
-/// A summary of the answers to the hellos of a [handover](Node::hand_over).
+/// A summary of the answers to the hellos with which a stopping node looks for members that hold its keys.
 #[derive(Default)]
 struct Answers {
     /// The slot of a member that has answered, but has not confirmed yet that it holds the state.
@@ -69,7 +69,8 @@ impl Node {
     /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {
         self.set_now(now);
-        // A joining node holds only copies of what members hold, and ephemeral entries end with their owners anyway.
+        // A joining node holds only copies of what members hold, and keys that are not durable end with their owners
+        // anyway.
         let store = &self.states.store;
         let mut slots =
             core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
@@ -100,14 +101,15 @@ impl Node {
         self.handover() == Some(Handover::Done) && self.handing.as_ref().is_some_and(is_current)
     }
 
-    /// Makes a handover take its next step at once, because a member has answered a hello.
+    /// Continues the search for a member that holds this node's keys at once, because a member has answered a hello.
     pub(super) fn hurry_handover(&mut self) {
         if self.handover() == Some(Handover::Running) {
             self.cx.arm(Timer::StateCheck, self.cx.now());
         }
     }
 
-    /// Takes the next step of a handover. Returns whether one is still in progress.
+    /// Takes the next step of making sure that another member holds this node's keys. Returns whether this is still in
+    /// progress.
     pub(super) fn continue_handover(&mut self) -> bool {
         let now = self.cx.now();
         let Some(mut handing) = self.handing.take_if(|handing| handing.status == Handover::Running) else {
@@ -156,7 +158,7 @@ impl Node {
         }
     }
 
-    /// Returns how the greeted addresses have answered since the handover began.
+    /// Returns how the addresses that got a hello have answered since the handover of the keys began.
     fn answers_since(&self, handing: &Handing) -> Answers {
         let (members, mut answers) = (&self.members, Answers::default());
         for target in members.join.targets.iter() {

@@ -227,13 +227,13 @@ impl Node {
             }
             Phase::Joined => {
                 self.note_witness(walk.peer.0);
-                // The member that sent the pages may not know this node. A ping introduces this node to it.
+                // The member that sent the member list may not know this node. A ping introduces this node to it.
                 let slot = self.members.table.find(walk.peer.0);
                 slot.into_iter().for_each(|slot| self.members.probe(&mut self.cx, slot));
                 if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
                     self.members.want_again(walk.peer.2);
                 }
-                // Seeds at which no member is known yet get their next hellos then.
+                // Schedule the next hellos to the seeds at which no member is known yet.
                 self.cx.arm(Timer::Join, now + self.cx.params.hello_interval);
             }
             Phase::Idle | Phase::Leaving | Phase::Left => {}

@@ -17,8 +17,8 @@ use crate::wire::{Hello, State};
 /// How long a node that has founded a cluster waits to be found by an existing one, in permille of `revive_interval`.
 /// Members send a hello to a missing seed in each such interval.
 const FOUNDER_WAIT_PERMILLE: u64 = 1_500;
-/// Datagrams from unknown nodes extend [`FOUNDER_WAIT_PERMILLE`], at most by this factor. They may come from another
-/// cluster, whose member had this address.
+/// Datagrams from unknown nodes extend a founder's wait for an existing cluster, at most by this factor. The limit is
+/// needed because they may come from an unrelated cluster, whose member had this address.
 const FOUNDER_WAITS_MAX: u32 = 3;
 /// A node stops waiting for the state if no new entry has arrived for this many `revive_interval`s, or for one interval
 /// if its store has refused an entry.
@@ -26,7 +26,7 @@ const STALLED_AFTER: u32 = 5;
 /// A node stops waiting for the state after this many times `revive_interval`, even if entries still arrive.
 const CATCH_UP_MAX: u32 = 60;
 
-/// The progress of a node towards being ready.
+/// The progress of a new member towards being *ready*: holding the replicated state of its cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     stage: Stage,
@@ -34,7 +34,7 @@ pub(crate) struct Readiness {
     /// cluster, a member that has run for longer. Other members may have joined through this node, and lack the same
     /// entries.
     pub witness: Option<NodeId>,
-    /// The end of the seed's own wait, assuming that the seed has founded a new cluster at its start.
+    /// Until when the seed would wait to be found by an existing cluster, if it had founded a new one at its start.
     seed_waits_until: Option<Instant>,
 }
 
@@ -49,7 +49,7 @@ enum Stage {
     /// The node has compared its state with that of members from the time `since` on. `entries` is the number of
     /// entries that it has received, and `progress_at` the time at which that number last grew.
     CatchingUp { since: Instant, entries: u64, progress_at: Instant },
-    /// The node is ready.
+    /// The node has stopped waiting for the replicated state of its cluster.
     Ready,
 }
 
@@ -67,13 +67,15 @@ impl Node {
         self.cx.phase() == Phase::Joined && self.readiness.stage == Stage::Ready && self.missing_key().is_none()
     }
 
-    /// Chooses the first [`Stage`] of a new member. If `witness` is `None`, the node has founded its cluster.
+    /// Decides what a new member waits for before it counts as holding the cluster's state. If `witness` is `None`, the
+    /// node has founded its cluster.
     pub(super) fn begin_getting_ready(&mut self) {
         let now = self.cx.now();
         self.states.end_peer_check();
         self.states.folds.has_caught_up = false;
         let until = match self.readiness.witness {
-            // A restored node knows that its cluster had no other member, unless a node has answered since.
+            // A node that was restored from disk knows that its cluster had no other member, unless a node has answered
+            // since.
             None if self.members.has_met_all_recalled() && self.readiness.seed_waits_until.is_none() => Some(now),
             None => Some(now + self.founder_wait()),
             Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && !self.has_older_state(*until)),
@@ -84,13 +86,13 @@ impl Node {
         } else if self.states.is_copy_complete {
             self.become_ready();
         } else {
-            // The fingerprint omits recent writes, so comparing it proves nothing until they have settled.
+            // The fingerprint omits recent writes, so comparing it proves nothing until they have had time to spread.
             self.catch_up_from(now + self.members.settle_time());
         }
     }
 
-    /// Whether this node holds an entry that predates the start of its seed, whose own wait ends at `until`. Only such
-    /// an entry proves that the seed has found an existing cluster.
+    /// Whether this node holds an entry that is older than its seed's process. Only such an entry proves that the seed
+    /// belongs to an existing cluster. `until` is the end of the seed's own wait for that cluster.
     fn has_older_state(&self, until: Instant) -> bool {
         let (store, now) = (&self.states.store, self.cx.now());
         let uptime = self.founder_wait().saturating_sub(until.since(now));
@@ -106,7 +108,8 @@ impl Node {
         self.readiness.seed_waits_until = self.readiness.seed_waits_until.max(Some(self.cx.now() + Span::millis(left)));
     }
 
-    /// Ends [`Stage::Founded`] early, because all members in this node's restored snapshot have joined it.
+    /// Stops waiting for an existing cluster, because all members in this node's restored snapshot have joined this
+    /// node.
     pub(in crate::node) fn end_founder_wait(&mut self) {
         if matches!(self.readiness.stage, Stage::Founded { .. }) {
             self.catch_up_from(self.cx.now() + self.members.settle_time());
@@ -126,7 +129,8 @@ impl Node {
         self.cx.arm_earlier(Timer::StateCheck, since);
     }
 
-    /// Extends [`Stage::Founded`], because a member of some cluster has tried to reach a node at this address.
+    /// Waits longer for an existing cluster, because a member of some cluster has tried to reach a node at this
+    /// address.
     pub(in crate::node) fn note_being_sought(&mut self) {
         let (now, wait) = (self.cx.now(), self.founder_wait());
         if let Stage::Founded { at, until, is_sought } = &mut self.readiness.stage {
@@ -142,7 +146,8 @@ impl Node {
         }
     }
 
-    /// In [`Stage::Founded`], makes `id` the [`Readiness::witness`], unless the present witness is a live member.
+    /// While this node waits for an existing cluster, chooses `id` as the member with which to compare its state. Keeps
+    /// an earlier choice that is still a live member.
     pub(super) fn note_witness(&mut self, id: NodeId) {
         self.note_being_sought();
         if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
@@ -156,7 +161,8 @@ impl Node {
         (table.get(slot).state == State::Alive).then_some(slot)
     }
 
-    /// Takes the next step of a handover, or else towards readiness. Both compare the state with one member at a time.
+    /// Takes the next step of handing the keys over before a stop, or else of catching up after the start. Both compare
+    /// the replicated state with one member at a time.
     pub(in crate::node) fn on_state_check_timer(&mut self) {
         let now = self.cx.now();
         if self.continue_handover() || self.cx.phase() != Phase::Joined {
@@ -199,7 +205,8 @@ impl Node {
             return;
         }
         let silence = self.cx.params.ack_ceiling * 2;
-        // Once the witness has been silent, other members are asked for as long as they answer.
+        // Once the member that should hold the whole state has been silent, others are asked for as long as they
+        // answer.
         let is_asked = |slot: &MemberSlot| self.states.checked_peer().is_none_or(|checked| checked == *slot);
         let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
         if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {

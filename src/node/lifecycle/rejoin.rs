@@ -88,9 +88,8 @@ impl Node {
         self.members.reset_own_entry(&mut self.cx);
     }
 
-    /// Takes the next step of the check whether the other members have a slot for this node. Asks a few of them if
-    /// there is any doubt, and leaves if most of them have no slot. When this node has left for this reason, begins to
-    /// join again.
+    /// Checks whether the other members have room for this node in their tables. If in doubt, asks a few of them, and
+    /// leaves if most have no room. Once this node has left for that reason, begins to join again.
     pub(in crate::node) fn on_admission_timer(&mut self) {
         match self.cx.phase() {
             Phase::Joined => {}

@@ -72,7 +72,7 @@ impl Node {
             Section::RumorWants(wants) => self.rumors.on_rumor_wants(&mut self.cx, &self.members, *sender, wants),
             Section::RumorSync(raw) => self.rumors.on_rumor_sync(&mut self.cx, *sender, raw)?,
             Section::RumorPage(page) => self.rumors.on_rumor_page(&mut self.cx, &self.members, *sender, &page),
-            // A rumor loop handles only the sections above.
+            // An event loop that handles only rumors ignores all other kinds of sections.
             _ if only_rumors => {}
             Section::Ping(raw) => {
                 self.members.reachability.note_ping(self.cx.now());
@@ -178,7 +178,7 @@ impl Node {
         self.members.answer_listing(&mut self.cx, slot, listing);
     }
 
-    /// Passes a fragment of a long page to the replicated state.
+    /// Passes on a fragment of replicated state that was too long for one datagram.
     pub(in crate::node) fn on_state_piece(&mut self, sender: Sender, piece: &StatePiece<'_>) {
         if let Err(reason) = self.admit_data(&sender) {
             return self.cx.counters.count_drop(reason);

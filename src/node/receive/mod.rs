@@ -81,7 +81,8 @@ impl Node {
             return Err(DropReason::WrongCluster.into());
         };
         if header.sender == self.cx.me.id && header.boot_tag == boot.tag() {
-            // An attacker can reflect a sealed datagram without the key, so it does not prove that a seed is this node.
+            // This node's own datagram has come back. If datagrams must be encrypted, that does not prove that a seed
+            // is this node: an attacker can reflect them without the key.
             if !self.members.demands_seals() {
                 self.members.on_own_datagram(&mut self.cx, from, datagram, room);
             }

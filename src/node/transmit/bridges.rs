@@ -14,13 +14,16 @@ use crate::wire::StateWant;
 
 /// Writes are sent to other zones at most this many times in a gossip interval. Writes in between are batched.
 const SENDS_IN_INTERVAL: u32 = 16;
-/// After a [bridge](self) has failed, this node resends at least this many of its last writes to that zone.
+/// When a member that relays writes into another zone has failed, this node resends at least this many of its last
+/// writes to that zone.
 const LAST_WRITES: u64 = 8;
-/// The number of logs for which [`LAST_WRITES`] are resent: this node's own, and its latest two with shared keys.
+/// The number of write logs from which [`LAST_WRITES`] are resent: that of this node's own keys, and its latest two for
+/// shared keys.
 const LAST_LOGS: usize = 3;
 
 impl Node {
-    /// Sends this node's new writes to its [bridges](self). If the last batch was too recent, arms a timer instead.
+    /// Sends this node's new writes to the members that relay them into other zones (its *bridges*). If the last batch
+    /// was too recent, arms a timer instead.
     pub(super) fn send_writes_to_bridges(&mut self) {
         let now = self.cx.now();
         if !self.members.zones.uses_bridges() || !self.cx.is_member() {
@@ -38,7 +41,7 @@ impl Node {
         }
     }
 
-    /// Sends the writes that `want` selects to the given bridges.
+    /// Sends the writes that `want` selects to the given members, which relay them into their zones.
     fn send_writes(&mut self, bridges: &[MemberSlot], want: StateWant) {
         for slot in bridges.iter().copied() {
             self.cx.push(self.members.outgoing(slot, Message::StateReply { want }));
@@ -46,8 +49,8 @@ impl Node {
         }
     }
 
-    /// Reselects the [bridges](self) to a zone after one did not answer. Sends them a digest of this node's own rumors,
-    /// and its last writes unless this node has used up its share of the link.
+    /// Chooses anew the members that relay this node's data into a zone, after one did not answer. Sends them a digest
+    /// of this node's own rumors. Also sends its last writes, unless this node has used up its share of the link.
     pub(in crate::node) fn replace_lost_bridges(&mut self) {
         let mut bridges = self.members.bridges_after_a_loss(&self.cx);
         if bridges.is_empty() || !self.cx.is_member() {
@@ -56,8 +59,8 @@ impl Node {
         for slot in bridges.iter().copied() {
             self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
         }
-        // A bridge behind a slow link is often silent because the link is full, and more copies would add to the load.
-        // If the bridge has died, the other bridge or anti-entropy delivers the writes.
+        // A relay behind a slow link is often silent because the link is full, and more copies would add to the load.
+        // If the relay has died, the zone's other relay or anti-entropy delivers the writes.
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now(), *slot));
         let logs: ArrayVec<Stamp, LAST_LOGS> =
             self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();

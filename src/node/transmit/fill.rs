@@ -27,10 +27,11 @@ impl Node {
     /// Piggybacks updates, rumors and state on a datagram. Updates of [`Form::Piggyback`] are added only to immediate
     /// messages, such as probes.
     pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: MemberSlot, message: Message) {
-        // Pushed rumors get only updates: they take many datagrams, and other content can wait for a gossip round. So
-        // does feedback, whose receiver has just sent rumors, and has most of what this node could add.
+        // Datagrams of eager push carry only membership updates in addition: there are many of them, and other content
+        // can wait for a gossip round. The same holds for reports of duplicates, whose receiver has just sent rumors,
+        // and has most of what this node could add.
         let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
-        // Rumors and state cross zones only through the bridges (see `bridges.rs`).
+        // Rumors and state reach another zone only through the members chosen to relay them there (see `bridges.rs`).
         let is_near = !self.members.is_far(receiver);
         let content = Content {
             rumors: !only_updates && is_near && self.rumors.has_rumors_to_send(),

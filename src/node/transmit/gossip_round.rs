@@ -82,7 +82,8 @@ impl Node {
         let profile = size_of::<RawProfile>() + mean_texts;
         let profiles = self.members.gossip.waiting(Form::Profile) as usize * profile;
         let claims = self.members.gossip.waiting(Form::Claim) as usize * size_of::<RawClaim>();
-        // A profile is never split. So at the end of each datagram, up to the length of one profile may stay empty.
+        // A member's full record (profile) is never split. So at the end of each datagram, up to the length of one
+        // profile may stay empty.
         let waste = if profiles > 0 { profile } else { 0 };
         let room =
             (self.members.datagram_max(&self.cx, receiver) - self.members.overhead()).saturating_sub(waste).max(1);

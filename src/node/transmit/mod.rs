@@ -51,7 +51,7 @@ impl Node {
             writer.set_event_loop(event_loop);
         }
         self.write_message(outgoing, unknown, &mut writer);
-        // Only the first event loop of the receiver handles updates.
+        // Only the first event loop of the receiver handles membership updates.
         if let Some(slot) = slot.filter(|_| message.carries_updates() && event_loop == 0) {
             self.fill(&mut writer, slot, message);
         }

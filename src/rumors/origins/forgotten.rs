@@ -26,7 +26,7 @@ pub(super) struct ForgottenOrigin {
     published_at: Instant,
 }
 
-/// The last rumor of a forgotten origin.
+/// The last rumor of an origin that was removed from the table of origins.
 #[derive(Clone, Copy, Debug)]
 pub struct End {
     /// The position in the cache.
@@ -45,7 +45,7 @@ impl ForgottenOrigin {
     }
 }
 
-/// A cache of the [watermarks](super::SequenceWindow) of origins that were removed from the table.
+/// Remembers up to which sequence number the rumors of removed origins had arrived, so that none is delivered twice.
 #[derive(Debug)]
 pub struct ForgottenOrigins {
     entries: Box<[ForgottenOrigin]>,
@@ -71,15 +71,15 @@ impl ForgottenOrigins {
         entries_for(origins) * size_of::<ForgottenOrigin>()
     }
 
-    /// Returns the [watermark](super::SequenceWindow) of a forgotten origin, or 0 if none is cached. `boot` is the
-    /// lower half of the origin's boot id.
+    /// Returns the sequence number up to which the rumors of a removed origin had arrived or were given up, or 0 if
+    /// none is cached. `boot` is the lower half of the origin's boot id.
     #[must_use]
     pub fn watermark(&self, id: NodeId, boot: u32) -> u64 {
         let set = &self.entries[self.set(id, boot)];
         set.iter().find(|entry| entry.is_of(id, boot)).map_or(0, |entry| entry.complete)
     }
 
-    /// Returns the watermark of a forgotten origin if its last rumor was published before a time, and otherwise 0.
+    /// Like [`Self::watermark`], but returns 0 unless the origin's last rumor was published before the given time.
     #[must_use]
     pub fn watermark_before(&self, id: NodeId, boot: u32, time: Instant) -> u64 {
         let set = &self.entries[self.set(id, boot)];

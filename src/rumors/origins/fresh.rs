@@ -7,7 +7,7 @@
 use super::{Origin, Origins};
 use crate::bounded::{OriginSlot, boxed_slice};
 
-/// The slots of the origins that are [fresh](Origin::is_fresh), in the order in which they became so.
+/// The slots of the origins with new rumors whose digest is not queued yet, in the order of their first such rumor.
 #[derive(Debug)]
 pub struct FreshOrigins {
     /// The first `len` entries are in use. The capacity is that of the table of origins.
@@ -28,20 +28,20 @@ impl FreshOrigins {
         origins * size_of::<u32>()
     }
 
-    /// Whether no origin is fresh.
+    /// Whether no origin has new rumors whose digest is still to be queued.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Returns the slots of the fresh origins.
+    /// Returns the slots of the origins with new rumors whose digest is not queued yet.
     #[must_use]
     pub fn slots(&self) -> &[OriginSlot] {
         &self.slots[..self.len]
     }
 
-    /// Marks an origin as fresh, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value, which the
-    /// caller must subtract from the fingerprint.
+    /// Notes that an origin has new rumors, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value,
+    /// which the caller must subtract from the fingerprint.
     #[must_use]
     pub fn add(&mut self, slot: OriginSlot, origin: &mut Origin) -> u64 {
         if origin.is_fresh {

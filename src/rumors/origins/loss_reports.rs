@@ -55,7 +55,7 @@ impl LossReports {
     #[must_use]
     pub fn verdict(&self, others: u32, refusals: u8) -> Option<u64> {
         let reports_needed = others.clamp(1, LOSS_REPORTS_ENOUGH as u32);
-        // A small cluster needs fewer refusals: together with the reports, as many as it has other members.
+        // In a small cluster, fewer failed requests suffice: with the loss reports, as many as there are other members.
         let refusals_needed = others.saturating_sub(reports_needed).min(u32::from(REFUSALS_ENOUGH));
         let is_enough = u32::from(self.count) >= reports_needed && u32::from(refusals) >= refusals_needed;
         self.of_origin().filter(|_| is_enough)

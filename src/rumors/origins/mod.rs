@@ -32,7 +32,7 @@ use stream_links::StreamLinks;
 pub struct Gap {
     /// The time at which this node noticed the gap.
     pub since: Instant,
-    /// The last sequence number before the gap, which is the [watermark](SequenceWindow).
+    /// The last sequence number before the gap. All rumors up to it have arrived or were given up.
     pub after: u64,
     /// The highest sequence number of this origin that this node knew when it noticed the gap. It is never 0, so
     /// an `Option<Gap>` is no larger than a `Gap`.
@@ -42,9 +42,10 @@ pub struct Gap {
 /// Whether this node knows which rumors of an origin were published before it joined. These are not reported as lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// This node waits for the origin's answer before it gives up on missing rumors.
+    /// This node waits for the origin to say which rumors predate the join, before it gives up missing rumors.
     Awaited,
-    /// The wait has timed out. Missing rumors may be given up, but the report of their loss may be deferred.
+    /// The origin has not said in time which rumors predate the join. Missing rumors may be given up, but the report of
+    /// their loss may be deferred.
     Overdue,
     /// [`Origin::maybe_before_join`] is final, so later missing rumors can be reported as lost at once.
     Known,
@@ -72,14 +73,14 @@ pub struct Origin {
     pub last_arrival: Instant,
     /// The latest publication time of all rumors that have arrived.
     pub last_published: Instant,
-    /// This origin's term in the fingerprint of the rumors: its [`settled_sum`]. 0 while its last rumors may still be
-    /// spreading, and after the origin has gone and its rumors have expired.
+    /// The hash that this origin adds to the fingerprint of the rumors, see [`settled_sum`]. 0 while its last rumors
+    /// may still be spreading, and after the origin has gone and its rumors have expired.
     pub in_fingerprint: u64,
     /// Whether the origin is in [`FreshOrigins`]: it has new rumors, and its digest is not queued yet.
     pub is_fresh: bool,
     /// Whether this slot of the table holds an origin. If not, the other fields have no meaning.
     is_used: bool,
-    /// Whether `maybe_before_join` is final.
+    /// Whether this node knows for certain which rumors of the origin were published before it joined.
     pub start: Start,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,

@@ -10,9 +10,11 @@ use super::loss_reports::REFUSALS_ENOUGH;
 use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
-/// The wait doubles after this many refusals, as long as there are too few to give up the missing rumors.
+/// The backoff doubles after this many refusals (answers without the first missing rumor), as long as there are too few
+/// to give up the missing rumors.
 const REFUSALS_PER_DOUBLING: u8 = 16;
-/// The wait doubles after this many further refusals. By then, it is unlikely that any member has the rumors.
+/// Once there are enough refusals (answers without the first missing rumor) to give up, the backoff doubles after this
+/// many more. By then, it is unlikely that any member has the rumors.
 const LATE_REFUSALS_PER_DOUBLING: u8 = 4;
 /// The wait before the next request doubles at most this many times.
 const DOUBLINGS_MAX: u8 = 9;
@@ -42,11 +44,11 @@ pub struct RumorRequests {
     /// The slot of the member that got the last request. It is never 0, which is the slot of the local node.
     asked: Option<NonZeroU32>,
     refusals: u8,
-    /// The number of requests since the last refusal.
+    /// The number of requests since a member last answered without the first missing rumor.
     unanswered: u8,
     /// The number of requests sent by the retry timer, modulo 256. It selects the next member to ask.
     turn: u8,
-    /// Whether an offer has caused the last request.
+    /// Whether the last request went to a member whose digest had just shown the missing rumors.
     followed_offer: bool,
 }
 
@@ -81,8 +83,8 @@ impl RumorRequests {
         now < self.due && self.asked.is_some_and(|asked| Some(MemberSlot::new(asked.get())) == slot)
     }
 
-    /// Whether an [offer](Cause::Offer) may trigger a request now: the next request is due, or the last one was
-    /// refused.
+    /// Whether a digest that shows missing rumors (an *offer*) may trigger a request now. It may if the next request is
+    /// due, or if the last one was answered without the first missing rumor.
     ///
     /// Digests can be stale, also those in a refusal. So two offers in a row do not skip the backoff. Otherwise two
     /// members could be asked alternately without any wait.
@@ -93,8 +95,8 @@ impl RumorRequests {
 
     /// Notes a request to the member at `slot` for the missing rumors up to the sequence number `up_to`.
     pub fn note_request(&mut self, now: Instant, slot: Option<MemberSlot>, up_to: u64, cause: Cause, waits: Waits) {
-        // Refusals by nearby members keep the backoff short. Without this lower bound, many requests to distant members
-        // would be in flight at once.
+        // Nearby members that answer without the rumor keep the backoff short. Without this lower bound, many requests
+        // to distant members would be in flight at once.
         let at_least = if self.refusals > 0 { waits.round_trip } else { Span::ZERO };
         (self.due, self.up_to) = (now + self.wait(waits).max(at_least), up_to);
         self.asked = slot.and_then(|slot| NonZeroU32::new(slot.number()));

@@ -9,8 +9,8 @@ use crate::rumors::Rumors;
 use crate::types::{Instant, NodeId, Phase};
 
 impl Rumors {
-    /// Queues the digests of the [fresh origins](super::FreshOrigins), and schedules the checks that add them to the
-    /// fingerprint again.
+    /// Queues the digests of the origins that have new rumors. Also schedules the checks that add these origins to the
+    /// fingerprint again, once their rumors have had time to spread.
     pub(in crate::rumors) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
         // A node that has left may still write an ack that was queued before, but must not arm a timer.
         if self.fresh_origins.is_empty() || cx.phase() == Phase::Left {
@@ -33,7 +33,7 @@ impl Rumors {
         self.settling.nth(0).map(|(queued_at, _)| queued_at + members.settle_time())
     }
 
-    /// Checks at most `count` origins that have waited in `settling` for [`Members::settle_time`].
+    /// Checks at most `count` origins whose new rumors have had time to reach all members ([`Members::settle_time`]).
     pub(in crate::rumors) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
         let queued_by = cx.now() - members.settle_time();
         for _ in 0..count {
@@ -103,7 +103,7 @@ impl Rumors {
         }
     }
 
-    /// Subtracts from the fingerprint the value that [`FreshOrigins::add`](super::fresh::FreshOrigins::add) returned.
+    /// Removes the hashes of origins from the fingerprint, because new rumors of them have arrived.
     pub(in crate::rumors) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
         if amount != 0 {
             (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);

@@ -10,11 +10,11 @@
 use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
-/// The maximum number of links that a node has for one stream.
+/// The maximum number of Plumtree links, eager or lazy, that a node has for one origin.
 pub const LINKS_MAX: usize = 8;
-/// An origin that publishes this many rumors in close succession counts as a stream.
+/// An origin that publishes this many rumors in close succession counts as a *stream*, and gets a Plumtree.
 const STREAM_AFTER: u8 = 8;
-/// The [`Parent`] is replaced when more than this many rumors in a row arrive first from other peers.
+/// A node's parent in the Plumtree is replaced when more than this many rumors in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
 
 /// A Plumtree link to one peer. The low bits hold the peer's slot plus one, and the top bit is [`StreamLink::LAZY`]. 0
@@ -126,19 +126,19 @@ impl StreamLinks {
         parent.slot != from && (hops >= parent.hops || now.since(parent.since) >= settled)
     }
 
-    /// Whether links exist, and were last updated for this membership version.
+    /// Whether links exist, and no member has come up, gone down or restarted since their last update.
     #[must_use]
     pub fn is_up_to_date(&self, version: u32) -> bool {
         self.version == version && self.len > 0
     }
 
-    /// Whether the links may lead to other peers than the default ones of the last [`StreamLinks::update`].
+    /// Whether the links may lead to peers besides the usual ones for eager push, as of the last update.
     #[must_use]
     pub const fn has_other_peers(&self) -> bool {
         self.has_other_peers
     }
 
-    /// Whether the stream is pushed to exactly the default peers of the last [`StreamLinks::update`].
+    /// Whether the origin's rumors are pushed to exactly the usual peers for eager push, as of the last update.
     #[must_use]
     pub const fn are_all_default_and_eager(&self) -> bool {
         !self.has_other_peers && self.eager == self.len

@@ -8,7 +8,7 @@
 /// bits of numbers up to the watermark are clear.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SequenceWindow {
-    /// The watermark.
+    /// The sequence number up to which all rumors have arrived or were given up (the watermark).
     complete: u64,
     /// The highest sequence number that the origin is known to have used.
     highest: u64,

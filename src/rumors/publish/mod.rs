@@ -71,8 +71,7 @@ impl Rumors {
         let is_pushed = self.spread_next_rumor(cx, members, index, &draft);
         if publication.class != Class::Urgent {
             if members.zones.uses_bridges() {
-                // This rumor is sent to other zones at once. If there is no room in the queue, these zones request it
-                // later.
+                // Members of other zones get the rumor at once. If the push queue is full, they request it later.
                 self.push_now |= is_pushed || self.push_queue.push(index);
             }
             cx.arm_gossip_round();
@@ -83,7 +82,8 @@ impl Rumors {
 
     /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
     fn add_own_origin(&mut self, cx: &Context) -> Result<OriginSlot, Refusal> {
-        // After a lost name conflict, this node may have removed its own entry. Its sequence numbers must continue.
+        // After a lost name conflict, this node may have removed itself from the table of origins. The sequence numbers
+        // of its rumors must continue all the same.
         let window = SequenceWindow::starting_after(self.published.map_or(0, |last| last.sequence));
         let slot = self.origins.add(cx.me.id, cx.me.boot.tag(), window, cx.now());
         slot.ok_or(Refusal::TooManyOrigins { max: cx.params.limits.origins })
@@ -101,7 +101,8 @@ impl Rumors {
         }
     }
 
-    /// The general case of [`Self::make_room`]: several rumors must be evicted, or the oldest is queued or held.
+    /// The general case of [`Self::make_room`]: several rumors must be evicted, or the oldest still waits to be sent or
+    /// delivered.
     fn make_room_slowly(
         &mut self,
         cx: &mut Context,
@@ -129,7 +130,7 @@ impl Rumors {
         peers.min(self.rumor_sends(cx, members)).max(1)
     }
 
-    /// Adds the last rumor of this node to its history, if it is new. Called in each gossip round.
+    /// Records when this node published its last rumor, unless that is recorded already. Called in each gossip round.
     pub(super) fn note_own_history(&mut self) {
         let Some(last) = self.published.filter(|last| !self.history.ends_with(last.sequence)) else { return };
         if let Some(origin) = self.origins.find(last.origin, last.boot) {

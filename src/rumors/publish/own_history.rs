@@ -6,12 +6,12 @@
 
 use crate::types::Instant;
 
-/// The maximum number of marks.
+/// The maximum number of marks. Each says how many rumors this node had published at some time.
 const MARKS_MAX: usize = 256;
-/// Thinning leaves at most this many marks.
+/// Thinning out a full history leaves at most this many marks (pairs of a time and a sequence number).
 const MARKS_AFTER_THINNING: usize = MARKS_MAX * 3 / 4;
-/// Thinning first merges adjacent periods that together last at most their age divided by this number. The divisor is
-/// halved until few enough marks remain.
+/// Sets the resolution of a history that is thinned out. Adjacent periods are merged if together they last at most
+/// their age divided by this number. The divisor is halved until few enough periods remain.
 const FINEST_PART: u32 = 64;
 
 /// The times and sequence numbers of some of this node's own rumors (marks), the oldest first.
@@ -31,7 +31,7 @@ impl OwnHistory {
         MARKS_MAX * size_of::<(Instant, u64)>()
     }
 
-    /// Whether the last mark is that of the rumor with this sequence number.
+    /// Whether the newest entry of the history has this sequence number.
     #[must_use]
     pub fn ends_with(&self, sequence: u64) -> bool {
         self.0.last().is_some_and(|(_, last)| *last == sequence)

@@ -36,6 +36,17 @@ type Feedback = ArrayVec<KnownRumors, 16>;
 
 impl Rumors {
     /// Processes the rumors in a received datagram.
+    ///
+    /// Nearly every new rumor, even a single one, is processed in a batch called a *run* ([`Self::on_run`]). A new
+    /// rumor takes the general path ([`Self::on_rumor`]) only in these cases:
+    /// - The sender is not in the member table.
+    /// - This node has just joined, and is still learning which rumors were published before.
+    /// - The rest of the section might not fit into the store without wrapping around one of its ring buffers.
+    /// - The origin is not in the table of origins, or has this node's id.
+    /// - The rumor is not the next in its origin's sequence, or an earlier rumor of the origin is missing.
+    /// - The payload is empty or too long, or the hop count has reached 255.
+    /// - The rumor has expired, or may predate the join while `rumor_start` is `Now`.
+    /// - It directly follows a rumor with the same origin id that took the general path.
     pub(crate) fn on_rumors(
         &mut self,
         cx: &mut Context,
@@ -119,7 +130,7 @@ impl Rumors {
         skipped
     }
 
-    /// Whether duplicates only have to be counted. They matter right after the join (`starting`), and while urgent
+    /// Whether duplicates only have to be counted. They need more handling right after the join, and while urgent
     /// rumors wait for gossip rounds (see [`Self::note_duplicate`]).
     fn ignores_duplicates(&self) -> bool {
         !self.starting && self.gossip_queue.waiting(Class::Urgent as usize) == 0
@@ -282,8 +293,8 @@ impl Rumors {
         let (record, bits) = self.origins.with_bits(origin);
         let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
         debug_assert!(record.window.complete() >= before, "the watermark never falls");
-        // Deliver the rumors that were held behind a gap that is now given up. Rumors that wait for the present one are
-        // delivered once it is stored.
+        // Deliver the rumors that waited for missing ones which are now given up. Those that wait for the rumor
+        // `sequence` are delivered once it is stored.
         let after = record.window.complete().min(sequence - 1);
         if record.held > 0 && after > before {
             self.deliver_held(cx, origin, before, after);
@@ -369,13 +380,13 @@ impl Rumors {
         };
         match feedback.iter_mut().rev().find(|known| covers(known)) {
             Some(known) => known.which |= 1 << (base - known.base),
-            // If there is no room, the sender gets feedback about some of the rumors, which is enough.
+            // If the list is full, the sender gets feedback about only some of the duplicates, which is enough.
             None => drop(feedback.try_push(KnownRumors { origin, base, which: 1 })),
         }
     }
 
-    /// Processes feedback about rumors that were duplicates at the sender of the feedback. If their origin is a
-    /// [stream](crate::rumors#terms), prunes the link to that sender.
+    /// Processes a peer's report that rumors from this node were duplicates. If their origin publishes steadily, this
+    /// node stops pushing its rumors to that peer (a Plumtree prune).
     pub(crate) fn on_rumor_feedback(&mut self, cx: &mut Context, sender: Sender, known: &[RawRumorIds]) {
         for ids in known.iter().map(RawRumorIds::get) {
             let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));

@@ -1,7 +1,7 @@
 //! The fast path for received rumors: processes them in batches, called *runs*.
 //!
 //! A run consists of successive new rumors of one datagram. They have the same class, and each is the next in sequence
-//! of a known origin without gaps. Under load, most new rumors are in a run. All others take [`Rumors::on_rumor`].
+//! of a known origin without gaps. [`Rumors::on_rumors`] lists the exceptions.
 //!
 //! A run changes the same tables as a single rumor does, but one table after the other, so that bounds and settings are
 //! read once. A single loop over all tables is no faster, because it needs more registers than the processor has.
@@ -22,10 +22,10 @@ use crate::rumors::store::{NewRumor, Room};
 use crate::types::{Class, Instant, NodeId, Span};
 use crate::wire::{RawRumor, RumorView, Rumors as RumorSection};
 
-/// A summary of the Plumtree state of a run's origins, from which [`Rumors::spread_run`] chooses the routes.
+/// Summarizes the Plumtree state of the origins in a batch of received rumors, to decide how to forward them.
 #[derive(Clone, Copy, Default)]
 struct RouteHints {
-    /// Bit `n` is set if the origin of rumor `n` was not a [stream](crate::rumors#terms) when that rumor arrived.
+    /// Bit `n` is set if the origin of rumor `n` was not publishing steadily when that rumor arrived.
     outside_streams: u64,
     /// Whether this node may be a leaf in the tree of any of the origins.
     may_end_here: bool,
@@ -45,8 +45,8 @@ impl RouteHints {
 }
 
 impl Rumors {
-    /// Takes a run from the front of `rumors`, and processes it. Returns `false`, and does nothing, if the first rumor
-    /// needs the general path. `sender` is the slot of the member that has sent the rumors.
+    /// Processes the leading new rumors of `rumors` as one batch (a *run*). Returns `false`, and does nothing, if the
+    /// first rumor does not qualify. `sender` is the slot of the member that has sent the rumors.
     pub(super) fn on_run(
         &mut self,
         cx: &mut Context,
@@ -88,7 +88,7 @@ impl Rumors {
         since_join.min(cx.params.rumor_retention)
     }
 
-    /// Whether a run of these rumors fits into the store without wrapping around either of its two ring buffers.
+    /// Whether these rumors can be stored as one batch, without wrapping around either ring buffer of the store.
     fn has_room_for_run(&self, rumors: &RumorSection<'_>) -> bool {
         let (count_max, bytes_max) = self.store.run_max();
         rumors.len_max().min(RUN_MAX) <= count_max && rumors.bytes() <= bytes_max
@@ -163,7 +163,7 @@ impl Rumors {
         }
     }
 
-    /// Queues each rumor for its route. `first` is the index of the first rumor in the store.
+    /// Queues each rumor for eager push or gossip rounds, as needed. `first` is the store index of the first rumor.
     fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: RouteHints) {
         let indexes = first..first + run.rumors.len() as u32;
         let are_all_pushed = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
@@ -185,7 +185,6 @@ impl Rumors {
         }
     }
 
-    /// Retains the rumors.
     fn store_run(&mut self, room: Room, now: Instant, run: &Run<'_>) {
         let drafts = run.rumors.iter().map(|new| NewRumor {
             sequence: new.rumor.id().sequence,
@@ -215,12 +214,13 @@ fn count_run(cx: &mut Context, run: &Run<'_>) {
     }
 }
 
-/// The maximum number of rumors in a run. A datagram of the default size holds at most 33.
+/// The maximum number of received rumors that are processed as one batch. A datagram of the default size holds at most
+/// 33.
 const RUN_MAX: usize = 40;
-/// If the first this many rumors have the same origin, the run takes only rumors of this origin.
+/// If this many leading rumors have the same origin, the batch takes only rumors of that origin, to save lookups.
 const ONE_ORIGIN_MIN: usize = 4;
 
-/// A rumor of a run.
+/// A received rumor that has qualified for processing in a batch.
 #[derive(Clone, Copy)]
 pub(in crate::rumors) struct Accepted<'a> {
     pub rumor: &'a RumorView,

@@ -21,9 +21,11 @@ use crate::rumors::publish::payload_max;
 use crate::types::{DropReason, Instant, Span};
 use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
-/// The wait for the answer to a start request before missing rumors may be given up, in [`Members::settle_time`]s.
+/// How long a node waits to learn which rumors predate its join, before it may give up missing ones. The unit is
+/// [`Members::settle_time`].
 const ANSWER_WAIT: u32 = 2;
-/// If the origin is up and supports start requests, the wait is at least the retention time divided by this number.
+/// A node waits longer to learn which rumors predate its join if their origin is up and able to answer: at least the
+/// retention time divided by this number.
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
 /// The first protocol version that answers a [`RawRumorStartRequest`].
 pub(super) const ANSWERS_VERSION: u8 = 4;
@@ -37,8 +39,8 @@ fn clock_error(cx: &Context, joined_at: Instant) -> Span {
 }
 
 impl Rumors {
-    /// Sets [`Start::Known`] without a request if the origin has no gap, and its last rumor was published after this
-    /// node joined. Must be called before a gap opens.
+    /// Notes that no later loss of an origin's rumors can be from before this node joined. This holds if none is
+    /// missing, and the last one was published after the join. Must be called before a gap opens.
     pub(super) fn note_if_start_is_past(&mut self, origin: OriginSlot) {
         let record = self.origins.get(origin);
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
@@ -62,14 +64,15 @@ impl Rumors {
         record.gap.is_none_or(|gap| cx.now().since(gap.since) < wait)
     }
 
-    /// Returns the member slot of an origin, if it is up and speaks at least [`ANSWERS_VERSION`].
+    /// Returns the member slot of an origin, if it is up and its protocol version can say which rumors predate a join.
     pub(super) fn answering_slot(&self, cx: &Context, members: &Members, record: &Origin) -> Option<MemberSlot> {
         let answers = |slot: &MemberSlot| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
         members.table.find(record.id).filter(|slot| answers(slot) && self.is_up(cx, members, record))
     }
 
-    /// Whether to accept a rumor while its origin is not [`Start::Known`]. Returns `false` if the rumor would slide the
-    /// window past missing rumors that must not be given up yet. It is then requested again later.
+    /// Whether to accept a rumor while this node does not know which rumors of its origin predate the join. Returns
+    /// `false` if the rumor would slide the receive window past missing rumors that must not be given up yet. A refused
+    /// rumor is requested again later.
     pub(in crate::rumors) fn admits_before_start_is_known(
         &mut self,
         cx: &mut Context,
@@ -113,8 +116,8 @@ impl Rumors {
         self.joined_at.is_none_or(|joined_at| latest < joined_at && latest + clock_error(cx, joined_at) < joined_at)
     }
 
-    /// Sends a [`StartRequest`] to the member at `slot`, whose digest shows that it lacks the first missing rumor of an
-    /// origin. Sends one to the origin too, if it is up.
+    /// Asks the member at `slot` which rumors of an origin predate this node's join, because its digest shows that it
+    /// lacks the first missing one. Asks the origin too, if it is up.
     pub(super) fn ask_for_start(
         &self,
         cx: &mut Context,
@@ -126,7 +129,7 @@ impl Rumors {
         let record = self.origins.get(origin);
         let supplied_after = digest.complete.checked_sub(u64::from(digest.kept)).filter(|_| digest.kept > 0);
         let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
-        // If there is no room, the next digest causes another request.
+        // If the outbox is full, the next digest causes another request.
         let _queued = cx.try_push(members.outgoing(slot, request.into()));
         let of_origin = members.table.find(record.id).filter(|other| *other != slot && *other != LOCAL_SLOT);
         if let Some(receiver) = of_origin.filter(|_| self.is_up(cx, members, record)) {
@@ -221,7 +224,7 @@ impl Rumors {
         }
     }
 
-    /// Moves an origin from [`Start::Awaited`] to [`Start::Overdue`], because its missing rumors are given up now.
+    /// Stops waiting to learn which rumors of an origin predate the join, because its missing rumors are given up now.
     ///
     /// An origin that is up and has not answered may speak a protocol version below 4. If there are too few later
     /// rumors to have caused evictions, the rumors that it lacks must have expired. If this node joined less than the
@@ -246,22 +249,23 @@ impl Rumors {
         record.start = Start::Overdue;
     }
 
-    /// Excludes the rumors up to `up_to` from loss reports if [`Self::may_predate_join`] holds for their origin.
+    /// Keeps the rumors up to `up_to` from being reported as lost, if all rumors of their origin may predate the join.
     pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: OriginSlot, up_to: u64) {
         if self.may_predate_join(cx, members, origin) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
     }
 
-    /// Excludes the rumors up to `up_to` from loss reports if their origin [was replaced](was_replaced) by this node.
+    /// Keeps the rumors up to `up_to` from being reported as lost, if an earlier instance of this node published them.
     pub(super) fn note_if_replaced(&mut self, cx: &Context, members: &Members, origin: OriginSlot, up_to: u64) {
         if was_replaced(cx, members, self.origins.get(origin)) {
             self.origins.get_mut(origin).note_before_join(up_to);
         }
     }
 
-    /// Excludes the rumors up to `end` from loss reports if their origin is another instance with this node's name, and
-    /// no rumor of it from after the join has arrived. The age in a rumor-ends record is ignored: it may be a guess.
+    /// Keeps the rumors up to `end` from being reported as lost, if another instance with this node's name published
+    /// them. Does nothing if a rumor of that instance from after the join has arrived. The age that was gossiped with
+    /// `end` is ignored, because it may be a guess.
     pub(super) fn note_if_end_of_predecessor(&mut self, cx: &Context, origin: OriginSlot, end: u64) {
         let record = self.origins.get_mut(origin);
         let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;

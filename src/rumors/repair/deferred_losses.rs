@@ -6,7 +6,7 @@ use crate::bounded::OriginSlot;
 
 /// The maximum number of origins whose reports are deferred at the same time.
 const ORIGINS_MAX: usize = 256;
-/// The capacity for [`Run`]s is one for each origin, plus this number.
+/// The number of ranges of lost rumors that can wait for their report, beyond one range for each origin.
 const SPARE_RUNS: usize = 64;
 
 /// A range of sequence numbers of one origin that were given up.
@@ -18,23 +18,23 @@ struct Run {
     to: u64,
 }
 
-/// The retry state of the start requests that ask one origin which of its rumors predate this node's join.
+/// The retry state for asking one origin which of its rumors were published before this node joined.
 #[derive(Clone, Copy, Debug)]
 pub struct Inquiry {
     /// The slot of the origin.
     pub origin: OriginSlot,
-    /// The number of start requests sent to the origin.
+    /// How often the origin has been asked.
     pub questions: u8,
-    /// The number of successive retries at which the origin was down or could not answer start requests.
+    /// The number of successive retries at which the origin was down, or too old a version to answer.
     pub absences: u8,
 }
 
 /// The lost rumors that are not reported yet, because they may have been published before this node joined.
 #[derive(Debug)]
 pub struct DeferredLosses {
-    /// The runs, in the order in which they were given up.
+    /// The ranges of lost rumors, in the order in which they were given up.
     runs: Vec<Run>,
-    /// One entry for each origin that has a run.
+    /// The retry state of each origin that has a range in `runs`.
     inquiries: Vec<Inquiry>,
 }
 
@@ -88,12 +88,12 @@ impl DeferredLosses {
         true
     }
 
-    /// Returns the inquiry at an index, if there is one. The oldest has the index 0.
+    /// Returns the retry state of the `index`th origin with unreported losses. The oldest has the index 0.
     pub fn inquiry(&mut self, index: usize) -> Option<&mut Inquiry> {
         self.inquiries.get_mut(index)
     }
 
-    /// Removes the inquiry and the runs of an origin, and passes the sequence numbers of each run to `report`.
+    /// Removes all unreported losses of an origin, and passes each range of sequence numbers to `report`.
     pub fn take(&mut self, origin: OriginSlot, mut report: impl FnMut(RangeInclusive<u64>)) {
         self.inquiries.retain(|inquiry| inquiry.origin != origin);
         self.runs.retain(|run| {

@@ -17,10 +17,10 @@ use crate::rumors::messages::rumor_ends::{NextEnds, RawRumorEnd};
 use crate::types::{DropReason, Instant, Phase, Span};
 use crate::wire::Writer;
 
-/// A [`RawRumorEnd`] is gossiped until the rumor that it names is this old.
+/// The last sequence number of a departed origin is gossiped until its last rumor is this old.
 const SENT_FOR: Span = Span::secs(86_400);
-/// The number of rounds of [`RawRumorEnd`]s after a member has come up, one [`Members::settle_time`] apart. If all
-/// nodes send them, that member gets none with a probability of e^-12.
+/// After a member has come up, the last sequence numbers of departed origins are gossiped in this many rounds, one
+/// [`Members::settle_time`] apart. If all nodes do so, that member gets none with a probability of e^-12.
 const QUICK_ROUNDS: u8 = 12;
 /// The first protocol version that processes a [`RawRumorEnd`].
 const ENDS_VERSION: u8 = 4;
@@ -28,7 +28,7 @@ const ENDS_VERSION: u8 = 4;
 /// The schedule for gossiping the last sequence numbers of departed origins ([`RawRumorEnd`]).
 #[derive(Debug, Default)]
 pub(in crate::rumors) struct EndRounds {
-    /// The time of the next round. `None` while this node has no end to send.
+    /// The time of the next round. `None` while this node knows no departed origin to gossip about.
     pub due: Option<Instant>,
     /// The number of [`QUICK_ROUNDS`] that remain.
     quick: u8,
@@ -46,7 +46,8 @@ impl Rumors {
         }
     }
 
-    /// Starts the [`QUICK_ROUNDS`], because a member has come up that may have missed rumors of departed origins.
+    /// Gossips the last sequence numbers of departed origins more often, because a member has come up that may have
+    /// missed their rumors.
     pub(crate) fn hasten_ends(&mut self, cx: &mut Context, members: &Members) {
         if self.end_rounds.due.is_some() && cx.phase() == Phase::Joined {
             self.end_rounds.quick = QUICK_ROUNDS;
@@ -54,7 +55,7 @@ impl Rumors {
         }
     }
 
-    /// Makes sure that the next round comes at this time at the latest.
+    /// Schedules the gossip about departed origins for this time at the latest.
     fn send_ends_by(&mut self, cx: &mut Context, at: Instant) {
         let due = self.end_rounds.due.map_or(at, |due| due.min(at));
         self.end_rounds.due = Some(due);
@@ -75,7 +76,7 @@ impl Rumors {
         let mut drawn = [MemberSlot::NONE; 1];
         let reads_ends = |slot| members.table.get(slot).protocol.1 >= ENDS_VERSION;
         if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, reads_ends) > 0 {
-            // If there is no room, a later round makes up for this one.
+            // If the outbox is full, a later round makes up for this one.
             let _queued = cx.try_push(members.outgoing(drawn[0], NextEnds.into()));
         }
         let rounds = &mut self.end_rounds;
@@ -113,7 +114,7 @@ impl Rumors {
     fn has_missed(&self, cx: &Context, members: &Members, end: &RawRumorEnd) -> bool {
         let (last, published_at) = (end.last(), cx.now() - end.age());
         let is_due = end.age() >= cx.params.rumor_retention && self.joined_at.is_some_and(|at| at < published_at);
-        // The usual repair covers an origin that is up.
+        // Rumors of an origin that is up are repaired through digests instead.
         if !is_due || self.is_own(cx, last.origin, last.boot) || is_instance_up(cx, members, last.origin, last.boot) {
             return false;
         }
@@ -121,8 +122,8 @@ impl Rumors {
             return self.origins.get(origin).window.complete() < last.sequence;
         }
         match self.forgotten.watermark(last.origin, last.boot) {
-            // The full cache may have dropped the watermark. Members estimate the time of a publication differently,
-            // hence the margin.
+            // The origin may be unknown only because the cache of removed origins has evicted it. The margin is needed
+            // because members estimate the time of a publication differently.
             0 => self.forgotten.dropped_until().is_none_or(|at| at + members.settle_time() < published_at),
             watermark => watermark < last.sequence,
         }

@@ -14,9 +14,10 @@ use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_start::StartRequest;
 use crate::rumors::origins::{Origin, Start};
 
-/// Deferred losses are reported after this many unanswered [`StartRequest`]s, one in each [`Members::settle_time`].
+/// How often a node asks whether lost rumors predate its join, once in each [`Members::settle_time`]. If no answer
+/// comes, it reports them as lost.
 const QUESTIONS_MAX: u8 = u8::MAX;
-/// Deferred losses are reported after this many successive retries at which the origin could not be asked.
+/// Lost rumors that may predate the join are reported after this many successive failures to ask their origin.
 const ABSENCES_MAX: u8 = 8;
 /// The maximum number of origins that one call of [`Rumors::send_due_inquiries`] handles.
 const INQUIRIES_AT_ONCE: usize = 64;
@@ -71,8 +72,8 @@ impl Rumors {
         self.answering_slot(cx, members, record).is_some() || !self.is_up(cx, members, record)
     }
 
-    /// Retries the [`StartRequest`]s for deferred losses, if that is due. Asks a random member in place of an origin
-    /// that cannot answer. Reports the losses once the retries are used up.
+    /// Asks again whether lost rumors predate this node's join, if a retry is due. Asks a random member in place of an
+    /// origin that cannot answer. Reports the losses once the retries are used up.
     pub(super) fn send_due_inquiries(&mut self, cx: &mut Context, members: &Members) {
         if self.next_inquiries.is_none_or(|due| cx.now() < due) {
             return;

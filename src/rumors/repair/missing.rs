@@ -19,8 +19,8 @@ use crate::wire::{Digest, RawDigest};
 pub(super) const RUNS_MAX: usize = 4;
 /// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
 const LONGEST_WAIT_INTERVALS: u32 = 64;
-/// If an origin has gone, a member that also misses its rumors counts as evidence of their loss only once the gap is as
-/// old as the retention time divided by this number.
+/// Delays giving up the rumors of an origin that has died or left. Another member that also misses them counts as
+/// evidence of their loss only after they were missing for the retention time divided by this number.
 const PATIENCE_PART: u32 = 4;
 /// The checks for missing rumors are coalesced: they run about this many times in a gossip interval at most.
 const CHECKS_IN_AN_INTERVAL: u32 = 16;
@@ -29,8 +29,8 @@ const CHECKS_IN_AN_INTERVAL: u32 = 16;
 const CHECKS_AT_ONCE: usize = 64;
 
 impl Rumors {
-    /// Adds an origin to the table, and returns its slot. Its watermark starts at `begin_after`, or at the remembered
-    /// value if the origin was in the table before.
+    /// Adds an origin to the table, and returns its slot. Its rumors up to `begin_after` count as received. If the
+    /// origin was in the table before, the sequence number that was remembered then applies instead.
     ///
     /// Returns `None` if there is no free slot, and counts and reports that the table is full.
     pub(in crate::rumors) fn add_origin(
@@ -110,21 +110,24 @@ impl Rumors {
         let record = self.origins.get_mut(origin);
         let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
         if lacking_to > record.window.complete() {
-            // Only the origin's digest, or one that answers a request, triggers a start request. Gossiped ones do not.
+            // Ask which rumors predate this node's join only if the digest is from the origin, or answers a request. A
+            // digest from a gossip round is no reason to ask.
             let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
             if let Some(slot) = sender.slot.filter(|_| is_chosen && record.start == Start::Awaited && !starting) {
                 self.ask_for_start(cx, members, origin, slot, digest);
             }
-            // `kept` saturates at `u16::MAX`. A member that sends this value may still have the missing rumors.
+            // The digest's count of stored rumors saturates. At `u16::MAX`, its sender may still have the missing
+            // rumors.
             if digest.kept < u16::MAX {
                 self.note_loss_report(cx, members, sender, origin, lacking_to);
             }
         } else if has_first_missing {
             record.loss_reports = LossReports::default();
         } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
-            // The sender misses these rumors too. If the origin was cut off, all members do, so count this as a loss
-            // report once the origin has made one: waiting for more would let its later rumors expire as well. If the
-            // origin has gone, first wait a while for members that hold the rumors to become reachable.
+            // The sender misses the same rumors as this node. If their origin was partitioned, every member misses
+            // them. So once the origin has reported them as lost, count this digest as such a report too: a longer wait
+            // would let the origin's later rumors expire as well. If the origin has died or left, first wait a while
+            // for members that hold the rumors to become reachable.
             let record = self.origins.get(origin);
             let patience = cx.params.rumor_retention / PATIENCE_PART;
             let counts =
@@ -140,8 +143,8 @@ impl Rumors {
         // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
         let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
         if record.requests.expects_answer(now, sender.slot) {
-            // An answer has a digest for each group of 64 rumors of which the member lacks any. The field `seen` may
-            // show rumors that the member has evicted, so the digest must not cause another request to this member.
+            // The digest may be part of an answer that lacked requested rumors. Its bitmap `seen` may then show rumors
+            // that the sender has evicted, so it must not cause another request to the same member.
             if !has_first_missing {
                 self.note_refusal(cx, members, origin, sender.slot);
             }
@@ -162,8 +165,8 @@ impl Rumors {
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
         let highest = digest.complete + u64::from(digest.ahead);
-        // A forgotten instance of an origin need not be added again if none of its rumors is missing. But if it is up,
-        // it must be added, because it then counts in the fingerprint.
+        // An origin that was removed from the table need not be added again if none of its rumors is missing. But an
+        // origin that is up must be added, because it counts in the fingerprint that members compare.
         let watermark = self.forgotten.watermark(digest.origin, digest.boot);
         let is_up = || is_instance_up(cx, members, digest.origin, digest.boot);
         let is_needless = highest == 0 || highest <= watermark && !is_up();
@@ -269,8 +272,8 @@ impl Rumors {
         }
     }
 
-    /// Updates an origin's term in the fingerprint, its first gap and the time of its next check. Must be called after
-    /// every change of its receive window.
+    /// Must be called whenever the set of received or missing rumors of an origin changes. Updates the origin's share
+    /// of the fingerprint, its first gap, and the time of its next check for missing rumors.
     pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
         let now = cx.now();
         let settle = members.settle_time();
@@ -298,7 +301,7 @@ impl Rumors {
         self.check_origin_by(cx, origin, due);
     }
 
-    /// Schedules the next check of an origin. If an earlier check is scheduled, it stays, and schedules the next one.
+    /// Makes sure that an origin is checked for missing rumors by the given time. An earlier check stays scheduled.
     fn check_origin_by(&mut self, cx: &mut Context, origin: OriginSlot, due: Instant) {
         if self.next_checks.get(origin).is_none_or(|at| due < at) {
             self.next_checks.set(origin, due);
@@ -309,7 +312,7 @@ impl Rumors {
     /// Looks for missing rumors of the origins whose next check is due.
     pub(crate) fn on_rumors_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        // Empty `fresh_origins` first, because a check may remove an origin from the table.
+        // Empty the list of origins with new rumors first, because a check may remove an origin from the table.
         self.schedule_fresh_origins(cx, members);
         self.check_settling(cx, members, CHECKS_AT_ONCE);
         let mut drawn = None;
@@ -408,8 +411,8 @@ impl Rumors {
             cx.counters.rumors_asked += 1;
         }
         let due = self.note_request(cx, members, origin, slot, Cause::Timer);
-        // An origin with a gap is not in the fingerprint, and the gap of a departed origin may stay until its rumors
-        // expire. So repeat its digest: nothing else would alert a member that has missed all of its rumors.
+        // Keep gossiping the digest of a departed origin: nothing else would alert a member that has missed all its
+        // rumors. The fingerprint omits an origin while rumors of it are missing, which may last until they expire.
         if !is_up && cx.params.rumor_digests && due.since(now) >= members.settle_time() {
             self.repeat_digest(cx, origin);
         }
@@ -422,8 +425,8 @@ impl Rumors {
     }
 }
 
-/// Returns a random member of another zone that may hold the rumors of the origin `id`: of the origin's zone if the
-/// origin is up, and otherwise of any. Returns `None` if the origin is up and not [far](Members::is_far).
+/// Returns a random member of another zone that may hold the rumors of the origin `id`. If the origin is up, the member
+/// is from the origin's zone. Returns `None` if the origin is up and not [far](Members::is_far).
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
     if is_up {
         let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;
@@ -444,7 +447,7 @@ pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: 
     member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
 }
 
-/// Returns the times that decide the wait after a request to the member at `slot`.
+/// Returns the inputs of the backoff after a request for missing rumors to the member at `slot`.
 ///
 /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
 /// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of

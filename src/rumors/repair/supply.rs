@@ -54,8 +54,8 @@ impl Rumors {
         }
     }
 
-    /// Queues answers to requests for rumors. If the origin is a [stream](crate::rumors#terms), also grafts the link to
-    /// the sender.
+    /// Queues answers to requests for rumors. If their origin publishes steadily, this node also pushes its later
+    /// rumors to the requester (a Plumtree graft).
     pub(crate) fn on_rumor_wants(
         &mut self,
         cx: &mut Context,
@@ -131,7 +131,7 @@ impl Rumors {
         }
         debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
         if lacking != 0 {
-            // The digest comes after the rumors. Before them, it might leave no room for the longest one.
+            // Write the digest after the rumors. In front of them, it might leave no room for the longest rumor.
             if !writer.push(Kind::RumorDigests, &RawDigest::new(&self.digest_of_first(cx, origin))) {
                 return lacking;
             }

@@ -22,14 +22,14 @@ use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, R
 
 /// The maximum number of requests for one page of digests.
 const TRIES_MAX: u8 = 3;
-/// The backoff doubles after each [`RumorWalk`] that has found nothing new, at most this many times.
+/// The backoff doubles after each anti-entropy session that has found nothing new, at most this many times.
 const DOUBLINGS: u32 = 6;
-/// The base pause between two [`RumorWalk`]s while the fingerprint keeps changing, in [`Members::settle_time`]s.
+/// The base pause between two anti-entropy sessions while new rumors keep arriving, in [`Members::settle_time`]s.
 const RESTLESS_PAUSE: u32 = 4;
 /// [`RESTLESS_PAUSE`] grows by one gossip interval for each this many origins, so that anti-entropy takes only a few
 /// datagrams a second however many origins there are.
 const ORIGINS_PER_INTERVAL: u32 = 8;
-/// The pause between two [`RumorWalk`]s is capped, so that this many fit into the retention time.
+/// The pause between two anti-entropy sessions is capped, so that this many fit into the retention time.
 const WALKS_IN_RETENTION: u32 = 6;
 
 /// An anti-entropy session: this node fetches the digests of all origins from one peer, one datagram (page) at a time.
@@ -63,17 +63,17 @@ impl RumorWalk {
     }
 }
 
-/// Decides when a differing fingerprint may start the next [`RumorWalk`].
+/// Decides when a peer's differing fingerprint may start the next anti-entropy session for rumors.
 #[derive(Debug)]
 pub(in crate::rumors) struct WalkPace {
     not_before: Instant,
-    /// The number of successive walks that have found nothing new, at most [`DOUBLINGS`].
+    /// The number of successive anti-entropy sessions that have found nothing new, at most [`DOUBLINGS`].
     useless_walks: u32,
-    /// The first and the latest time of the current series of mismatches with near peers. A walk or a long pause ends
-    /// it.
+    /// The first and the latest time at which the fingerprint of a near peer differed from this node's. An anti-entropy
+    /// session or a long pause resets them.
     differences: Option<(Instant, Instant)>,
-    /// The earliest time of the next walk with a [far](Members::is_far) peer while the fingerprint changes. Datagrams
-    /// from other zones are rare, so far peers have their own schedule.
+    /// The earliest time of the next anti-entropy session with a [far](Members::is_far) peer while the fingerprint
+    /// changes. Datagrams from other zones are rare, so far peers have their own schedule.
     far_not_before: Instant,
 }
 
@@ -82,8 +82,8 @@ impl WalkPace {
         Self { not_before: now, useless_walks: 0, differences: None, far_not_before: now }
     }
 
-    /// Notes a fingerprint mismatch. Returns whether a walk is due even if this node's fingerprint is still changing.
-    /// `pause` is the time between two such walks.
+    /// Notes that a peer's fingerprint differs. Returns whether anti-entropy is due even if this node's fingerprint is
+    /// still changing. `pause` is the time between two such sessions.
     fn note_difference(&mut self, now: Instant, is_far: bool, pause: Span) -> bool {
         if is_far {
             return self.far_not_before <= now;
@@ -93,7 +93,7 @@ impl WalkPace {
         now.since(first) >= pause
     }
 
-    /// Notes that a walk with a peer begins.
+    /// Notes that an anti-entropy session with a peer begins.
     fn note_walk(&mut self, now: Instant, is_far: bool, pause: Span) {
         if is_far {
             self.far_not_before = now + pause;
@@ -216,7 +216,8 @@ impl Rumors {
         let now = cx.now();
         let Some(walk) = self.walk.take() else { return };
         cx.disarm(Timer::RumorWalk);
-        // Most walks find nothing while the fingerprint changes. They must not delay the next one after it has settled.
+        // A session that began while the fingerprint was changing usually finds nothing. It must not raise the backoff,
+        // or it would delay anti-entropy once the fingerprint is stable.
         if !walk.is_restless {
             let pace = &mut self.walk_pace;
             pace.useless_walks = if walk.has_found_news { 0 } else { (pace.useless_walks + 1).min(DOUBLINGS) };
@@ -248,7 +249,7 @@ impl Rumors {
             return Err(DropReason::UnknownSender);
         }
         if !cx.handles(NodeId::from_u64(raw.from.get())) {
-            // Another event loop of this node has these origins, and answers.
+            // Another event loop of this node handles the requested origins, and answers.
             return Ok(());
         }
         if self.starting {
@@ -300,7 +301,7 @@ impl Rumors {
             if cx.division.part.is_whole() {
                 cx.counters.late_answers += 1;
             } else {
-                // Another event loop of this node has requested the page. Its digests are of use to all of them.
+                // Another event loop of this node has requested these digests. They are of use to all event loops.
                 cx.pass_to_all();
                 self.on_rumor_digests(cx, members, sender, page.digests);
             }
@@ -321,8 +322,9 @@ impl Rumors {
         }
     }
 
-    /// Gossips again the digests of settled origins for which the peer's page is behind. This node may be the only one
-    /// with these rumors, and while fingerprints keep changing, few members would choose it for anti-entropy.
+    /// Gossips the digest of an origin again if the peer's anti-entropy page lacks rumors that have had time to spread.
+    /// This node may be the only one that has them. While fingerprints keep changing, few members would choose it for
+    /// anti-entropy.
     fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
         let is_lacking = |origin: &OriginSlot| {
             let record = self.origins.get(*origin);

@@ -27,7 +27,8 @@ struct PushPeer {
     id: NodeId,
     /// Whether the peer is in another zone. Such a peer gets only the rumors that this node itself has published.
     is_far: bool,
-    /// Whether the peer is a default peer for eager push. [Streams](crate::rumors#terms) have their own links instead.
+    /// Whether the peer is one of the usual peers for eager push. Origins that publish steadily use their Plumtree
+    /// links instead.
     is_eager: bool,
     /// The origins whose rumors the receiving event loop of the peer handles. `None` if it gets the rumors of all
     /// origins.
@@ -48,13 +49,14 @@ impl Rumors {
     }
 
     /// Makes a batch of all rumors in the push queue, and selects its peers: the default peers for eager push, the
-    /// Plumtree links of the origins, and `bridges` in other zones. [`Rumors::needs`] decides who gets which rumor.
+    /// Plumtree links of the origins, and the members of other zones in `bridges`. [`Rumors::needs`] decides who gets
+    /// which rumor.
     pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[MemberSlot]) {
         let eager_peers = members.eager_peers(cx);
         let version = members.graph.version();
         let (table, origins, store) = (&members.table, &mut self.origins, &self.store);
         let is_up = |slot: MemberSlot| table.at(slot).is_some_and(|member| member.state.is_up());
-        // Most streams have links to the same peers as all other origins, which get the batch in any case.
+        // The Plumtree links of most origins lead only to the usual peers, which get the batch in any case.
         let mut has_other_peers = false;
         for index in self.push_queue.waiting() {
             let links = &mut origins.get_mut(store.get(*index).origin).links;
@@ -210,8 +212,8 @@ impl Rumors {
             pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
                 while let [index, later @ ..] = rest {
                     if self.needs(cx, *index, &receiver) {
-                        // Feedback about duplicates prunes the links of a stream to a tree. Peers in other zones are
-                        // not asked for it, since each zone gets two copies on purpose.
+                        // Ask for reports of duplicates, which prune the links of a steady publisher to a tree. Peers
+                        // in other zones are not asked, since each zone gets two copies on purpose.
                         let asks =
                             self.origins.get(self.store.get(*index).origin).links.is_stream() && !receiver.is_far;
                         if !self.wire_rumor(now, *index, asks).add_to(records) {
@@ -232,7 +234,8 @@ impl Rumors {
         let handled = batch.len() - rest.len();
         cx.counters.sent_many(Kind::Rumors, pushed);
         cx.counters.rumors_pushed += pushed;
-        // Later peers can use these bytes if no rumor was left out. Copies for another zone never set `asks`.
+        // Later peers can reuse the encoded rumors if none was left out. Copies for another zone differ, because they
+        // never ask for reports of duplicates.
         if let Some((count, records)) = writer.last_records() {
             if usize::from(count) == handled && !receiver.is_far {
                 self.push_queue.keep_written_rumors(now, count, records);
@@ -312,8 +315,9 @@ impl Rumors {
         self.push_queue.next().map(|(peer, batch)| (peer, batch.len()))
     }
 
-    /// Skips one rumor if [`Self::push_progress`] is still `before` after an attempt to write a datagram. The rumor
-    /// then exceeds the path MTU. The peer requests it if longer datagrams turn out to reach it.
+    /// Keeps a rumor that exceeds the path MTU from blocking the queue. Skips it if [`Self::push_progress`] is still
+    /// `before` after an attempt to write a datagram. The peer requests the rumor if longer datagrams turn out to reach
+    /// it.
     pub(crate) fn skip_if_stuck(&mut self, before: Option<(MemberSlot, usize)>) {
         if self.push_progress() == before {
             debug_assert!(false, "rumors that are too long were skipped");

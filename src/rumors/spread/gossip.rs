@@ -36,7 +36,7 @@ impl Rumors {
         !self.gossip_queue.is_empty() || !self.digest_queue.is_empty() || !self.fresh_origins.is_empty()
     }
 
-    /// Whether any queued rumor or digest is not in the current [burst](Self::begin_rumor_burst) yet.
+    /// Whether any queued rumor or digest has not been written into the present series of datagrams to one peer yet.
     pub(crate) fn has_more_rumors(&self) -> bool {
         let classes = Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some());
         classes || self.digest_queue.least_sent(0).is_some() || !self.fresh_origins.is_empty()

@@ -141,7 +141,7 @@ impl PushQueue {
         &self.all()[self.batch_len..]
     }
 
-    /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to `bridges` (members of other zones).
+    /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to the members of other zones in `bridges`.
     pub fn begin_batch(&mut self, peers: &[MemberSlot], bridges: &[MemberSlot]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
@@ -176,8 +176,9 @@ impl PushQueue {
         self.peers.get(self.current_peer).is_some_and(|peer| peer.needs_all)
     }
 
-    /// Lists each peer of the batch that has just begun once for each of its event loops. `loops_of` returns their
-    /// number for the peer at a slot. If there is not enough room, the first event loop of the peer gets all rumors.
+    /// Splits each peer of the new batch into one receiver for each of its event loops. `loops_of` returns how many
+    /// loops the peer at a slot has. If the list of receivers has no room for them, the peer's first loop gets all
+    /// rumors.
     pub fn address_loops(&mut self, loops_of: impl Fn(MemberSlot) -> u8) {
         debug_assert_eq!((self.current_peer, self.handled), (0, 0), "nothing of the batch has been sent yet");
         for at in 0..self.peers.len() {

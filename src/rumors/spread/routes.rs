@@ -25,11 +25,11 @@ pub(in crate::rumors) fn has_fixed_links(cx: &Context, class: Class, is_stream: 
 /// How this node forwards a new rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::rumors) enum Route {
-    /// Not at all: this node is a leaf of the origin's Plumtree.
+    /// The rumor is not forwarded: this node is a leaf of the origin's Plumtree.
     EndsHere,
-    /// By eager push. See [`has_fixed_links`].
+    /// The rumor is forwarded by eager push to fixed peers. See [`has_fixed_links`].
     FixedLinks,
-    /// To random peers, in gossip rounds.
+    /// The rumor is forwarded to random peers, in gossip rounds.
     GossipRounds,
 }
 
@@ -126,7 +126,7 @@ impl Rumors {
 /// An origin stops being a [stream](crate::rumors#terms) if it publishes nothing for this many gossip intervals.
 const STREAM_PAUSE_INTERVALS: u32 = 10;
 
-/// Returns the maximum time between two successive rumors of a [stream](crate::rumors#terms).
+/// Returns the longest pause between two rumors with which their origin still counts as publishing steadily.
 pub(in crate::rumors) fn stream_pause_max(cx: &Context) -> Span {
     cx.params.gossip_interval * STREAM_PAUSE_INTERVALS
 }

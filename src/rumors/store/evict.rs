@@ -14,7 +14,8 @@ impl Rumors {
         }
     }
 
-    /// The general case of [`Self::evict_for`]: several rumors must be evicted, or the oldest is queued or held.
+    /// The general case of [`Self::evict_for`]: several rumors must be evicted, or the oldest still waits to be sent or
+    /// delivered.
     fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         loop {
             match self.store.room_for(len) {

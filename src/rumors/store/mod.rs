@@ -217,7 +217,8 @@ impl RumorStore {
         let mut last_rank = 0;
         loop {
             let rank = self.rank_of(number);
-            // Ranks must grow along the chain. Otherwise this is a stale number from before the counter wrapped around.
+            // Each rumor in a hash chain must be older than the one before. Otherwise the link is a stale serial number
+            // from before the counter wrapped around.
             if rank <= last_rank || rank > self.len {
                 return None;
             }
@@ -235,7 +236,7 @@ impl RumorStore {
         self.next_number.wrapping_sub(number) as usize
     }
 
-    /// Returns the index of the retained rumor with this rank.
+    /// Returns the index of the `rank`th newest rumor, counted from 1.
     const fn index_of_rank(&self, rank: usize) -> usize {
         self.wrapped(self.oldest + self.len - rank)
     }
@@ -280,7 +281,7 @@ impl RumorStore {
         payload.len().max(1)
     }
 
-    /// Returns the room for a run of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed
+    /// Returns the room for a batch of `count` rumors that take `bytes` bytes, or `None` if a rumor must be removed
     /// first.
     #[must_use]
     pub fn room_for_run(&self, count: usize, bytes: usize) -> Option<Room> {
@@ -341,8 +342,8 @@ impl RumorStore {
         index as u32
     }
 
-    /// Stores a run of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of the
-    /// first one. The others get the following indexes. No payload may be empty.
+    /// Stores a batch of rumors in the room that [`RumorStore::room_for_run`] has just returned. Returns the index of
+    /// the first one. The others get the following indexes. No payload may be empty.
     pub fn push_run<'a>(&mut self, room: Room, run: impl ExactSizeIterator<Item = NewRumor<'a>>) -> u32 {
         let (first, count) = (room.index as usize, run.len());
         debug_assert!(self.len + count <= self.capacity && first + count <= self.capacity, "there are free entries");

@@ -156,10 +156,10 @@ sections! {
     RumorSync(&'a RawRumorSync) = "rumor_sync",
     /// Says which rumors the sender has received from all publishers in one range of node ids.
     RumorPage(RumorPage<'a>) = "rumor_page",
-    /// The sender's fingerprints of the replicated state: one for each group (bucket) of owners. They show in which
-    /// groups two nodes hold different entries.
+    /// The sender's fingerprints of the replicated state. The members that write keys (owners) are divided by node id
+    /// into groups, and each group has one fingerprint. They show in which groups two nodes hold different entries.
     StateSums(&'a RawStateSums) = "state_sums",
-    /// Says up to which version the sender has the writes of each owner, for some groups (buckets) of owners.
+    /// Says up to which version the sender has the writes of each key owner, for some ranges of owner ids.
     StateListing(StateListing<'a>) = "state_listing",
     /// Asks for everything that some owners have written after a certain version.
     StateWants(&'a [RawStateWant]) = "state_wants",
@@ -171,7 +171,7 @@ sections! {
     StateSpan(&'a RawStateSpan) = "state_span",
     /// Asks up to which version the receiver has the writes of one owner, and for the receiver's fingerprints.
     Survey(&'a RawSurvey) = "survey",
-    /// Answers a survey section.
+    /// Says up to which version the sender has the writes of one owner, in answer to a survey section.
     Surveyed(&'a RawSurveyed) = "surveyed",
     /// Transfers parts of sums and counts between two nodes that compute averages by gossip.
     Averages(Flows<'a>) = "averages",

@@ -9,8 +9,8 @@ pub(super) struct Queue {
     pub ring: Ring,
     /// Whether the event loop has ended.
     pub is_closed: AtomicBool,
-    /// Whether the event loop has paused a reread, because too many deliveries wait. When the reader has
-    /// read enough of them, it has to wake the event loop.
+    /// Whether the event loop has paused delivering old rumors again, because too many deliveries wait. When the reader
+    /// has read enough of them, it has to wake the event loop.
     pub is_reread_paused: AtomicBool,
 }
 
@@ -24,7 +24,7 @@ impl Queue {
         }
     }
 
-    /// Whether at most half of the queue is in use. Only then does the event loop go on with a reread.
+    /// Whether at most half of the queue is in use. Only then does the event loop go on delivering old rumors again.
     pub(super) fn is_half_empty(&self) -> bool {
         self.ring.len() <= self.ring.capacity() / 2
     }

@@ -40,7 +40,7 @@ impl Reader {
         Self { queues, doorbell, turn: AtomicUsize::new(0), loop_spins: false }
     }
 
-    /// Returns the next delivery. Waits up to `timeout` for it. The payload takes the memory of `spare`.
+    /// Returns the next delivery. Waits up to `timeout` for it. The payload reuses the allocation of `spare`.
     pub(crate) fn next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
         if timeout == Duration::ZERO {
             return self.try_read(spare).ok();
@@ -65,8 +65,8 @@ impl Reader {
         }
     }
 
-    /// Returns the next delivery if one waits. The error is [`TryRecvError::Disconnected`] if the event loops have ended
-    /// and everything is read. The payload takes the memory of `spare`.
+    /// Returns the next delivery if one waits. The error is [`TryRecvError::Disconnected`] if the event loops have
+    /// ended and everything is read. The payload reuses the allocation of `spare`.
     pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
         let record = match self.pop(spare) {
             Some(record) => record,
@@ -90,13 +90,13 @@ impl Reader {
         read
     }
 
-    /// Whether a delivery waits, or all event loops have ended. If not, clears the doorbell until that changes.
+    /// Whether a delivery waits, or all event loops have ended. If not, empties the wake-up channel until that changes.
     pub(crate) fn is_ready_else_clear_doorbell(&self) -> bool {
         self.is_ready() || self.doorbell().try_recv().is_ok() && self.doorbell.notify_again_if(|| self.is_ready())
     }
 
-    /// Whether the reader has to wake the event loops now. This is the case if one of them has paused a reread,
-    /// and the reader has read enough for it to go on.
+    /// Whether the reader has to wake the event loops now. This is the case if one of them has paused delivering old
+    /// rumors again because its queue was too full, and the reader has made enough room.
     pub(crate) fn lets_reread(&self) -> bool {
         let lets = |queue: &Queue| {
             queue.is_reread_paused.load(SeqCst) && queue.is_half_empty() && queue.is_reread_paused.swap(false, SeqCst)

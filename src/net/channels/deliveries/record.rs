@@ -40,13 +40,13 @@ impl Marker {
     }
 }
 
-/// Returns the record of a rumor.
+/// Encodes a rumor, without its payload, for the queue to the reader.
 pub(super) const fn of_rumor(rumor: &RumorRef) -> Record {
     let first = first_word(RUMOR, rumor.id.boot) | (rumor.class as u64) << 8 | (rumor.hops as u64) << 16;
     [first, rumor.id.origin.as_u64(), rumor.id.sequence, rumor.topic.as_u64(), rumor.age.as_nanos()]
 }
 
-/// Returns the record of a marker.
+/// Encodes a report, such as one about lost rumors, for the queue to the reader.
 pub(super) const fn of_marker(marker: Marker) -> Record {
     match marker {
         Marker::Lost { origin, boot, from, to } => [first_word(LOST, boot), origin.as_u64(), from, to, 0],
@@ -59,7 +59,7 @@ const fn first_word(kind: u8, boot: u32) -> u64 {
     kind as u64 | (boot as u64) << 32
 }
 
-/// Returns the delivery of a record. If it is a rumor, it takes `payload`, and leaves it empty.
+/// Decodes an item of the queue to the reader. A rumor takes `payload`, and leaves it empty.
 pub(super) fn delivery(record: Record, payload: &mut Vec<u8>) -> Delivery {
     let [kind, class, hops, ..] = record[0].to_le_bytes();
     let (origin, boot) = (NodeId::from_u64(record[1]), (record[0] >> 32) as u32);

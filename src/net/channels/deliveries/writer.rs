@@ -24,7 +24,7 @@ const WAKE_AFTER_MAX: usize = 256;
 pub(crate) struct Deliveries {
     queue: Arc<Queue>,
     known_head: KnownHead,
-    /// The doorbell of the readers of this queue, and that of the readers of all queues of the node.
+    /// The wake-up channel for the readers of this queue, and the one for the readers of all queues of the node.
     doorbells: ArrayVec<Doorbell, 2>,
     /// Wakes a reader that sleeps on the node's file descriptor.
     signal: Option<Arc<Signal>>,
@@ -48,7 +48,7 @@ impl Deliveries {
         self.signal = Some(Arc::clone(signal));
     }
 
-    /// Returns the queue for a second reader, which sleeps on this doorbell.
+    /// Returns the queue for a second reader, which sleeps on the channel `doorbell`.
     pub(super) fn add_reader(&mut self, doorbell: Doorbell) -> Arc<Queue> {
         self.doorbells.push(doorbell);
         Arc::clone(&self.queue)

@@ -117,7 +117,7 @@ const fn shared_op(op: OpKind, value: &[u8]) -> SharedOp<'_> {
 fn answer(now: Instant, node: &Node, query: Query, payload: &[u8], buffer: &mut Vec<u8>) -> Option<u32> {
     let fits = match query {
         Query::ValuesFrom(slot) => return list(now, node, slot, payload, buffer),
-        // These three grow with the cluster. The handle repeats them with a larger buffer.
+        // These three answers grow with the cluster. If one does not fit, the handle asks again with a larger buffer.
         Query::Shared => return (!put_shared(buffer, node, payload)).then_some(0),
         Query::Surveyed => return (!put_surveyed(buffer, node)).then_some(0),
         Query::UnableToStore => return (!put_unable(buffer, node)).then_some(0),

@@ -314,7 +314,7 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + LoopSide::memory_bytes(options.changes)
 }
 
-/// Copies the members that have changed into the snapshot.
+/// Copies the members that have changed into the copy of the member table that handles read.
 fn copy_members(node: &mut Node, members: &mut member_snapshot::Writer, snapshot: &Snapshot) {
     while let Some((at, entry)) = node.poll_changed_entry() {
         members.put(snapshot, at, entry.as_ref());

@@ -20,13 +20,14 @@ impl Endpoint {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
         while let Some(notice) = self.next_notice() {
-            // The reader of a notice about keys may ask the handle for them at once.
+            // Publish the ids of the encryption keys first: the reader of a notice about them may ask the handle at
+            // once.
             self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);
         }
         let Some(first) = self.node.poll_event() else { return };
-        // Update the snapshot and the phase before queueing the event. The reader of an event must find the member in
-        // the snapshot, and the reader of `Joined` may publish at once.
+        // Update the handles' copy of the member table and the phase before queueing the event. The reader of an event
+        // must find the member in that copy, and the reader of `Joined` may publish at once.
         self.publish_members();
         self.shared.vitals.store_phase(self.node.phase());
         self.queue_event(now, first);

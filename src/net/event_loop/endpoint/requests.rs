@@ -85,7 +85,8 @@ impl Endpoint {
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..STATE_CALLS_PER_ROUND {
-            // A handle that has written must not read that everything is stored.
+            // Update the status of the data folder before answering. Otherwise a handle could read that everything is
+            // stored right after its own write.
             let publish = |node: &Node| self.snapshots.iter().for_each(|snapshots| snapshots.publish(node));
             if !self.state.answer_one(now, &mut self.node, publish) {
                 return;
@@ -145,7 +146,7 @@ impl Endpoint {
         }
     }
 
-    /// Makes the node hand its keys over, if a handle has asked for that.
+    /// Makes the node check that another member holds its keys, if a handle has asked for that.
     pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
         if let Some(within) = self.shared.departure.start_handover() {
             self.node.hand_over(now, within);

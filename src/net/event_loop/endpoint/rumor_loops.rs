@@ -15,7 +15,7 @@ use crate::net::socket::buffers::Buffers;
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::MAX_MAX_DATAGRAM;
 
-/// The highest number of passed datagrams that an event loop handles in one round.
+/// The highest number of datagrams from other event loops of the node that an event loop handles in one round.
 const PASSED_PER_ROUND: usize = 256;
 
 /// The state of one event loop as a member of a [`LoopGroup`].
@@ -27,12 +27,12 @@ pub(crate) struct GroupedLoop {
     datagram: Box<[u8]>,
     /// On the first event loop: the phase and the membership fingerprint for which the others were last woken.
     told: (Phase, u64),
-    /// On a rumor loop: which records of members it has copied from the first event loop.
+    /// On an event loop that handles only rumors: which member records it has copied from the first event loop.
     copied: Option<Members>,
     lead: Lead,
 }
 
-/// The members that a rumor loop has copied from the first event loop.
+/// The members that an event loop for rumors only has copied from the node's first event loop.
 #[derive(Debug)]
 struct Members {
     versions: Copied,
@@ -70,8 +70,8 @@ impl Endpoint {
         }
     }
 
-    /// Applies backpressure to a sealing node if its packet counter is too far ahead of the unsent datagrams of another
-    /// event loop.
+    /// Applies backpressure if this event loop's packet counter is too far ahead of the unsent datagrams of another
+    /// loop. Otherwise those, if encrypted, would fall out of the receiver's replay window.
     pub(crate) fn limit_lead(&mut self) {
         let Some(grouped) = self.grouped.as_deref_mut() else { return };
         let is_limited = self.shared.fixed.has_keys && self.node.may_transmit();
@@ -90,7 +90,7 @@ impl Endpoint {
         }
     }
 
-    /// Tries to write the datagrams that have waited for another event loop.
+    /// Tries to write the datagrams that were held back until another event loop had sent its older ones.
     pub(crate) fn end_wait_for_lead(&mut self, now: Instant, buffers: &mut Buffers) {
         if self.grouped.as_deref_mut().is_some_and(|grouped| core::mem::take(&mut grouped.lead.is_waiting)) {
             self.node.set_congested(self.backlog.full().is_some());
@@ -113,7 +113,8 @@ impl Endpoint {
         self.grouped = Some(grouped);
     }
 
-    /// On a rumor loop, copies the members and the phase of the node from the first event loop.
+    /// On an event loop that handles only rumors, copies the members and the phase of the node from the first event
+    /// loop.
     pub(crate) fn follow_first_loop(&mut self, now: Instant) {
         let Some(grouped) = self.grouped.as_deref_mut() else { return };
         let (Some(first), Some(copied)) = (grouped.group.loops().first(), &mut grouped.copied) else { return };

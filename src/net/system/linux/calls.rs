@@ -339,7 +339,7 @@ pub(crate) fn pin(nth: usize) -> io::Result<()> {
     let permitted = |core: &usize| unsafe { libc::CPU_ISSET(*core, &cores) };
     let permitted = || (0..8 * len).filter(permitted);
     let Some(core) = permitted().nth(nth % permitted().count().max(1)) else { return Ok(()) };
-    // SAFETY: as above, for a set that is then filled with one core.
+    // SAFETY: a set of bits, for which all zero bytes are a valid value.
     let mut one: libc::cpu_set_t = unsafe { mem::zeroed() };
     // SAFETY: the core is a member of the other set, which is as long.
     unsafe { libc::CPU_SET(core, &mut one) };

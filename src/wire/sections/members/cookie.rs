@@ -49,7 +49,8 @@ pub struct Held {
 }
 
 impl Held {
-    /// The boot id in a record that was made from the name's entries of replicated state.
+    /// The placeholder for the boot id if the answering node knows the asker's name only from keys in the replicated
+    /// state.
     pub(crate) const NO_BOOT: BootId = BootId::from_u64(0);
 }
 

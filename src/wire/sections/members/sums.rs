@@ -29,8 +29,8 @@ pub const fn bucket_range(bucket: usize) -> (NodeId, NodeId) {
     (NodeId::from_u64(first), NodeId::from_u64(first | u64::MAX >> 7))
 }
 
-/// A membership fingerprint for each bucket of node ids. The receiver compares them with its own, and answers with
-/// listings of the buckets that differ.
+/// A membership fingerprint for each range (bucket) of node ids. The receiver compares them with its own, and answers
+/// with the members that it knows in the ranges that differ.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawSums {
