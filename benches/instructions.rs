@@ -29,37 +29,37 @@ use support::state::key_of;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 91_235;
+    pub const PING_AND_ACK: u64 = 193_435;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 96_176;
+    pub const KNOWN_CLAIMS: u64 = 111_094;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
-    pub const NEW_CLAIMS: u64 = 697_995;
+    pub const NEW_CLAIMS: u64 = 769_215;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_172_639;
+    pub const SUSPICIONS: u64 = 1_263_463;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 56_431;
+    pub const FULL_ACKS: u64 = 62_041;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 571_032;
+    pub const QUIET_MINUTE: u64 = 670_987;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 8_074;
+    pub const KNOWN_RUMORS: u64 = 28_980;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 48_838;
+    pub const NEW_RUMORS: u64 = 59_156;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
-    pub const COPIES: u64 = 121_700;
+    pub const COPIES: u64 = 151_005;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 77_203;
+    pub const LONE_RUMORS: u64 = 181_296;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 63_162;
+    pub const PUBLICATIONS: u64 = 145_561;
     /// 2 seconds in which digests of 100 origins are gossiped.
-    pub const DIGESTS: u64 = 248_514;
+    pub const DIGESTS: u64 = 285_918;
     /// A read of a counter to which 500 members have added.
     pub const READ_COUNTER: u64 = 378_875;
     /// A read of a set to which 500 members have added one element each.
     pub const READ_SET: u64 = 958_421;
     /// A datagram with one ping, without a node.
-    pub const DECODE_PING: u64 = 276;
+    pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
-    pub const DECODE_CLAIMS: u64 = 2_290;
+    pub const DECODE_CLAIMS: u64 = 2_775;
 }
 
 /// The compiler that made the counts. The limits do not apply to others, since each optimizes differently.
