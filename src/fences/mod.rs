@@ -365,7 +365,7 @@ impl Fences {
         !self.is_informed && !self.seating.is_void
     }
 
-    /// Whether this kind of vote may be given now. No vote that a member holds no fence is given while a change of the
+    /// Whether this kind of vote may be given now. Votes that release a dead member are withheld while a change of the
     /// voters is pending or imminent, because the change must wait until all such votes have expired.
     fn may_give(&self, now: Instant, vote: Vote) -> bool {
         let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());

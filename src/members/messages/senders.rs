@@ -10,8 +10,8 @@ use crate::types::{DropReason, Phase, Span};
 use crate::wire::{Datagram, Sections, State};
 
 impl Members {
-    /// Returns the slot of a sender, or `None` if the member table does not hold it any more. A section of a datagram
-    /// may remove the sender itself, to make room for another member.
+    /// Returns the slot of a sender, or `None` if the member table does not hold it any more. While its datagram is
+    /// processed, the sender may be evicted from a full table to make room for another member.
     pub(crate) fn present_slot(&self, sender: &Sender) -> Option<MemberSlot> {
         let is_sender = |slot: &MemberSlot| {
             self.table.at(*slot).is_some_and(|member| member.id == sender.id && member.boot == sender.boot)

@@ -45,7 +45,7 @@ struct Challenge {
     purpose: Purpose,
     /// The event loop that has sent the challenge. Each has replay windows of its own.
     event_loop: u8,
-    /// The epoch of the sending event loop's replay windows when the challenge was sent.
+    /// A counter that rises when a sender's replay window is discarded, as it stood when the challenge was sent.
     epoch: u64,
 }
 

@@ -22,8 +22,8 @@ use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus};
 
 /// The minimum time between two [`Purpose::PresentKey`] challenges, while peers seal with another key.
 const ASK_EVERY: Span = Span::secs(1);
-/// A non-member that is asked whether it accepts this node's key gets no answer to its hello. So after one has accepted
-/// the key, no non-member is asked for this time.
+/// How long this node stops asking non-members whether they accept its key, once one has done so. The question
+/// replaces the answer to a hello, and so delays a join.
 const STRANGERS_SPARED_FOR: Span = Span::secs(60);
 /// The number of members whose keys a node remembers after it has switched to another member's key.
 const HEARD_MAX: usize = 16;

@@ -99,7 +99,7 @@ impl Shared {
         self.clock.now()
     }
 
-    /// Returns the fence of the node.
+    /// Returns the node's fence: the deadline until which it is known to belong to the majority.
     pub(crate) fn fence(&self) -> Fence {
         Fence::new(self.clock.since_boot(self.vitals.fence_deadline()))
     }

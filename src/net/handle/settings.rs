@@ -111,7 +111,7 @@ impl Handle {
         self.0.shared.vitals.voters.load()
     }
 
-    /// Declares another number or tag of the voters while the node runs; see
+    /// Changes how many voters there are, or which tag marks a member as a voter, while the node runs; see
     /// [`Node::set_voters`](crate::Node::set_voters).
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Reports rumors as lost, or defers the report until their origin has said which of them are from before the join.
+//! Reports rumors as lost, or defers the report until their publisher has said which of them predate this node.
 //!
 //! Missing rumors cannot wait long for that answer (see `before_join`): they block later rumors, which expire or are
 //! evicted. But packet loss or a paused process can delay the answer indefinitely. So the rumors are given up on time,

@@ -11,7 +11,7 @@ use crate::state::shared::values::is_set;
 use crate::state::store::{EntryStage, LogKind};
 
 impl States {
-    /// Installs the log in a slot if it is a checkpoint that has just become complete. This may release other logs.
+    /// Installs the log in a slot if it is a checkpoint that has just become complete. This may delete other logs.
     pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
         if !self.is_pending(self.store.log(log).id()) {
             return;

@@ -199,8 +199,8 @@ impl<'a> Contribution<'a> {
     }
 }
 
-/// Encodes one writer's entry for a shared key: first its content, then the stamps of the writes that it overwrites. A
-/// stamp is inserted before the content, which moves towards the end of the buffer.
+/// Encodes one writer's entry for a shared key: its content, and the ids (stamps) of the writes that it overwrites.
+/// The caller supplies the content first. Stamps precede it in the buffer, so each added stamp shifts the content.
 #[derive(Debug)]
 pub struct ContributionWriter<'b> {
     buf: &'b mut [u8],

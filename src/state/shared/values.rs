@@ -78,7 +78,7 @@ pub(in crate::state) struct Held<'a> {
     pub slot: EntrySlot,
     pub stamp: Stamp,
     pub key: &'a [u8],
-    /// If a concurrent unset has removed the earlier additions in this entry: the latest write that it has removed.
+    /// The last addition in this entry that a concurrent unset has removed, if any. Later additions still count.
     /// Only [`States::judged`] sets this field.
     pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,

@@ -104,7 +104,7 @@ pub(super) fn put_shared(buf: &mut Vec<u8>, node: &Node, key: &[u8]) -> bool {
 /// The reasons why a member cannot store a write, in the order of their codes.
 const INABILITIES: [Inability; 3] = [Inability::NoFolder, Inability::OlderVersion, Inability::DiskFails];
 
-/// Writes the members that cannot store the write of a survey. Returns `false` when they do not fit into the buffer.
+/// Encodes the members that have said that they cannot keep a write on disk. Returns `false` when they do not fit into the buffer.
 pub(super) fn put_unable(buf: &mut Vec<u8>, node: &Node) -> bool {
     let mut out = Encoder::new(buf);
     for (id, inability) in node.unable_to_store() {

@@ -47,7 +47,7 @@ pub(super) struct Op {
     /// The time on the wall clock of its host.
     pub wall_ms: u64,
     pub ttl: Option<Span>,
-    /// The writes that its node showed just before.
+    /// The writes that a read at the same node showed just before this operation.
     pub saw: Reading,
     /// The writes that its node had ever shown.
     pub knew: Ops,

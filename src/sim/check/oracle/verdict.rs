@@ -91,7 +91,7 @@ impl Verdict<'_> {
             && unsets.any(|unset| (nth..ops.len()).filter(carries).any(|carrier| !unset.knew.contains(&carrier)))
     }
 
-    /// Returns whether a value is possible although this write counts.
+    /// Returns whether the key may have this value, given that the write with the index `nth` must take effect.
     fn is_honoured(&self, nth: usize, value: &Value, reading: &Reading) -> bool {
         if self.ledger.rule != Some(MergeRule::Latest) {
             return reading.maybe.contains(&nth);
