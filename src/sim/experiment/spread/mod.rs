@@ -13,7 +13,8 @@
 //! round, and each ack brings the updates that the other node has. Nodes that already have the update send requests
 //! too, because they cannot know that there is no other update.
 //!
-//! *The results are compared with* the exact recurrence of the model ([`Rounds`]). For fanout 1 there are also two
+//! *The results are compared with* the exact recurrence of the model ([`Rounds`](crate::plan::Rounds)). For
+//! fanout 1 there are also two
 //! proven formulas: log2 N + ln N + 1.17 rounds for push (Pittel 1987), and log3 N + log2 ln N rounds for push-pull
 //! (Karp et al. 2000). If each node begins its rounds at its own moment ([`Timing::Event`]), the results are compared
 //! with [`EventTime`] instead. There is no theory for updates that are forwarded at first receipt.
