@@ -68,7 +68,6 @@ impl OwnKeys {
     /// Adds an accepted write.
     pub fn add(&mut self, log: LogId, write: OwnWrite, tombstone_retention: Span) {
         if write.value.is_none() {
-            self.removals.add_spreading(&write.key, (log, write.version));
             let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
             let earlier = self.logs.range(LogId { generation: 0, ..log }..log);
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
@@ -147,7 +146,7 @@ impl OwnKeys {
                 if write.has_expired(now) && self.logs.range(log_of(0)..*log).any(was_durable) {
                     return None;
                 }
-                let may_be_lost = self.removals.may_be_lost((*log, write.version), received);
+                let may_be_lost = up != Some(log.generation) && self.removals.were_cut_short(*log);
                 if write.value.is_none() && (may_be_lost || self.removals.may_be_undone(key.owner, &key.key)) {
                     return None;
                 }

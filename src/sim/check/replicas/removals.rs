@@ -3,12 +3,12 @@
 //! Nodes forget a removal after `tombstone_retention`. From then on only the log of the earlier generation shows that
 //! the key is gone. The value can come back if one node still holds it, and another one has forgotten this log too.
 //!
-//! An owner with a full store forgets a removal at once. The removal then ends with the last node that has dropped the
-//! key, although the version of the removal may have arrived at others.
+//! An owner with a full store forgets a removal early, even at once. When the owner is gone, a node that has missed the
+//! removal can then bring the value back in the same way.
 
 use std::collections::BTreeSet;
 
-use super::{LogId, ReceivedWrites, present_log};
+use super::{LogId, present_log};
 use crate::node::Node;
 use crate::types::{Instant, NodeId};
 
@@ -16,17 +16,8 @@ use crate::types::{Instant, NodeId};
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     across_generations: Vec<Removal>,
-    spreading: Vec<Spreading>,
-}
-
-#[derive(Debug)]
-struct Spreading {
-    key: Vec<u8>,
-    write: (LogId, u64),
-    /// Whether the writer has forgotten tombstones early.
-    is_forgotten: bool,
-    /// The instances that have dropped the key, with the writer.
-    carried_out: BTreeSet<LogId>,
+    /// The logs whose owners have forgotten removals early.
+    of_full_owners: BTreeSet<LogId>,
 }
 
 #[derive(Debug)]
@@ -57,24 +48,10 @@ impl Removals {
         });
     }
 
-    /// Adds a removal that its writer has just accepted.
-    pub fn add_spreading(&mut self, key: &[u8], write: (LogId, u64)) {
-        let carried_out = BTreeSet::from([write.0]);
-        self.spreading.push(Spreading { key: key.to_vec(), write, is_forgotten: false, carried_out });
-    }
-
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
     pub fn stepped(&mut self, at: Instant, node: &Node) {
-        let instance = present_log(node);
-        for Spreading { key, write: (log, version), is_forgotten, carried_out } in &mut self.spreading {
-            if instance == *log {
-                *is_forgotten = node.counters().state_removals_forgotten > 0;
-            } else if *is_forgotten
-                && node.watermark(log.owner, log.generation) >= *version
-                && node.state(Instant::ZERO, log.owner, key).is_none()
-            {
-                carried_out.insert(instance);
-            }
+        if node.counters().state_removals_forgotten > 0 {
+            self.of_full_owners.insert(present_log(node));
         }
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
@@ -93,10 +70,8 @@ impl Removals {
         of_key.any(|removal| removal.is_outlived && removal.is_traceless)
     }
 
-    /// Returns whether a removal was forgotten early, and none of the members has carried it out.
-    pub fn may_be_lost(&self, write: (LogId, u64), received: &ReceivedWrites) -> bool {
-        let is_up = |instance: &LogId| received.up.get(&instance.owner) == Some(&instance.generation);
-        let mut forgotten = self.spreading.iter().filter(|removal| removal.write == write && removal.is_forgotten);
-        forgotten.any(|removal| !removal.carried_out.iter().any(is_up))
+    /// Returns whether the owner of a log has forgotten removals early.
+    pub fn were_cut_short(&self, log: LogId) -> bool {
+        self.of_full_owners.contains(&log)
     }
 }
