@@ -193,6 +193,8 @@ mod text {
     }
 
     /// Returns the key for AEGIS-128L. Leaves copies of it on the stack, below the frame of the caller.
+    // Not inlined, so that the copies lie where `wipe_stack` reaches them.
+    #[inline(never)]
     fn derive_aegis(bytes: &[u8; KEY_LEN]) -> Key {
         let mut secret = Arc::new(Secret::Aegis(Aegis::default()));
         if let Some(Secret::Aegis(key)) = Arc::get_mut(&mut secret) {
@@ -203,6 +205,8 @@ mod text {
 
     /// Returns the key for AES-256-GCM. Leaves copies of it on the stack, below the frame of the caller.
     #[cfg(feature = "aes")]
+    // Not inlined, so that the copies lie where `wipe_stack` reaches them.
+    #[inline(never)]
     fn expand_aes(bytes: &[u8; KEY_LEN]) -> Key {
         let key = Aes::new(bytes);
         Key { id: KeyId::of(key.id_byte()), secret: Arc::new(Secret::Aes(key)) }
@@ -210,6 +214,8 @@ mod text {
 
     /// Overwrites the stack that the last call has used. A later value with unused bytes could otherwise carry a copy of
     /// a key from there into the heap, where it would outlast the key.
+    // Not inlined, so that its frame lies where the frame of the last call was.
+    #[inline(never)]
     fn wipe_stack() {
         const WORDS: usize = 4_096;
         zeroize::Zeroize::zeroize(&mut [0_u64; WORDS][..]);
