@@ -136,7 +136,7 @@ impl Replicas {
         };
         let mut buf = [0; MIN_MAX_DATAGRAM];
         let mut writer = Writer::new(&mut buf, MIN_MAX_DATAGRAM, &header).expect("room");
-        let all = StateRange { owner, generation: 1, after: 0, upto: asker.watermark(owner, 1) };
+        let all = StateRange { owner, life: 1, after: 0, upto: asker.watermark(owner, 1) };
         assert_eq!(StateFetch::write(&mut writer, (nonce, 1), [all].into_iter()), 1);
         let len = writer.finish(&Binding { cluster, sender, receiver: Some(receiver), counter_high: 0 });
         let input = Input::Datagram { from: addr(1), bytes: &buf[..len] };

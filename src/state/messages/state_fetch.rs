@@ -55,7 +55,7 @@ pub struct StateRange {
     /// The member that wrote the entries.
     pub owner: NodeId,
     /// The generation of the owner, which increases with each restart.
-    pub generation: u32,
+    pub life: u32,
     /// The version before the first requested one.
     pub after: u64,
     /// The last requested version.
@@ -81,7 +81,7 @@ impl<'a> StateFetch<'a> {
         let head = RawStateFetch { nonce: nonce.into(), datagrams, zero: [0; 3] };
         let raw = |range: StateRange| RawStateRange {
             owner: range.owner.as_u64().into(),
-            generation: range.generation.into(),
+            generation: range.life.into(),
             after: RawSequence::new(range.after),
             upto: RawSequence::new(range.upto),
         };
@@ -104,7 +104,7 @@ impl<'a> StateFetch<'a> {
     pub fn ranges(&self) -> impl Iterator<Item = StateRange> + use<'a> {
         self.ranges.iter().map(|raw| StateRange {
             owner: NodeId::from_u64(raw.owner.get()),
-            generation: raw.generation.get(),
+            life: raw.generation.get(),
             after: raw.after.get(),
             upto: raw.upto.get(),
         })

@@ -378,7 +378,7 @@ impl States {
         }
         let mut last = None;
         for range in fetching.gaps.ranges(supplier) {
-            let (owner, generation, after) = (range.owner, range.generation, range.after);
+            let (owner, generation, after) = (range.owner, range.life, range.after);
             // A member of protocol version 1 sends everything after a version. So request each log once, from its first
             // gap.
             if last.replace((owner, generation)) == Some((owner, generation)) {

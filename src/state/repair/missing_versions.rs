@@ -286,7 +286,7 @@ impl Gaps {
         let logs = &self.logs;
         self.gaps.iter().filter_map(move |gap| {
             let IncompleteLog { owner, generation, supplier: of, .. } = logs[gap.log];
-            (of == supplier).then_some(StateRange { owner, generation, after: gap.after, upto: gap.upto })
+            (of == supplier).then_some(StateRange { owner, life: generation, after: gap.after, upto: gap.upto })
         })
     }
 }

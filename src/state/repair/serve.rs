@@ -175,8 +175,7 @@ impl States {
             return;
         }
         let mut transfer = Transfer::new(now, &sender, slot, (nonce, fetch.datagrams().min(WINDOW_MAX)));
-        let begin =
-            |transfer: &Transfer| transfer.ranges.first().map(|range| (range.owner, range.generation, range.after));
+        let begin = |transfer: &Transfer| transfer.ranges.first().map(|range| (range.owner, range.life, range.after));
         let begun = last.map(|last| (begin(last), last.chunks_sent));
         fetch.ranges().for_each(|range| self.add_range(&mut transfer, range));
         if let Some((_, chunks_sent)) = begun.filter(|(at, _)| *at == begin(&transfer)) {
@@ -196,8 +195,8 @@ impl States {
         }
         let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
         let written = self.store.find_log(cx.me.id, generation).map_or(0, |log| self.store.log(log).complete);
-        if (range.generation, range.upto) > (generation, written) && !self.shares_id_prefix(cx, members) {
-            self.requests.raise_above = Some(range.generation);
+        if (range.life, range.upto) > (generation, written) && !self.shares_id_prefix(cx, members) {
+            self.requests.raise_above = Some(range.life);
         }
     }
 
@@ -220,10 +219,10 @@ impl States {
             Some(_) | None => Transfer::new(now, &sender, slot, (None, 0)),
         };
         for want in wants.iter().map(RawStateWant::get) {
-            let is_given = |range: &StateRange| (range.owner, range.generation) == (want.owner, want.life);
+            let is_given = |range: &StateRange| (range.owner, range.life) == (want.owner, want.life);
             if !transfer.ranges.iter().any(is_given) {
                 let (owner, generation, after) = (want.owner, want.life, want.after);
-                self.add_range(&mut transfer, StateRange { owner, generation, after, upto: RawSequence::MAX });
+                self.add_range(&mut transfer, StateRange { owner, life: generation, after, upto: RawSequence::MAX });
                 transfer.datagrams_left = WANTS_WINDOW;
             }
         }
@@ -244,16 +243,16 @@ impl States {
     fn add_range(&self, transfer: &mut Transfer, range: StateRange) {
         let store = &self.store;
         let ranges = &mut transfer.ranges;
-        if let Some(log) = store.find_log(range.owner, range.generation) {
+        if let Some(log) = store.find_log(range.owner, range.life) {
             if store.log(log).complete > range.after {
                 let _full = ranges.try_push(range);
             }
             return;
         }
-        let generation = LogDigest::life_of(range.generation);
+        let generation = LogDigest::life_of(range.life);
         for log in store.logs_listed_as(range.owner).map(|log| store.log(log)) {
             if LogDigest::life_of(log.generation) == generation && log.complete > 0 {
-                let all = StateRange { owner: log.owner, generation: log.generation, after: 0, upto: RawSequence::MAX };
+                let all = StateRange { owner: log.owner, life: log.generation, after: 0, upto: RawSequence::MAX };
                 let _full = ranges.try_push(all);
             }
         }
@@ -304,7 +303,7 @@ impl States {
         let index = usize::from(place);
         debug_assert!(self.serving.open_count > 0 && self.serving.transfers[index].is_open());
         while let Some(range) = self.serving.transfers[index].ranges.first().copied() {
-            let log = self.store.find_log(range.owner, range.generation);
+            let log = self.store.find_log(range.owner, range.life);
             let complete = log.map_or(0, |log| self.store.log(log).complete);
             let (upto, last) = (range.upto.min(complete), self.serving.transfers[index].last_entry);
             let page = log.filter(|_| upto > range.after);
