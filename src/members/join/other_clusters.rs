@@ -23,7 +23,7 @@ use crate::wire::{Cookie, Section, Sections, SeedStatus};
 /// The maximum number of dead or forgotten members whose name and address are remembered as taken by another cluster.
 const FOREIGN_MAX: usize = 32;
 
-/// What this node knows about new processes that use the name and address of a dead or forgotten member.
+/// The findings about new processes that use the name and address of a dead or forgotten member.
 #[derive(Debug, Default)]
 pub(crate) struct Successors {
     /// The last process that has proven to be a restart of a dead or forgotten member, by its higher generation.

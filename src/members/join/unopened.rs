@@ -28,7 +28,7 @@ const PAUSE_MAX: Span = Span::secs(3_600);
 /// has shown it. That covers three attempts to reconnect at their longest interval.
 const LOCKED_OUT_FOR: u32 = 30;
 
-/// What this node has concluded from datagrams that it cannot authenticate, and the rate limit for notices on them.
+/// The conclusions from datagrams that fail authentication, and the rate limit for notices on them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unopened {
     next_notice_at: Option<Instant>,

@@ -53,7 +53,7 @@ struct RawAbsence {
 
 const _: () = assert!(size_of::<RawFoldNotes>() == 76 && size_of::<RawAbsence>() == 13);
 
-/// What a seed tells a joining node about compactions in progress, as a view into the datagram.
+/// The notes of a seed for a joining node about compactions in progress, as a view into the datagram.
 #[derive(Clone, Copy, Debug)]
 pub struct FoldNotes<'a> {
     head: &'a RawFoldNotes,

@@ -1,4 +1,4 @@
-//! What the agent adds to the membership protocol: announced departures, reports of partitions and of the majority,
+//! The agent's additions to the membership protocol: announced departures, reports of partitions and of the majority,
 //! tags, and the removal of members.
 
 pub mod departures;
