@@ -6,7 +6,7 @@
 //! of them. If all nodes can probe each other, no member may be declared dead. If some cannot, members may be suspected
 //! and declared dead. The test then only demands that all nodes see each other once the links are restored.
 
-use bruit::sim::World;
+use bruit::sim::{HostId, Spec, World};
 use bruit::{Config, Event, Params, Profile, Span};
 
 use crate::rules::graphs::{Graph, NODES, pairs, shapes};
@@ -40,4 +40,37 @@ fn probeable_members_survive_one_way_links() {
         run_until_all_see(&mut world, NODES, Span::secs(20));
     }
     assert!(safe > 0 && fell > 0, "{safe} graphs in which nobody may die, {fell} in which a member was declared dead");
+}
+
+/// The deaf members accuse the others, and declare them dead. They never hear the refutations.
+#[test]
+fn a_deaf_group_harms_no_other_member() {
+    const DEAF: [usize; 4] = [1, 4, 7, 10];
+    let layouts: [&[&str]; 4] = [&[""], &["a", "b"], &["a", "b", "c"], &["a", "b", "c", "a", "b", ""]];
+    let seeds = if cfg!(debug_assertions) { 3 } else { 30 };
+    for (zones, seed) in layouts.into_iter().flat_map(|zones| (0..seeds).map(move |seed| (zones, seed))) {
+        let mut world = World::new(seed);
+        let params = Params::new(&Config::new(Profile::Lan), &small_limits(16)).expect("consistent");
+        let mut hosts = Vec::new();
+        for nth in 0..12 {
+            let name = format!("n{nth}");
+            let spec = Spec { zone: zones[nth % zones.len()].into(), ..Spec::new(&name, params.clone()) };
+            let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
+            hosts.push(world.start(&spec, &seeds).expect("a good name"));
+        }
+        world.run_for(Span::secs(20));
+        let deaf = DEAF.map(|nth| hosts[nth]);
+        hosts.retain(|host| !deaf.contains(host));
+        for (from, to) in hosts.iter().flat_map(|from| deaf.map(|to| (*from, to))) {
+            world.network.cut(from, to);
+        }
+        world.run_for(Span::secs(35));
+        let healthy: Vec<_> = hosts.iter().map(|host| world.id(*host)).collect();
+        let deaths_at = |host: &HostId| {
+            let is_death = |event: &Event| matches!(event, Event::Failed(member) if healthy.contains(&member.id));
+            world.events(*host).filter(|(_, event)| is_death(event)).count()
+        };
+        assert!(deaf.iter().map(deaths_at).sum::<usize>() > 0, "zones {zones:?}, seed {seed}: nobody was accused");
+        assert_eq!(hosts.iter().map(deaths_at).sum::<usize>(), 0, "zones {zones:?}, seed {seed}");
+    }
 }

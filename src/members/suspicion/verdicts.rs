@@ -389,6 +389,8 @@ impl Members {
                 // The sender has missed the refutation. Piggyback it on the next datagrams, such as the ack to this
                 // one.
                 self.gossip.announce(LOCAL_SLOT, Form::Piggyback, UpdatePriority::Refutation);
+            } else if claim.state == State::Suspect {
+                self.on_refuted_accusation(cx);
             }
             cx.counters.claims_known += 1;
             return;
@@ -416,6 +418,21 @@ impl Members {
                 cx.emit(Event::SelfRemoved { incarnation: next });
             }
         }
+    }
+
+    /// Handles an accusation that this node has refuted already. The accusers may be unable to hear this node, so that
+    /// its acks were lost. The refutation must then reach the other members before the accusers tell them of a death.
+    ///
+    /// If the refutation should have reached all members by now, this node refutes once more. Gossip misses a member
+    /// now and then, but rarely the same member twice.
+    fn on_refuted_accusation(&mut self, cx: &mut Context) {
+        let own = self.table.get(LOCAL_SLOT);
+        if cx.now() >= own.settles_or_down_at {
+            let Some(above) = own.incarnation.above() else { return };
+            self.raise_incarnation(cx, above, State::Suspect);
+            cx.emit(Event::SelfRefuted { incarnation: above });
+        }
+        self.repeat_refutation(cx);
     }
 
     /// Takes a generation above that of another instance with this node's name. Also sends a hello to find out whether

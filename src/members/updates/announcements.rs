@@ -3,7 +3,8 @@
 use super::apply::UpdateSource;
 use super::queue::{Form, UpdatePriority};
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Timer};
+use crate::context::{Context, Message, Timer};
+use crate::members::table::LOCAL_SLOT;
 use crate::members::{Members, UnpushedUpdates};
 use crate::types::Phase;
 use crate::wire::State;
@@ -86,6 +87,18 @@ impl Members {
             from: if earlier.from == from { from } else { None },
             has_down_member: earlier.has_down_member || !state.is_up(),
         });
+    }
+
+    /// Sends this node's refutation in gossip rounds. These stay in its zone, so it also sends the refutation to a random
+    /// member of each far zone.
+    pub(in crate::members) fn repeat_refutation(&mut self, cx: &mut Context) {
+        self.announce_with_priority(cx, LOCAL_SLOT, Form::Claim, UpdatePriority::Refutation, None);
+        for at in (0..self.zones.all().len()).filter(|at| self.zones.is_far_zone(*at)) {
+            let Some(slot) = self.random_in(&mut cx.rng, at, |_| true) else { continue };
+            if cx.budgets.eager.spend(cx.now(), 1) {
+                cx.push(self.outgoing(slot, Message::Gossip { continues: false }));
+            }
+        }
     }
 
     /// Queues the recent deaths again during a mass failure. Many of the first transmissions went to members that were
