@@ -72,6 +72,7 @@
 //! - `tracing`: the event loop reports what happens to a node as events of the crate `tracing`, so that it appears in
 //!   the log of your program. The target is `bruit`. There are events for changes of the membership, for what an
 //!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/tracing.md` lists them.
+//! - `testing`: real nodes on a network in memory, which your tests can cut and on which they can crash nodes.
 //! - `sim`, `plan`: the simulator and the planner.
 //!
 //! # Where to start reading
@@ -113,6 +114,8 @@ pub mod seal;
 pub mod sim;
 mod snapshot;
 mod state;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod text;
 mod types;
 pub mod wire;

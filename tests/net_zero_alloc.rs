@@ -18,6 +18,10 @@ use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
 use bruit::{Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Topic, Voters, Write};
 
+#[cfg(target_os = "linux")]
+#[path = "zero_alloc/in_memory.rs"]
+mod in_memory;
+
 const NODES: usize = 32;
 /// The number of nodes with data folders.
 const WITH_FOLDERS: usize = 4;
@@ -37,6 +41,8 @@ thread_local! {
 struct Counting;
 
 fn count() {
+    #[cfg(target_os = "linux")]
+    in_memory::count();
     if COUNTED.get() {
         ALLOCATIONS.fetch_add(1, Relaxed);
     }

@@ -4,11 +4,13 @@ use core::net::SocketAddr;
 use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use crate::config::{Config, Identity, Params, Profile};
 use crate::net::error::StartError;
-use crate::net::event_loop::{Loops, fresh_boot, start_with, start_with_data_dir};
+use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
+use crate::net::host::Host;
 use crate::net::options::Options;
 use crate::net::system::address::{default_bind, source_towards};
 use crate::text::NameError;
@@ -42,6 +44,8 @@ pub struct Builder {
     options: Options,
     /// Whether the program has chosen the address to listen on.
     is_bound: bool,
+    /// The host of a network in memory on which the node runs, in place of a socket.
+    pub(crate) host: Option<Arc<dyn Host>>,
     loops: Loops,
     leaves: bool,
     data_dir: Option<PathBuf>,
@@ -63,6 +67,7 @@ impl Builder {
             params: None,
             options: Options::default(),
             is_bound: false,
+            host: None,
             loops: Loops::ONE,
             leaves: true,
             data_dir: None,
@@ -189,18 +194,29 @@ impl Builder {
         if !self.is_bound {
             options.bind = default_bind(options.bind.port(), self.advertised, &self.seeds);
         }
+        let fixed_addr = self.host.as_ref().map(|host| host.addr()).or(self.advertised);
         let identity = Identity {
             name: self.name,
             cluster: &self.cluster,
-            addr: self.advertised.map_or_else(|| reachable(options.bind, &self.seeds), Ok)?,
+            addr: fixed_addr.map_or_else(|| reachable(options.bind, &self.seeds), Ok)?,
             boot: fresh_boot()?,
             zone: &self.zone,
             tags: &tags,
         };
-        let handle = match &self.data_dir {
-            Some(dir) => start_with_data_dir(self.loops, params, &identity, &self.seeds, &options, dir)?,
-            None => start_with(self.loops, params, &identity, &self.seeds, &options)?,
+        let (mut all, handle) = match &self.host {
+            Some(host) => {
+                host.event_loop(params, &identity, &self.seeds, &options).map(|(one, handle)| (vec![one], handle))?
+            }
+            None => Loop::divided(self.loops, params, &identity, &self.seeds, &options)?,
         };
+        if let Some(dir) = &self.data_dir {
+            all[0].set_data_dir(dir)?;
+        }
+        let handle = spawn((all, handle), |thread| {
+            if let Some(host) = &self.host {
+                host.adopt(thread);
+            }
+        })?;
         handle.0.leaves.store(self.leaves, Relaxed);
         Ok(handle)
     }

@@ -27,6 +27,7 @@
 // Each part uses only those in the lines below it:
 //
 //   builder      starts a node with defaults
+//   host         what a builder asks of a network in memory
 //   event_loop   drives the nodes
 //   handle       the calls of a program;  data_dir: the thread that writes snapshots;  socket: batches of datagrams
 //   channels     queues and memory that threads share
@@ -38,6 +39,7 @@ mod data_dir;
 mod error;
 mod event_loop;
 mod handle;
+mod host;
 mod lock_free;
 #[cfg(all(test, unix))]
 #[path = "../../tests/common/not_run.rs"]
@@ -61,6 +63,8 @@ pub use values::keys::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
 pub use values::stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
 #[cfg(unix)]
 pub use wakeups::readiness::Readiness;
+#[cfg(feature = "testing")]
+pub(crate) use {channels::shared::Shared, host::Host, socket::transport::MemorySocket, system::Arrived};
 
 /// Does nothing.
 ///

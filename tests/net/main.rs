@@ -16,6 +16,7 @@ mod rumors;
 mod several_loops;
 mod sharing;
 mod state;
+mod testing;
 mod turns;
 mod waiting;
 mod zones;

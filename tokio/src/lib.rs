@@ -46,6 +46,9 @@ use tokio::time::sleep;
 
 use crate::helper::Helper;
 
+#[cfg(feature = "testing")]
+pub use bruit::testing;
+
 /// Starts a node. Returns before the node has joined the cluster; [`Node::joined`] waits until it has.
 ///
 /// # Errors
@@ -87,6 +90,10 @@ impl Node {
     /// # Panics
     /// On Unix: outside of a tokio runtime, or if the runtime has no I/O driver (`enable_io`).
     pub fn new(handle: Handle) -> io::Result<Self> {
+        if handle.is_in_memory() {
+            // Tests run hundreds of such nodes, and a pipe would cost each of them three file descriptors.
+            return Self::with_thread(handle);
+        }
         #[cfg(unix)]
         let signal = Signal::Pipe(pipe::Pipe::new(&handle)?);
         #[cfg(not(unix))]

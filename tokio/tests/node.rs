@@ -16,6 +16,9 @@ use bruit_tokio::Node;
 use futures_core::Stream;
 use tokio::task::coop::unconstrained;
 
+#[path = "node/in_memory.rs"]
+mod in_memory;
+
 /// The time limit for each condition.
 const PATIENCE: Duration = Duration::from_secs(120);
 

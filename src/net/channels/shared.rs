@@ -36,6 +36,8 @@ pub(crate) struct Fixed {
     pub memory_bytes: usize,
     /// Whether the node was created with keys to encrypt datagrams.
     pub has_keys: bool,
+    /// Whether the node runs on a network in memory.
+    pub is_in_memory: bool,
 }
 
 impl Fixed {

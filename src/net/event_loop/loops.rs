@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use core::str::FromStr;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread;
+use std::thread::{self, JoinHandle};
 
 use super::Loop;
 use super::endpoint::rumor_loops::GroupedLoop;
@@ -164,7 +164,7 @@ pub fn start_with(
     seeds: &[SocketAddr],
     options: &Options,
 ) -> Result<Handle, StartError> {
-    spawn(Loop::divided(loops, params, identity, seeds, options)?)
+    spawn(Loop::divided(loops, params, identity, seeds, options)?, drop)
 }
 
 /// Starts a node like [`start_with`], with a [data folder](crate::net::Builder::data_dir).
@@ -181,18 +181,18 @@ pub fn start_with_data_dir(
 ) -> Result<Handle, StartError> {
     let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
     all[0].set_data_dir(dir)?;
-    spawn((all, handle))
+    spawn((all, handle), drop)
 }
 
-/// Runs each event loop of a node on a new thread.
-fn spawn((all, handle): (Vec<Loop>, Handle)) -> Result<Handle, StartError> {
+/// Runs each event loop of a node on a new thread, and passes that thread to `adopt`.
+pub(crate) fn spawn((all, handle): (Vec<Loop>, Handle), adopt: impl Fn(JoinHandle<()>)) -> Result<Handle, StartError> {
     for event_loop in all {
         let run = move || {
             event_loop.run().expect("waiting for a socket that is open, on a selector that is open, does not fail")
         };
         // If a thread cannot be started, the handle is dropped, which ends the event loops that run already.
         let thread = thread::Builder::new().name(handle.name().to_string());
-        thread.spawn(run).map_err(os("starting the thread of the loop"))?;
+        adopt(thread.spawn(run).map_err(os("starting the thread of the loop"))?);
     }
     Ok(handle)
 }

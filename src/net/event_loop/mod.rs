@@ -30,6 +30,7 @@ use crate::net::handle::Handle;
 use crate::net::options::Options;
 use crate::net::socket::BoundSocket;
 use crate::net::socket::buffers::Buffers;
+use crate::net::socket::transport::MemorySocket;
 use crate::net::system;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
@@ -37,6 +38,7 @@ use crate::net::wakeups::loop_waker::{LoopWaker, NODES_MAX, WakeHandle};
 use crate::node::{Input, Node};
 use crate::types::{BootId, Instant, Span, in_range};
 
+pub(crate) use self::loops::spawn;
 pub use self::loops::{Loops, start, start_with, start_with_data_dir};
 
 /// The token of the [`LoopWaker`], with which handles wake the event loop. The token of a socket is the slot of its
@@ -84,7 +86,8 @@ pub fn fresh_boot() -> Result<BootId, StartError> {
 /// # }
 /// ```
 pub struct Loop {
-    poll: Poll,
+    /// The selector (epoll); `None` on a network in memory, where the thread parks instead.
+    poll: Option<Poll>,
     ready: Events,
     waker: Arc<LoopWaker>,
     clock: Clock,
@@ -131,7 +134,34 @@ impl Loop {
     pub(crate) fn empty() -> Result<Self, StartError> {
         let poll = Poll::new().map_err(os("making a selector"))?;
         let waker = LoopWaker::new(poll.registry(), WAKER).map_err(os("making a waker"))?;
-        Ok(Self {
+        Ok(Self::with_selector(Some(poll), waker))
+    }
+
+    /// Makes an event loop with one node on a network in memory. It opens no file descriptor. The node has no seeds
+    /// until [`Loop::set_seeds`].
+    #[cfg_attr(not(feature = "testing"), expect(dead_code, reason = "only `testing` has a network in memory"))]
+    pub(crate) fn in_memory(
+        socket: Box<dyn MemorySocket>,
+        params: Params,
+        identity: &Identity<'_>,
+        options: &Options,
+    ) -> Result<(Self, Handle), StartError> {
+        let mut event_loop = Self::with_selector(None, LoopWaker::of_parked_thread());
+        let port = BoundSocket::in_memory(socket, identity.addr, options);
+        let handle = event_loop.add_at(port, params, identity, &[], options)?;
+        Ok((event_loop, handle))
+    }
+
+    /// Replaces the seeds of the first node, before the event loop runs.
+    #[cfg(feature = "testing")]
+    pub(crate) fn set_seeds(&mut self, seeds: Vec<SocketAddr>) {
+        if let Some(endpoint) = self.first() {
+            endpoint.seeds = seeds.into();
+        }
+    }
+
+    fn with_selector(poll: Option<Poll>, waker: LoopWaker) -> Self {
+        Self {
             poll,
             ready: Events::with_capacity(1),
             waker: Arc::new(waker),
@@ -144,7 +174,7 @@ impl Loop {
             due: SetQueue::new(0),
             core: None,
             with_folders: Vec::new(),
-        })
+        }
     }
 
     /// Adds another node to this event loop: binds its socket and allocates its memory. A loop drives up to 1,024
@@ -199,7 +229,7 @@ impl Loop {
         let (slot, nodes) = (self.endpoints.len(), self.endpoints.len() + 1);
         in_range("nodes of a loop", nodes as u64, 1, NODES_MAX as u64)?;
         let setup = EndpointSetup {
-            registry: self.poll.registry(),
+            registry: self.poll.as_ref().map(Poll::registry),
             token: Token(slot),
             waker: WakeHandle::new(Arc::clone(&self.waker), slot as u32),
             clock: self.clock,
@@ -315,7 +345,9 @@ impl Loop {
             debug_assert_eq!(self.running, self.endpoints.iter().flatten().count());
             return now;
         }
-        endpoint.watch_for_room(self.poll.registry(), Token(slot), now);
+        if let Some(poll) = &self.poll {
+            endpoint.watch_for_room(poll.registry(), Token(slot), now);
+        }
         match endpoint.poll_timeout() {
             Some(at) => self.deadlines.set(slot as u32, at),
             None => self.deadlines.cancel(slot as u32),
@@ -379,7 +411,13 @@ impl Loop {
     fn select(&mut self, timeout: Option<Duration>) -> io::Result<Instant> {
         let sleeps = timeout != Some(Duration::ZERO);
         let timeout = if sleeps && !self.waker.may_sleep() { Some(Duration::ZERO) } else { timeout };
-        let polled = self.poll.poll(&mut self.ready, timeout);
+        let polled = match &mut self.poll {
+            Some(poll) => poll.poll(&mut self.ready, timeout),
+            None => {
+                timeout.map_or_else(std::thread::park, std::thread::park_timeout);
+                Ok(())
+            }
+        };
         if sleeps {
             self.waker.set_awake();
         }

@@ -170,6 +170,13 @@ impl Handle {
         self.0.shared.fixed.local_addr
     }
 
+    /// Whether the node runs on a network in memory. `bruit-tokio` spends no file descriptors on such a node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_memory(&self) -> bool {
+        self.0.shared.fixed.is_in_memory
+    }
+
     /// The address that the node advertises: the other members send to it.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {

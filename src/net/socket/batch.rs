@@ -4,8 +4,7 @@
 use core::net::SocketAddr;
 use std::io;
 
-use mio::net::UdpSocket;
-
+use super::transport::Transport;
 use crate::net::system::address::Family;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{Arrived, Calls, Departing, Messages, SendError, refuses_calls, refuses_segments};
@@ -69,17 +68,17 @@ impl Inbound {
 
     /// Whether the kernel permits system calls that receive or send several datagrams; see
     /// [`Messages::many_permitted`].
-    pub(crate) fn many_permitted(&mut self, socket: &UdpSocket) -> bool {
-        self.messages.many_permitted(socket)
+    pub(crate) fn many_permitted(&mut self, socket: &Transport) -> bool {
+        socket.many_permitted(&mut self.messages)
     }
 
     /// Receives the datagrams that wait. They replace the contents of the batch.
-    pub(crate) fn receive(&mut self, socket: &UdpSocket, calls: &mut Calls, io: &mut IoCounters) -> Received {
+    pub(crate) fn receive(&mut self, socket: &Transport, calls: &mut Calls, io: &mut IoCounters) -> Received {
         io.receive_calls += 1;
         (self.len, self.next) = (0, (0, 0));
         let asked = self.ask;
         self.ask = self.arrived.len().min(FIRST_BATCH);
-        match self.messages.receive(socket, *calls, &mut self.arrived[..asked], &mut self.bytes, self.stride) {
+        match socket.receive(&mut self.messages, *calls, &mut self.arrived[..asked], &mut self.bytes, self.stride) {
             Ok(len) => {
                 self.len = len;
                 if len < asked {
@@ -247,7 +246,7 @@ impl Outbound {
     /// With `IP_RECVERR`, an error that ICMP has reported makes the next call on the socket fail, whichever datagram
     /// caused the error. That call then sends nothing. So after an error the same datagram is tried once more. Only a
     /// second error in a row counts as an error of that datagram.
-    pub(crate) fn flush(&mut self, socket: &UdpSocket, calls: &mut Calls, io: &mut IoCounters) -> Flushed {
+    pub(crate) fn flush(&mut self, socket: &Transport, calls: &mut Calls, io: &mut IoCounters) -> Flushed {
         let mut at = 0;
         let mut tried = false;
         // Whether the last call may have failed because it used GSO.
@@ -259,7 +258,7 @@ impl Outbound {
             let bytes = &self.bytes[at * self.stride..];
             let uses_gso = *calls == Calls::Segments && !segments_refused && self.gso_pause == 0;
             let how = if *calls == Calls::Segments && !uses_gso { Calls::Many } else { *calls };
-            match self.messages.send(socket, how, &self.datagrams[at..self.len], bytes, self.stride) {
+            match socket.send(&mut self.messages, how, &self.datagrams[at..self.len], bytes, self.stride) {
                 Ok(sent) => {
                     io.sent += sent as u64;
                     at += sent;
@@ -290,7 +289,7 @@ impl Outbound {
                         full = Some(Full::Device);
                         break;
                     }
-                    _ if calls.are_batched() && refuses_calls(&error) && !self.messages.many_permitted(socket) => {
+                    _ if calls.are_batched() && refuses_calls(&error) && !socket.many_permitted(&mut self.messages) => {
                         errors = true;
                         *calls = Calls::One;
                         io.batches_refused += 1;

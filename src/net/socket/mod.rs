@@ -3,6 +3,7 @@
 pub(crate) mod backlog;
 pub(crate) mod batch;
 pub(crate) mod buffers;
+pub(crate) mod transport;
 
 use core::net::SocketAddr;
 use std::io;
@@ -10,6 +11,7 @@ use std::io;
 use mio::net::UdpSocket;
 use socket2::{Domain, Socket, Type};
 
+use self::transport::{MemorySocket, Transport};
 use crate::net::channels::ending;
 use crate::net::error::{StartError, os};
 use crate::net::options::Options;
@@ -26,8 +28,7 @@ const BUFFER_MIN: usize = 4_096;
 /// A bound socket.
 #[derive(Debug)]
 pub(crate) struct BoundSocket {
-    /// The socket in the form that mio's selector takes.
-    pub socket: UdpSocket,
+    pub socket: Transport,
     /// The address family of the socket. It decides to which addresses the socket can send.
     pub family: Family,
     /// The address to which the socket is bound.
@@ -45,19 +46,30 @@ impl BoundSocket {
         Self::bind(options, options.bind, |_| Ok(()))
     }
 
+    /// Wraps a socket of a network in memory.
+    pub(crate) fn in_memory(socket: Box<dyn MemorySocket>, local_addr: SocketAddr, options: &Options) -> Self {
+        let Options { recv_buffer, send_buffer, .. } = *options;
+        Self { socket: Transport::Memory(socket), family: Family::of(local_addr), local_addr, recv_buffer, send_buffer }
+    }
+
+    /// Returns the socket whose port several event loops shall share.
+    fn shareable(&self) -> Result<&UdpSocket, StartError> {
+        self.socket.udp().ok_or_else(|| os(SHARING)(io::ErrorKind::Unsupported.into()))
+    }
+
     /// Binds another socket to the same address and port, for another event loop of the same node. Datagrams without a
     /// loop index still arrive at this socket, after [`BoundSocket::deliver_by_loop`].
     pub(crate) fn open_beside(&self, options: &Options) -> Result<Self, StartError> {
         // Set `SO_REUSEPORT` only now. The first socket was bound without it, so that a port of another program is
         // refused.
-        system::share_port(&self.socket).map_err(os(SHARING))?;
+        system::share_port(self.shareable()?).map_err(os(SHARING))?;
         Self::bind(options, self.local_addr, |socket| system::share_port(socket).map_err(os(SHARING)))
     }
 
     /// Makes the kernel deliver each datagram to the socket of the event loop whose index is in its header. The sockets
     /// are numbered in the order in which they were bound.
     pub(crate) fn deliver_by_loop(&self) -> Result<(), StartError> {
-        system::deliver_by(&self.socket, EVENT_LOOP_AT as u32).map_err(os(SHARING))
+        system::deliver_by(self.shareable()?, EVENT_LOOP_AT as u32).map_err(os(SHARING))
     }
 
     fn bind(
@@ -83,12 +95,12 @@ impl BoundSocket {
         let socket = UdpSocket::from_std(socket.into());
         let local_addr = socket.local_addr().map_err(os("asking for the port"))?;
         debug_assert_eq!(Family::of(local_addr), family);
-        Ok(Self { socket, family, local_addr, recv_buffer, send_buffer })
+        Ok(Self { socket: Transport::Udp(socket), family, local_addr, recv_buffer, send_buffer })
     }
 
     /// Sets whether fragmentation is forbidden for the next datagrams. The kernel then refuses those that are too long.
     pub(crate) fn forbid_fragments(&self, forbid: bool) -> io::Result<()> {
-        system::forbid_fragments(&self.socket, self.family, forbid)
+        self.socket.udp().map_or(Ok(()), |socket| system::forbid_fragments(socket, self.family, forbid))
     }
 }
 

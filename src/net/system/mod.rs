@@ -94,7 +94,7 @@ pub(crate) struct Departing {
 
 /// An error that the kernel reports about a sent datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "other systems report none with an address"))]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "other systems report no path limits"))]
 pub(crate) enum Failure {
     /// A host reports that nobody listens at this address and port.
     NobodyListens(SocketAddr),

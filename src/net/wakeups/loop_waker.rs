@@ -3,7 +3,8 @@
 
 use core::sync::atomic::Ordering::{AcqRel, Relaxed, SeqCst};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, Thread};
 
 use mio::{Registry, Token, Waker};
 
@@ -19,24 +20,42 @@ const _: () = assert!(NODES_MAX % 64 == 0, "each node has a bit");
 /// The waker of an event loop, with one bit for each node. A handle that wakes the loop sets the bit of its node.
 #[derive(Debug)]
 pub(crate) struct LoopWaker {
-    /// Wakes the selector (epoll) on which the event loop sleeps. A selector takes only one waker, so all nodes share
-    /// it.
-    waker: Waker,
+    alarm: Alarm,
     /// One bit for each node, set from a wake-up until the event loop has seen it.
     pending: [AtomicU64; WORDS],
     /// Whether the event loop sleeps, or is about to sleep, and no handle has woken it yet.
     asleep: AtomicBool,
 }
 
+/// The way to wake an event loop that sleeps.
+#[derive(Debug)]
+enum Alarm {
+    /// Wakes the selector (epoll). A selector takes only one waker, so all nodes share it.
+    Selector(Waker),
+    /// Unparks the thread of an event loop without a selector. The thread is known before it first sleeps.
+    Thread(OnceLock<Thread>),
+}
+
 impl LoopWaker {
     pub(crate) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
-        let waker = Waker::new(registry, token)?;
-        Ok(Self { waker, pending: Default::default(), asleep: AtomicBool::new(false) })
+        Ok(Self::with_alarm(Alarm::Selector(Waker::new(registry, token)?)))
+    }
+
+    /// Makes the waker of an event loop that sleeps by parking its thread.
+    pub(crate) fn of_parked_thread() -> Self {
+        Self::with_alarm(Alarm::Thread(OnceLock::new()))
+    }
+
+    fn with_alarm(alarm: Alarm) -> Self {
+        Self { alarm, pending: Default::default(), asleep: AtomicBool::new(false) }
     }
 
     /// Notes that the event loop is about to sleep, so that the next handle wakes it. Returns `false` if a wake-up is
     /// pending: then the loop must not sleep.
     pub(crate) fn may_sleep(&self) -> bool {
+        if let Alarm::Thread(sleeper) = &self.alarm {
+            sleeper.get_or_init(thread::current);
+        }
         // A handle sets its bit before it reads `asleep`, and the loop sets `asleep` before it reads the bits. All four
         // accesses are `SeqCst`, so they have a total order. So the handle sees that the loop may sleep, or the loop
         // sees the bit.
@@ -83,8 +102,15 @@ impl WakeHandle {
     pub(crate) fn wake(&self) {
         self.waker.pending[self.slot as usize / 64].fetch_or(1 << (self.slot % 64), SeqCst);
         if self.waker.asleep.swap(false, SeqCst) {
-            // This fails only when the event loop is gone, and then there is nothing to wake.
-            let _ = self.waker.waker.wake();
+            match &self.waker.alarm {
+                // This fails only when the event loop is gone, and then there is nothing to wake.
+                Alarm::Selector(waker) => drop(waker.wake()),
+                Alarm::Thread(sleeper) => {
+                    if let Some(sleeper) = sleeper.get() {
+                        sleeper.unpark();
+                    }
+                }
+            }
         }
     }
 }

@@ -36,6 +36,7 @@ use crate::net::options::Options;
 use crate::net::socket::BoundSocket;
 use crate::net::socket::backlog::Backlog;
 use crate::net::socket::buffers::Buffers;
+use crate::net::socket::transport::Transport;
 use crate::net::system::address::reaches;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
@@ -120,7 +121,8 @@ impl Drop for End {
 
 /// The resources of an event loop that [`Endpoint::new`] needs.
 pub(crate) struct EndpointSetup<'a> {
-    pub registry: &'a Registry,
+    /// The selector of the event loop; `None` on a network in memory.
+    pub registry: Option<&'a Registry>,
     /// The token by which the selector (epoll) refers to the node's socket.
     pub token: Token,
     pub waker: WakeHandle,
@@ -143,6 +145,7 @@ fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_k
         send_buffer: port.send_buffer,
         memory_bytes,
         has_keys,
+        is_in_memory: port.socket.memory().is_some(),
     }
 }
 
@@ -156,10 +159,11 @@ fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<
 
 /// Returns the fastest system calls for the socket that both the options and the system permit.
 fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> Calls {
+    let Some(socket) = port.socket.udp() else { return Calls::Portable };
     match options.mmsg {
         false => Calls::Portable,
         true if !buffers.inbound.many_permitted(&port.socket) => Calls::One,
-        true if system::knows_segments(&port.socket) => Calls::Segments,
+        true if system::knows_segments(socket) => Calls::Segments,
         true => Calls::Many,
     }
 }
@@ -208,8 +212,9 @@ impl Endpoint {
         let started = setup.clock.now();
         let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
 
-        let readable = Interest::READABLE;
-        setup.registry.register(&mut port.socket, setup.token, readable).map_err(os("watching the socket"))?;
+        if let (Some(registry), Transport::Udp(socket)) = (setup.registry, &mut port.socket) {
+            registry.register(socket, setup.token, Interest::READABLE).map_err(os("watching the socket"))?;
+        }
         let buffers_bytes = setup.buffers.fit(options.batch, max_datagram);
         let calls = best_calls(options, setup.buffers, &port);
         let reports = Reports::new(&node);
@@ -271,9 +276,13 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Returns the time of the next timer, of sending waiting datagrams again, or of the next part of a snapshot.
+    /// Returns the time of the next timer, of sending waiting datagrams again, of the next part of a snapshot, or of
+    /// the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        if let Some(socket) = self.port.socket.memory() {
+            next = next.into_iter().chain(socket.next_arrival()).min();
+        }
         match &self.snapshots {
             Some(snapshots) => next.into_iter().chain(snapshots.due(&self.node)).min(),
             None => next,
@@ -292,6 +301,9 @@ impl Endpoint {
     pub(crate) fn end(mut self, now: Instant) {
         self.give_up_backlog();
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
+        if self.port.socket.memory().is_some_and(|socket| socket.has_crashed()) {
+            return;
+        }
         if let Some(snapshots) = self.snapshots {
             snapshots.finish(self.node);
         }

@@ -30,6 +30,11 @@ const LATE: Span = Span::millis(3);
 impl Endpoint {
     /// Runs one round: hands the node everything that waits, and then the time, so that it runs its timers.
     pub(crate) fn round(&mut self, woken: Instant, buffers: &mut Buffers) {
+        if let Some(socket) = self.port.socket.memory() {
+            socket.wait_while_paused();
+            // No selector says what waits in such a socket.
+            (self.pending.datagrams, self.pending.errors) = (true, true);
+        }
         self.io.rounds += 1;
         self.encode_measured = false;
         self.go_on_sending(woken, buffers);
@@ -118,7 +123,7 @@ impl Endpoint {
     /// Reads up to [`ERRORS_PER_ROUND`] entries of the socket's error queue, and tells the node about them.
     fn read_errors(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..ERRORS_PER_ROUND {
-            match buffers.errors.next(&self.port.socket, &mut self.io) {
+            match self.port.socket.next_failure(&mut buffers.errors, &mut self.io) {
                 Some(Failure::NobodyListens(to)) => {
                     let taken = self.node.handle_input(now, Input::Unreachable { to });
                     debug_assert!(taken.is_ok(), "evidence is weighed, never refused");

@@ -5,6 +5,7 @@ use mio::{Interest, Registry, Token};
 use super::Endpoint;
 use crate::net::socket::batch::Full;
 use crate::net::socket::buffers::Buffers;
+use crate::net::socket::transport::Transport;
 use crate::types::Instant;
 
 impl Endpoint {
@@ -102,8 +103,9 @@ impl Endpoint {
         if wanted == self.watched_for_room {
             return;
         }
+        let Transport::Udp(socket) = &mut self.port.socket else { return };
         let interest = if wanted { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
-        if registry.reregister(&mut self.port.socket, token, interest).is_ok() {
+        if registry.reregister(socket, token, interest).is_ok() {
             self.watched_for_room = wanted;
         } else if wanted {
             // The selector (epoll) refused the request, so it will not report when there is room. Try to send again

@@ -74,7 +74,7 @@ mod tests {
         assert_eq!((io.sent, io.send_repeated, io.lost_refused), (2, 1, 0), "{bind} {calls:?}");
         let mut queue = ErrorQueue::new();
         let mut found = [None; 3];
-        found.fill_with(|| queue.next(&port.socket, &mut io));
+        found.fill_with(|| port.socket.next_failure(&mut queue, &mut io));
         let nobody = Some(Failure::NobodyListens(closed));
         assert_eq!(found, [nobody, nobody, None], "{bind} {calls:?}");
         assert_eq!((io.port_unreachable, io.errors_other), (2, 0));
