@@ -53,6 +53,7 @@ pub const fn config() -> Config {
         probe_interval: Duration::from_millis(250),
         ack_prior: Duration::from_millis(100),
         ack_ceiling: Duration::from_millis(250),
+        suspicion_factor: 1,
         health_max: 2,
         gossip_interval: Duration::from_millis(25),
         claims_per_second: 20,
@@ -145,6 +146,9 @@ impl Network {
     }
 
     /// Cuts a node off from all others, including those that start later.
+    ///
+    /// The others declare it dead as after a crash. In a cluster of four or more, the node itself only suspects them for
+    /// several seconds longer, since no member confirms its suspicions.
     #[track_caller]
     pub fn isolate(&self, name: &str) {
         self.partition([name]);
