@@ -1,14 +1,16 @@
-//! Measures how long it takes to ask whether a fence is valid.
+//! Measures how long it takes to ask whether a fence is valid, and who owns a key.
 //!
 //! Measured: `Fence::is_valid`, which reads the clock, and `Handle::fence`, which copies the present fence of a running
-//! node. The node is the only voter, so its fence is always valid.
+//! node. The node is the only voter, so its fence is always valid. The owners are chosen among 100 members, for
+//! another key each time.
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, Options};
-use bruit::{Config, Identity, Limits, Name, Params, Profile, Voters};
+use bruit::owners::{Candidate, Owner, choose};
+use bruit::{Config, Identity, Limits, Name, NodeId, Params, Profile, Voters};
 use criterion::{Criterion, criterion_group, criterion_main};
 
 fn fence(c: &mut Criterion) {
@@ -28,5 +30,19 @@ fn fence(c: &mut Criterion) {
     c.bench_function("fence/copy_and_ask", |b| b.iter(|| node.fence().is_valid()));
 }
 
-criterion_group!(benches, fence);
+fn owners(c: &mut Criterion) {
+    for (count, zones) in [(1, 1), (2, 1), (3, 1), (3, 3)] {
+        let member = |nth: usize| Candidate::new(NodeId::from_name(&format!("n{nth}")), ["a", "b", "c"][nth % zones]);
+        let members: Vec<Candidate> = (0..100).map(member).collect();
+        let (mut room, mut key) = (vec![Owner::default(); count], 0_u64);
+        c.bench_function(&format!("owners/{count}_of_100_in_{zones}_zones"), |b| {
+            b.iter(|| {
+                key += 1;
+                choose(key.to_le_bytes(), members.iter().copied(), &mut room)[0].id()
+            });
+        });
+    }
+}
+
+criterion_group!(benches, fence, owners);
 criterion_main!(benches);

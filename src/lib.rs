@@ -105,6 +105,7 @@ mod members;
 #[cfg(feature = "net")]
 pub mod net;
 mod node;
+pub mod owners;
 #[cfg(feature = "plan")]
 pub mod plan;
 mod proposals;

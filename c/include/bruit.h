@@ -27,6 +27,12 @@
 // for both is 1024 bytes, and there is a zero byte at the end.
 #define BRUIT_DATA_SIZE 1025
 
+// The highest number of owners that one call returns.
+#define BRUIT_OWNERS_MAX 64
+
+// A flag for bruit_owners: skips the members that are suspected.
+#define BRUIT_WITHOUT_SUSPECTS 1
+
 // The maximum length of a datagram in bytes. Receive into a buffer with one byte more, so that a datagram that is too
 // long is not cut to a valid length.
 #define BRUIT_DATAGRAM_SIZE 1200
@@ -356,6 +362,17 @@ bruit_status bruit_leave(const bruit_node *node, int timeout_ms);
 // Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. Null is
 // ignored.
 void bruit_free(bruit_node *node);
+
+// Stores the ids of the members that own a key, the first owner first, and their number: `room`, or fewer if there are
+// not so many. `room` is at most BRUIT_OWNERS_MAX. The owners are in different zones while there are any. Members that
+// are down, unreachable or about to leave own nothing. `tag` is null, or KEY=VALUE to choose only among the members
+// with this tag. `flags` is 0 or BRUIT_WITHOUT_SUSPECTS.
+//
+// Nodes that know the same members give the same answer. Two members can own a key for a moment: see docs/owners.md.
+bruit_status bruit_owners(const bruit_node *node, const void *key, size_t len, const char *tag, uint32_t flags, uint64_t *owners, size_t room, size_t *count);
+
+// Like bruit_owners.
+bruit_status bruit_core_owners(bruit_core *core, const void *key, size_t len, const char *tag, uint32_t flags, uint64_t *owners, size_t room, size_t *count);
 
 // Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
 // have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;

@@ -18,6 +18,7 @@ mod keys;
 mod node;
 #[path = "../../tools/terminal/src/opened.rs"]
 mod opened;
+mod owners;
 mod sans_io;
 mod shared_keys;
 mod storage;

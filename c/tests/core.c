@@ -123,6 +123,24 @@ static void merge_writes(void) {
     FAILS(write(1, "hits", BRUIT_OP_SET, 7, ""), BRUIT_INVALID, "7 is no bruit_rule");
 }
 
+/* All nodes name the same owners, in the order that docs/owners.md specifies. */
+static void find_owners(void) {
+    uint64_t ids[BRUIT_OWNERS_MAX];
+    size_t count;
+    for (int node = 0; node < NODES; node++) {
+        CHECK(bruit_core_owners(cores[node], "user:42", 7, NULL, 0, ids, BRUIT_OWNERS_MAX, &count) == BRUIT_OK);
+        CHECK(count == 3 && ids[0] == bruit_id("node-2") && ids[1] == bruit_id("node-1") && ids[2] == bruit_id("node-0"));
+        CHECK(bruit_core_owners(cores[node], NULL, 0, "role=db", BRUIT_WITHOUT_SUSPECTS, ids, 2, &count) == BRUIT_OK);
+        CHECK(count == 1 && ids[0] == bruit_id("node-0"));
+    }
+    CHECK(bruit_core_owners(cores[0], "k", 1, NULL, 0, NULL, 0, &count) == BRUIT_OK && count == 0);
+    FAILS(bruit_core_owners(cores[0], "k", 1, NULL, 0, ids, BRUIT_OWNERS_MAX + 1, &count), BRUIT_INVALID, "the limit is 64");
+    FAILS(bruit_core_owners(cores[0], "k", 1, "role", 0, ids, 1, &count), BRUIT_INVALID, "KEY=VALUE");
+    FAILS(bruit_core_owners(cores[0], "k", 1, NULL, 2, ids, 1, &count), BRUIT_INVALID, "the flags are 2");
+    FAILS(bruit_core_owners(cores[0], "k", 1, NULL, 0, NULL, 1, &count), BRUIT_INVALID, "the array of owners is missing");
+    FAILS(bruit_core_owners(cores[0], "k", 1, NULL, 0, ids, 1, NULL), BRUIT_INVALID, "the count is missing");
+}
+
 int main(void) {
     for (int node = 0; node < NODES; node++) {
         char name[16], at[32];
@@ -145,6 +163,7 @@ int main(void) {
     run(SECOND);
     CHECK(heard[0] == 0 && heard[1] == 1 && heard[2] == 1);
     merge_writes();
+    find_owners();
 
     char tags[64];
     CHECK(bruit_core_tag(cores[1], bruit_id("node-0"), "role", tags, sizeof tags, NULL) == BRUIT_OK);

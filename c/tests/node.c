@@ -124,6 +124,17 @@ static void change_tags(const bruit_node *a, const bruit_node *b) {
     CHECK(bruit_fence(a) == 0 && bruit_set_voters(a, 3, NULL) == BRUIT_INVALID);
 }
 
+/* The owners of a key, among all members and among those with a tag. */
+static void find_owners(const bruit_node *a) {
+    uint64_t ids[3];
+    size_t count;
+    CHECK(bruit_owners(a, "user:42", 7, NULL, 0, ids, 3, &count) == BRUIT_OK);
+    CHECK(count == 2 && ids[0] == bruit_id("b") && ids[1] == bruit_id("a"));
+    CHECK(bruit_owners(a, "user:42", 7, "role=web", BRUIT_WITHOUT_SUSPECTS, ids, 3, &count) == BRUIT_OK);
+    CHECK(count == 1 && ids[0] == bruit_id("a"));
+    FAILS(bruit_owners(a, NULL, 1, NULL, 0, ids, 3, &count), BRUIT_INVALID, "the key is missing");
+}
+
 static void on_alarm(int signal) { (void)signal; }
 
 int main(void) {
@@ -152,6 +163,7 @@ int main(void) {
     refuse_wrong_arguments(a);
     exchange(a, b);
     change_tags(a, b);
+    find_owners(a);
 
     /* A signal handler ends the wait, so that a program can stop. */
     while (bruit_next(a, 0, &event, NULL, 0) == BRUIT_OK)

@@ -17,6 +17,7 @@ mod lies;
 mod links;
 mod one_way;
 mod overload;
+mod owners;
 mod probe_rounds;
 mod recovery;
 mod restarts;

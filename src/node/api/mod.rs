@@ -9,6 +9,7 @@ mod loops;
 mod members;
 #[cfg(feature = "sim")]
 mod memory_errors;
+mod owners;
 mod profile;
 mod rumors;
 mod sealing;
