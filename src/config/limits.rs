@@ -35,8 +35,8 @@ pub struct Limits {
     /// members keep the same nodes. The other new nodes lose their slots, and try to join again.
     pub members: u32,
     /// The maximum length of this node's own name, zone and tags together, in bytes. Default: 256; at most 1,000. If
-    /// they are longer, the node does not start. The texts of other members may have 1,000 bytes, but
-    /// [`Handle::members`](crate::net::Handle::members) leaves out tags beyond this limit.
+    /// they are longer, the node does not start. The texts of other members may have 1,000 bytes whatever this limit
+    /// is, and are never cut.
     pub profile_bytes: u32,
     /// The average length of name, zone and tags of a member, in bytes. Default: 64. All members share one block of
     /// memory, whose size is this limit times [`Limits::members`]. A single member may use more than the average while

@@ -6,6 +6,9 @@
 //!  0 version   1 id   2 boot   3 incarnation   4-5 IP address, as IPv6   6 port, state, flags, lengths
 //!  7 bits 0-33: rtt, ns; bits 34-63: high half of the packet counter   8.. name, zone, and tags in the wire format
 //! ```
+//! A slot has room for texts as long as this node's own may be. Longer ones continue in a second array, which takes no
+//! physical memory until a member needs it.
+//!
 //! Each slot has a seqlock of its own, so no record is torn. The whole table has one too, which shows
 //! whether all records of a copy are from the same moment. The writer stores only records that have changed, and never
 //! waits.
@@ -67,11 +70,23 @@ pub(crate) struct Snapshot {
     slots: Box<[AtomicU64]>,
     /// The length of a member's slot in words, including its version.
     stride: usize,
+    /// For each slot, the words of a record that do not fit into it. The seqlock of the slot covers them too.
+    overflow: Box<[AtomicU64]>,
 }
 
 /// Returns the length of a member's slot in words, for the longest profile that the limits permit.
 const fn stride(limits: &Limits) -> usize {
     1 + FIXED + (limits.profile_bytes as usize).div_ceil(8)
+}
+
+/// Returns the number of words by which the longest record exceeds a slot of `stride` words.
+const fn excess(stride: usize) -> usize {
+    1 + RECORD_MAX - stride
+}
+
+/// Returns the lengths of the name, the zone and the tags in the word at [`PACKED`].
+fn text_lens(packed: u64) -> [usize; 3] {
+    [packed >> 32 & 0xff, packed >> 40 & 0xff, packed >> 48].map(|len| len as usize)
 }
 
 impl Snapshot {
@@ -82,11 +97,27 @@ impl Snapshot {
             used: AtomicU64::new(0),
             slots: zeroed_words(stride * limits.members as usize),
             stride,
+            overflow: zeroed_words(excess(stride) * limits.members as usize),
         }
     }
 
     pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
-        stride(limits) * size_of::<u64>() * limits.members as usize
+        (1 + RECORD_MAX) * size_of::<u64>() * limits.members as usize
+    }
+
+    /// Returns the words in which the record of slot `at` continues.
+    fn overflow(&self, at: usize) -> &[AtomicU64] {
+        let len = excess(self.stride);
+        &self.overflow[at * len..][..len]
+    }
+
+    /// Copies the record of slot `at`, which begins with `words`. The caller checks the seqlock of the slot.
+    fn load(&self, at: usize, words: &[AtomicU64], record: &mut [u64; RECORD_MAX]) {
+        seqlock::load(words, &mut record[..words.len()]);
+        let len = FIXED + text_lens(record[PACKED]).iter().sum::<usize>().div_ceil(8);
+        if let Some(rest) = record.get_mut(words.len()..len) {
+            seqlock::load(self.overflow(at), rest);
+        }
     }
 
     /// Copies every member into `members`, which is cleared first. Returns whether all records show the same moment.
@@ -115,7 +146,6 @@ impl Snapshot {
             return;
         }
         let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
-        let record = &mut record[..self.stride - 1];
         let slots = self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize);
         for (at, (slot, copied)) in slots.zip(&mut copy.slots).enumerate() {
             let Some((version, words)) = slot.split_first() else { continue };
@@ -123,13 +153,13 @@ impl Snapshot {
                 continue;
             }
             let read = seqlock::read(version, || {
-                seqlock::load(words, record);
+                self.load(at, words, &mut record);
                 version.load(Relaxed)
             });
             let Some(read) = read else { continue };
             *copied = read;
             let counter_high = (record[FIXED - 1] >> RTT_BITS) as u32;
-            let member = decode(record, &mut texts);
+            let member = decode(&record, &mut texts);
             visit(at, member.as_ref().map(|member| (member, counter_high)));
         }
         // While the table is being written, its version is odd. An odd version never matches a finished write, so the
@@ -151,15 +181,14 @@ impl Snapshot {
     /// Calls `visit` with every member, and with its flags, such as [`UNREACHABLE`].
     pub(crate) fn visit_with_flags(&self, mut visit: impl FnMut(&MemberView<'_>, u64)) {
         let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
-        let record = &mut record[..self.stride - 1];
-        for slot in self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize) {
+        for (at, slot) in self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize).enumerate() {
             let Some((version, words)) = slot.split_first() else { continue };
             // Leave out a slot that was written during every attempt, or whose write never ended. So no reader gets a
             // torn record.
-            if seqlock::read(version, || seqlock::load(words, record)).is_none() {
+            if seqlock::read(version, || self.load(at, words, &mut record)).is_none() {
                 continue;
             }
-            if let Some(view) = decode(record, &mut texts) {
+            if let Some(view) = decode(&record, &mut texts) {
                 let state = if record[PACKED] & UNREACHABLE != 0 { State::Dead } else { view.state };
                 visit(&MemberView { state, ..view }, record[PACKED]);
             }
@@ -188,8 +217,8 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(limits: &Limits) -> Self {
-        Self { record: vec![0; stride(limits) - 1].into_boxed_slice(), writing: false }
+    pub(crate) fn new() -> Self {
+        Self { record: vec![0; RECORD_MAX].into_boxed_slice(), writing: false }
     }
 
     /// Stores the record of the member in slot `at`, with the member's packet counter, or clears the slot. After the
@@ -206,8 +235,10 @@ impl Writer {
             return; // the node has no such slot
         };
         let len = encode(member, &mut self.record);
+        let (first, rest) = self.record[..len].split_at(len.min(words.len()));
         seqlock::begin(version);
-        seqlock::store(words, &self.record[..len]);
+        seqlock::store(words, first);
+        seqlock::store(snapshot.overflow(at), rest);
         seqlock::end(version);
         if at as u64 >= snapshot.used.load(Relaxed) {
             snapshot.used.store(at as u64 + 1, Relaxed);
@@ -223,23 +254,6 @@ impl Writer {
     }
 }
 
-/// Returns the zone and the tags of a member, as far as they fit into `room` bytes together with its name. Other
-/// members may have longer profiles than [`Limits::profile_bytes`] of this node. The node forwards them unchanged, but
-/// readers of the snapshot see only the tags that fit.
-fn fitting<'a>(m: &MemberView<'a>, room: usize) -> (&'a str, &'a [u8]) {
-    let room = room.saturating_sub(m.name.len());
-    let zone = if m.zone.len() <= room { m.zone } else { "" };
-    let mut len = 0;
-    for (key, value) in m.tags() {
-        let with = len + 2 + key.len() + value.len();
-        if with > room - zone.len() {
-            break;
-        }
-        len = with;
-    }
-    (zone, &m.raw_tags[..len])
-}
-
 /// Writes the record of a member. Returns the number of words that it takes.
 fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let (fixed, text) = record.split_at_mut(FIXED);
@@ -247,10 +261,10 @@ fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
         fixed[PACKED] = 0;
         return FIXED;
     };
-    let (zone, tags) = fitting(m, text.len() * 8);
+    let (zone, tags) = (m.zone, m.raw_tags);
     let parts = [m.name.as_bytes(), zone.as_bytes(), tags];
     let len: usize = parts.iter().map(|part| part.len()).sum();
-    debug_assert!(len <= 8 * text.len(), "the texts were shortened to the room");
+    debug_assert!(len <= 8 * text.len(), "the member table holds no longer texts");
     let ip = match m.addr.ip() {
         IpAddr::V4(ip) => ip.to_ipv6_mapped(),
         IpAddr::V6(ip) => ip,
@@ -288,8 +302,8 @@ fn decode<'t>(record: &[u64], texts: &'t mut [u8; TEXT_MAX]) -> Option<MemberVie
     if packed & PRESENT == 0 {
         return None;
     }
-    let lens = [packed >> 32 & 0xff, packed >> 40 & 0xff, packed >> 48].map(|len| len as usize);
-    for (bytes, word) in texts.chunks_exact_mut(8).zip(words) {
+    let lens = text_lens(packed);
+    for (bytes, word) in texts.chunks_exact_mut(8).zip(words).take(lens.iter().sum::<usize>().div_ceil(8)) {
         bytes.copy_from_slice(&word.to_le_bytes());
     }
     let (name, rest) = texts.split_at_checked(lens[0])?;
@@ -335,7 +349,7 @@ mod tests {
     const SLOTS: u32 = 8;
 
     fn limits() -> Limits {
-        Limits { members: SLOTS, ..Limits::default() }
+        Limits { members: SLOTS, profile_bytes: 64, ..Limits::default() }
     }
 
     /// A record whose parts are all derived from two numbers, so that the test recognises a mix of two records.
@@ -404,7 +418,7 @@ mod tests {
     #[test]
     fn reads_return_the_last_write() {
         let snapshot = Snapshot::new(&limits());
-        let mut writer = Writer::new(&limits());
+        let mut writer = Writer::new();
         let mut read = Vec::new();
         for stamp in 0..200 {
             let parts = Parts::new(3, stamp);
@@ -420,7 +434,7 @@ mod tests {
 
     #[test]
     fn only_handles_see_unreachable_members_as_dead() {
-        let (snapshot, mut writer) = (Snapshot::new(&limits()), Writer::new(&limits()));
+        let (snapshot, mut writer) = (Snapshot::new(&limits()), Writer::new());
         let parts = Parts::new(0, 0);
         writer.put(&snapshot, 0, Some(&MemberEntry { is_unreachable: true, ..parts.entry() }));
         writer.finish(&snapshot);
@@ -431,24 +445,31 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_may_fill_its_slot() {
-        let snapshot = Snapshot::new(&limits());
-        let mut writer = Writer::new(&limits());
-        let mut parts = Parts::new(0, 1);
-        let full = limits().profile_bytes as usize - parts.name.len() - parts.zone.len();
-        parts.tags = vec![1, b'k', full as u8 - 3];
-        parts.tags.resize(full, b'v');
-        writer.put(&snapshot, 0, Some(&parts.entry()));
-        writer.finish(&snapshot);
-        let mut read = Vec::new();
-        assert!(snapshot.read(&mut read));
-        assert_eq!(read, [parts.member()]);
+    fn texts_of_every_length_stay_whole() {
+        for profile_bytes in [64, 256, 1_000] {
+            let (snapshot, mut writer) = (Snapshot::new(&Limits { profile_bytes, ..limits() }), Writer::new());
+            let mut read = Vec::new();
+            // Name and zone have 4 bytes, and the shortest tag 3.
+            for len in (3..=PROFILE_BYTES_MAX as usize - 4).rev().step_by(if cfg!(miri) { 199 } else { 1 }) {
+                let parts = [SLOTS - 2, SLOTS - 1].map(|slot| {
+                    let mut tags = [1, b'k', 1, b'0' + slot as u8].repeat((len - 3) / 4);
+                    tags.extend([1, b'z', ((len - 3) % 4) as u8]);
+                    tags.resize(len, b'v');
+                    let parts = Parts { tags, ..Parts::new(slot, 1) };
+                    writer.put(&snapshot, slot, Some(&parts.entry()));
+                    parts.member()
+                });
+                writer.finish(&snapshot);
+                assert!(snapshot.read(&mut read));
+                assert_eq!(read, parts, "{len} bytes of tags, and a limit of {profile_bytes}");
+            }
+        }
     }
 
     #[test]
     fn a_dead_writer_costs_one_record() {
         let snapshot = Snapshot::new(&limits());
-        let mut writer = Writer::new(&limits());
+        let mut writer = Writer::new();
         for slot in 0..3 {
             writer.put(&snapshot, slot, Some(&Parts::new(slot, 7).entry()));
         }
@@ -497,7 +518,7 @@ mod tests {
                     })
                 })
                 .collect();
-            let mut writer = Writer::new(&limits());
+            let mut writer = Writer::new();
             for stamp in 0..rounds {
                 for slot in 0..SLOTS {
                     writer.put(&snapshot, slot, Some(&Parts::new(slot, stamp).entry()));

@@ -223,7 +223,7 @@ impl Endpoint {
         let fixed = fixed(identity, &port, memory_bytes, node.sealing().is_some());
         let members = Snapshot::new(&limits);
         let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
-        let mut members = member_snapshot::Writer::new(&limits);
+        let mut members = member_snapshot::Writer::new();
         copy_members(&mut node, &mut members, &shared.snapshot);
         let (queues, handle) = queues(&shared, options, &limits, notices_max);
         let endpoint = Self {
