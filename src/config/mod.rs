@@ -4,6 +4,7 @@
 //! of range or contradict each other. The error names these values. A node only takes [`Params`], so the rest of the
 //! code relies on valid parameters.
 
+mod admit;
 mod bounds;
 mod identity;
 mod limits;
@@ -13,6 +14,8 @@ mod voters;
 mod zone_links;
 
 pub use crate::wire::Mode;
+pub(crate) use admit::AdmitRule;
+pub use admit::Applicant;
 pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
 pub(crate) use bounds::{DEGREE_MAX, SENDS_MAX};
 pub use identity::Identity;

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::admit::{AdmitRule, Applicant};
 use super::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, SENDS_MAX};
 use super::limits::Limits;
 use super::rule::Rule;
@@ -79,6 +80,10 @@ pub struct Params {
     pub(crate) sealing: Option<Sealing>,
     /// The second cluster whose label the node accepts from its start on.
     pub(crate) accepted_cluster: Option<ClusterKey>,
+    pub(crate) admit: Option<AdmitRule>,
+    /// Whether the event loop leaves the node idle at its start, because no seed has an address yet.
+    #[cfg(feature = "net")]
+    pub(crate) starts_idle: bool,
     /// The newest protocol version that the node speaks. Only the simulator lowers it, to play older members.
     pub(crate) newest_protocol: u8,
 }
@@ -193,6 +198,9 @@ impl Params {
             fence: None,
             sealing: None,
             accepted_cluster: None,
+            admit: None,
+            #[cfg(feature = "net")]
+            starts_idle: false,
             newest_protocol: NEWEST_PROTOCOL,
         })
     }
@@ -254,6 +262,26 @@ impl Params {
     #[must_use]
     pub fn with_accepted_cluster(self, label: &str) -> Self {
         Self { accepted_cluster: Some(ClusterKey::from_label(label)), ..self }
+    }
+
+    /// Lets the program refuse nodes by their name, address, zone and tags: `rule` returns whether one may join. It runs
+    /// inside [`Node::handle_input`](crate::Node::handle_input), so it must be quick and must not panic.
+    ///
+    /// - The rule is asked about each new instance that introduces itself, or that a non-member tells of. It is not
+    ///   asked about those that a member passes on, nor when a member changes its tags. So **give every member the
+    ///   rule**: a node that one member admits becomes a member everywhere.
+    /// - A refused node gets no entry here, and is counted in `members_refused`. The answer holds for
+    ///   [`down_retention`](Config::down_retention), or until that node restarts.
+    /// - A node introduces itself only after it has copied the members and the keys. So a refused one takes itself for
+    ///   a member for some seconds. It then leaves, reports [`Notice::NotAdmitted`](crate::Notice::NotAdmitted) and
+    ///   [`Event::JoinRefused`](crate::Event::JoinRefused), and keeps asking at long intervals. A node below protocol
+    ///   version 4 reports a full cluster instead, and may not notice the refusal in a cluster of more than a few members.
+    ///
+    /// A rule guards against mistakes, such as a wrong version or environment. Only [keys](Params::with_sealing) keep
+    /// attackers out.
+    #[must_use]
+    pub fn with_admit(self, rule: impl Fn(&Applicant<'_>) -> bool + Send + Sync + 'static) -> Self {
+        Self { admit: Some(AdmitRule::new(rule)), ..self }
     }
 
     /// Sets how nodes of different zones exchange data.

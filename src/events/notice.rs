@@ -223,6 +223,22 @@ pub enum Notice {
         /// Its name, if this node knows it.
         name: Option<Name>,
     },
+    /// The program of a member has [refused](crate::Params::with_admit) this node. An
+    /// [`Event::JoinRefused`](crate::Event::JoinRefused) that comes with this notice does not mean that a table is full.
+    NotAdmitted {
+        /// The address of the member.
+        by: SocketAddr,
+    },
+    /// The name of a seed (`Builder::seed_name`) has no usable address. The node keeps looking it up. A lookup that
+    /// fails for the same reason as the one before is not reported.
+    SeedUnresolved {
+        /// The first [`NAME_MAX`](crate::NAME_MAX) bytes of the host name.
+        host: Name,
+        /// The port of the seed.
+        port: u16,
+        /// The beginning of the resolver's message.
+        reason: Name,
+    },
 }
 
 impl Notice {
@@ -269,6 +285,8 @@ impl Notice {
             Self::WriteDropped { .. } => "write_dropped",
             Self::MoreWritesDropped { .. } => "more_writes_dropped",
             Self::FoldWaits { .. } => "fold_waits",
+            Self::NotAdmitted { .. } => "not_admitted",
+            Self::SeedUnresolved { .. } => "seed_unresolved",
             Self::StoreFailed { .. } => "store_failed",
             Self::StoreRecovered { .. } => "store_recovered",
             Self::FileDamaged { .. } => "file_damaged",

@@ -132,8 +132,8 @@ counters! {
     /// Outdated claims about members that were removed from the table. The incarnation in such a claim is not higher
     /// than the last known one of the member.
     claims_below_floor,
-    /// Members refused because the table, or its memory for texts, was full, or because they do not speak this node's
-    /// protocol version.
+    /// Members refused because the table, or its memory for texts, was full, because they do not speak this node's
+    /// protocol version, or by the [rule of the program](crate::Params::with_admit).
     members_refused,
     /// Profiles refused because name, zone and tags were too long.
     profiles_too_long,

@@ -38,6 +38,7 @@ use crate::types::{Instant, Phase, Span};
 #[cfg(feature = "sim")]
 use crate::wire::State;
 use join::admission::Admission;
+use join::applicants::Refusals;
 use join::progress::Joining;
 use join::recall::Recall;
 use join::targets::JoinTargets;
@@ -93,6 +94,7 @@ pub(crate) struct Members {
     /// The time until which `claims_budget` is suspended, because a member has joined, left or refuted its death.
     pub claims_unlimited_until: Instant,
     pub admission: Admission,
+    refusals: Refusals,
     pub probes: Probes,
     /// The members that are up and those that are down, as lists of slots.
     pub roster: Roster,
@@ -185,6 +187,7 @@ impl Members {
             heard_anybody_at: now,
             reconnect_attempts: 0,
             admission: Admission::default(),
+            refusals: Refusals::new(params),
             changed: SlotSet::new(members),
             roster: Roster::new(members),
             probes: Probes::new(limits.probes as usize, first_sequence),
@@ -248,6 +251,7 @@ impl Members {
             + JoinTargets::memory_bytes(limits.seeds as usize)
             + Absences::memory_bytes(limits)
             + Repair::memory_bytes()
+            + Refusals::memory_bytes(params)
             + PushGraph::memory_bytes()
             + Sealer::memory_bytes(params)
             + SlotSet::memory_bytes(members)

@@ -1,17 +1,20 @@
 //! Starts a node from few parts, with defaults for everything else.
 
-use core::net::SocketAddr;
+use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::config::{Config, Identity, Params, Profile};
+use crate::config::{AdmitRule, Applicant, Config, Identity, Params, Profile};
+use crate::folder;
 use crate::net::error::StartError;
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
 use crate::net::host::Host;
 use crate::net::options::Options;
+use crate::net::seeds::Resolver;
+use crate::net::seeds::of_builder::{FirstLookup, Lacks, first_seeds};
 use crate::net::system::address::{default_bind, source_towards};
 use crate::text::NameError;
 use crate::types::Name;
@@ -40,6 +43,10 @@ pub struct Builder {
     tags: Vec<(String, String)>,
     advertised: Option<SocketAddr>,
     seeds: Vec<SocketAddr>,
+    seed_names: Vec<String>,
+    /// `None` for the resolver of the system.
+    resolver: Option<Resolver>,
+    admit: Option<AdmitRule>,
     params: Option<Params>,
     options: Options,
     /// Whether the program has chosen the address to listen on.
@@ -64,6 +71,9 @@ impl Builder {
             tags: Vec::new(),
             advertised: None,
             seeds: Vec::new(),
+            seed_names: Vec::new(),
+            resolver: None,
+            admit: None,
             params: None,
             options: Options::default(),
             is_bound: false,
@@ -92,6 +102,48 @@ impl Builder {
     /// Adds several members through which the node joins.
     pub fn seeds(mut self, addrs: impl IntoIterator<Item = SocketAddr>) -> Self {
         self.seeds.extend(addrs);
+        self
+    }
+
+    /// Adds seeds by a host name: `HOST:PORT`, or `HOST` for port 4100. All addresses of the name are seeds. If it leads
+    /// only to this node, the node founds the cluster.
+    ///
+    /// A thread looks the name up as long as the node runs: every minute, and more often while the node is alone or has
+    /// lost a seed. The node joins through new addresses, and forgets those that the name has lost.
+    ///
+    /// [`Builder::start`] waits up to 1 s for the first lookup, and fails only if the text is malformed. A name without
+    /// an address is a [`Notice::SeedUnresolved`](crate::Notice::SeedUnresolved). Until any seed has an address, the
+    /// node is [idle](crate::Phase::Idle) and founds no cluster, unless it knows its cluster from a
+    /// [data folder](Builder::data_dir). If it needs a seed to choose the address to [advertise](Builder::advertise), it
+    /// is idle in any case, and [`Handle::addr`] is a loopback address meanwhile.
+    pub fn seed_name(mut self, name: &str) -> Self {
+        self.seed_names.push(name.to_owned());
+        self
+    }
+
+    /// Sets the function that returns the addresses for the host and the port of a [seed name](Builder::seed_name), for
+    /// example from a service registry. It runs on a thread of its own, and may block. Default: the system's resolver.
+    pub fn resolver(
+        mut self,
+        lookup: impl Fn(&str, u16) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
+    ) -> Self {
+        self.resolver = Some(Resolver::new(move |host, port| lookup(host, port).map_err(|error| error.to_string())));
+        self
+    }
+
+    /// Refuses the nodes for which `rule` returns `false`. Give every member the same rule: a node that one member
+    /// admits becomes a member everywhere. [`Params::with_admit`] says exactly what holds.
+    ///
+    /// The rule runs in the event loop, so it must not block, panic or call a [`Handle`].
+    ///
+    /// ```
+    /// # fn main() -> Result<(), bruit::NameError> {
+    /// let builder = bruit::net::Builder::new("web-1")?.tag("env", "prod").admit(|node| node.tag("env") == Some("prod"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn admit(mut self, rule: impl Fn(&Applicant<'_>) -> bool + Send + Sync + 'static) -> Self {
+        self.admit = Some(AdmitRule::new(rule));
         self
     }
 
@@ -185,29 +237,38 @@ impl Builder {
     /// # Errors
     /// [`StartError`] says what to change so that the node can start.
     pub fn start(&self) -> Result<Handle, StartError> {
-        let params = match &self.params {
+        let mut params = match &self.params {
             Some(params) => params.clone(),
             None => Params::try_from(Config::default())?,
         };
         let tags: Vec<(&str, &str)> = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        params.admit = self.admit.clone().or(params.admit);
+        let lookup = self.first_lookup()?;
+        let known = lookup.as_ref().map_or(&self.seeds[..], FirstLookup::addrs);
         let mut options = self.options.clone();
         if !self.is_bound {
-            options.bind = default_bind(options.bind.port(), self.advertised, &self.seeds);
+            options.bind = default_bind(options.bind.port(), self.advertised, known);
         }
-        let fixed_addr = self.host.as_ref().map(|host| host.addr()).or(self.advertised);
+        let (addr, lacks) = self.address(options.bind, known)?;
+        params.starts_idle = lacks != Lacks::Nothing;
+        let max = params.limits.seeds as usize;
+        let seeds = match lacks {
+            Lacks::Nothing if lookup.is_some() => first_seeds(options.bind, known, max),
+            Lacks::Nothing | Lacks::Seed | Lacks::SeedAndAddress => self.seeds.clone(),
+        };
         let identity = Identity {
             name: self.name,
             cluster: &self.cluster,
-            addr: fixed_addr.map_or_else(|| reachable(options.bind, &self.seeds), Ok)?,
+            addr,
             boot: fresh_boot()?,
             zone: &self.zone,
             tags: &tags,
         };
         let (mut all, handle) = match &self.host {
             Some(host) => {
-                host.event_loop(params, &identity, &self.seeds, &options).map(|(one, handle)| (vec![one], handle))?
+                host.event_loop(params, &identity, &seeds, &options).map(|(one, handle)| (vec![one], handle))?
             }
-            None => Loop::divided(self.loops, params, &identity, &self.seeds, &options)?,
+            None => Loop::divided(self.loops, params, &identity, &seeds, &options)?,
         };
         if let Some(dir) = &self.data_dir {
             all[0].set_data_dir(dir)?;
@@ -218,7 +279,37 @@ impl Builder {
             }
         })?;
         handle.0.leaves.store(self.leaves, Relaxed);
+        if let Some(lookup) = lookup {
+            lookup.follow(&handle, (&seeds, max), lacks)?;
+        }
         Ok(handle)
+    }
+
+    /// Whether there are names to resolve. A network in memory has its own seeds.
+    fn resolves_names(&self) -> bool {
+        !self.seed_names.is_empty() && self.host.is_none()
+    }
+
+    /// Looks up the names of the seeds, if there are any.
+    fn first_lookup(&self) -> Result<Option<FirstLookup>, StartError> {
+        let resolver = || self.resolver.clone().unwrap_or_else(Resolver::of_system);
+        self.resolves_names().then(|| FirstLookup::new(resolver(), &self.seeds, &self.seed_names)).transpose()
+    }
+
+    /// Returns the address to advertise, and what the node has to wait for. `seeds` are the addresses known so far.
+    fn address(&self, bind: SocketAddr, seeds: &[SocketAddr]) -> Result<(SocketAddr, Lacks), StartError> {
+        let fixed = self.host.as_ref().map(|host| host.addr()).or(self.advertised);
+        let chosen = fixed.map_or_else(|| reachable(bind, seeds), Ok);
+        if !self.resolves_names() {
+            return Ok((chosen?, Lacks::Nothing));
+        }
+        let has_snapshot = || self.data_dir.iter().any(|dir| folder::FILES.iter().any(|name| dir.join(name).exists()));
+        Ok(match chosen.ok().filter(|addr| self.advertised.is_some() || !addr.ip().is_unspecified()) {
+            Some(addr) if seeds.is_empty() && !has_snapshot() => (addr, Lacks::Seed),
+            Some(addr) => (addr, Lacks::Nothing),
+            None if bind.is_ipv4() => ((Ipv4Addr::LOCALHOST, bind.port()).into(), Lacks::SeedAndAddress),
+            None => ((Ipv6Addr::LOCALHOST, bind.port()).into(), Lacks::SeedAndAddress),
+        })
     }
 }
 

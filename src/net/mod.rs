@@ -28,7 +28,7 @@
 //
 //   builder      starts a node with defaults
 //   host         what a builder asks of a network in memory
-//   event_loop   drives the nodes
+//   event_loop   drives the nodes;  seeds: resolves the names of seeds
 //   handle       the calls of a program;  data_dir: the thread that writes snapshots;  socket: batches of datagrams
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
@@ -45,6 +45,8 @@ mod lock_free;
 #[path = "../../tests/common/not_run.rs"]
 mod not_run;
 mod options;
+#[doc(hidden)]
+pub mod seeds;
 mod socket;
 mod system;
 mod values;

@@ -310,6 +310,12 @@ impl Node {
         self.cx.notices.pop()
     }
 
+    /// Queues a notice of the driver.
+    #[cfg(feature = "net")]
+    pub(crate) fn notify(&mut self, notice: Notice) {
+        self.cx.notify(notice);
+    }
+
     /// Returns the time at which the next [`Input::Tick`] is due, or `None` if no timer is running.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {

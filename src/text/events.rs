@@ -75,6 +75,8 @@ impl Notice {
             | Self::NotPinned { .. }
             | Self::StateIncomplete { .. }
             | Self::FoldWaits { .. }
+            | Self::NotAdmitted { .. }
+            | Self::SeedUnresolved { .. }
             | Self::StoreFailed { .. }
             | Self::FileDamaged { .. }
             | Self::Fence { valid: false } => Severity::Warn,
@@ -96,7 +98,10 @@ impl fmt::Display for Event {
             Self::Joined { members: 1 } => f.write_str("founded a cluster"),
             Self::Joined { members } => write!(f, "joined a cluster of {members} members"),
             Self::JoinRefused { reason: JoinRefusal::Full, by } => {
-                write!(f, "{by} has no room for another member; raise limits.members there")
+                write!(
+                    f,
+                    "{by} has no room for another member; raise limits.members there, unless it refuses this node"
+                )
             }
             Self::JoinRefused { reason: JoinRefusal::NameTaken, by } => {
                 write!(f, "{by} knows a live node of this name; give one of the two another name")
@@ -270,6 +275,14 @@ impl fmt::Display for Notice {
             ),
             Self::MoreWritesDropped { count } => {
                 write!(f, "{count} further writes to shared keys were dropped; compare all keys with a backup")
+            }
+            Self::NotAdmitted { by } => write!(
+                f,
+                "the program at {by} does not admit this node; compare its rule with the name, address and tags of this \
+                 node, and restart this node"
+            ),
+            Self::SeedUnresolved { host, port, reason } => {
+                write!(f, "cannot resolve the seed {host}:{port}: {reason}; check the name and this host's resolver")
             }
             Self::FoldWaits { member, name } => {
                 let member: &dyn fmt::Display = name.as_ref().map_or(member, |name| name);

@@ -7,6 +7,7 @@ mod fences;
 mod handle;
 mod hosts;
 mod incoming;
+mod joining;
 mod networks;
 #[path = "../common/not_run.rs"]
 mod not_run;

@@ -4,6 +4,7 @@
 //! All randomness comes from a seed, which each panic prints. A test first asserts that the situation occurred at all
 //! (datagrams lost, suspicions raised, refutations made), and then checks its consequences.
 
+mod admit;
 mod capacity;
 mod detection;
 mod families;

@@ -9,9 +9,10 @@
 
 use core::net::SocketAddr;
 
+use super::applicants::is_refusal;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Timer};
-use crate::events::{Capacity, Event, JoinRefusal};
+use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::events::{Capacity, Event, JoinRefusal, Notice};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, NodeId, Phase};
@@ -55,6 +56,8 @@ pub(crate) struct Admission {
     refused: u8,
     /// One of the members that have no slot for this node.
     refused_by: Option<SocketAddr>,
+    /// One of the members whose program has refused this node.
+    not_admitted_by: Option<SocketAddr>,
     /// The number of times that this node has asked other members whether they have room for it.
     tries: u8,
     /// Whether a member has asked this node to introduce itself, although all members should know it by now.
@@ -71,6 +74,9 @@ impl Admission {
         let nonce = cookie.nonce;
         let Some(asked) = self.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else { return false };
         *asked = 0;
+        if is_refusal(cookie) {
+            self.not_admitted_by = Some(by);
+        }
         match cookie.status {
             SeedStatus::Joined => self.admitted += 1,
             SeedStatus::Full if cookie.members >= own_slots => {
@@ -117,6 +123,22 @@ impl Members {
         {
             self.admission.is_doubtful = true;
             cx.arm(Timer::Admission, now);
+        }
+    }
+
+    /// Handles the refusal with which a member has answered a ping. A node that has joined lately leaves. One that has
+    /// been a member for long has met another cluster, and only reports it.
+    pub(crate) fn on_refusal(&mut self, cx: &mut Context, sender: Sender) {
+        let (now, by) = (cx.now(), Some(sender.addr));
+        // Another member may have admitted this node, and the sender accepts that as soon as it hears of it.
+        if sender.slot.is_none() || cx.phase() != Phase::Joined || now < self.join.known_from {
+            return;
+        }
+        if self.is_recent_member(now) {
+            self.admission = Admission { refused: 1, refused_by: by, not_admitted_by: by, ..Admission::default() };
+            cx.arm(Timer::Admission, now);
+        } else if !core::mem::replace(&mut self.refusals.was_refused, true) {
+            cx.notify(Notice::NotAdmitted { by: sender.addr });
         }
     }
 
@@ -197,6 +219,10 @@ impl Members {
         let most_refuse = self.admission.refused > self.admission.admitted;
         if let Some(refused_by) = self.admission.refused_by.filter(|_| most_refuse) {
             self.admission.giving_up = GivingUp::Leaving { refused_by };
+            if let Some(by) = self.admission.not_admitted_by {
+                self.refusals.was_refused = true;
+                cx.notify(Notice::NotAdmitted { by });
+            }
             let left = self.on_leave_command(cx);
             debug_assert!(left.is_ok(), "a member can leave");
             return;

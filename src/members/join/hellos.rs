@@ -289,13 +289,14 @@ impl Members {
         }
     }
 
-    /// Sends this node's profile to the address `addr` of a member, if the member advertises another address.
+    /// Sends this node's profile to the address `addr` of a member, if the member advertises another address, or if
+    /// this node [was refused](super::applicants) before.
     ///
     /// Gossip goes to the advertised address, so it never arrives if that address is wrong. With the profile, the
     /// member can ask this node for a [reachability check](crate::members::paths::reachability).
     pub(crate) fn send_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
         let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
-        if elsewhere && cx.phase() == Phase::Joined {
+        if (elsewhere || self.refusals.was_refused) && cx.phase() == Phase::Joined {
             cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message: Message::Introduction });
         }
     }

@@ -4,6 +4,7 @@
 
 pub(crate) mod admission;
 mod answers;
+pub(crate) mod applicants;
 pub(crate) mod cookie;
 mod hellos;
 mod introductions;

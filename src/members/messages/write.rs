@@ -3,6 +3,7 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
+use crate::members::join::applicants::NOT_ADMITTED;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
 use crate::members::repair::anti_entropy::listing_room;
 use crate::members::table::{Introduction, LOCAL_SLOT};
@@ -78,13 +79,14 @@ impl Members {
             let incarnation = Incarnation::new(last_logged_generation()?, 0);
             Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
         };
+        let is_refusal = status == SeedStatus::Full && self.is_refused(cx, asker, boot);
         let cookie = Cookie {
             nonce,
             cookie: self.join.cookies.make(now, outgoing.to, boot),
             uptime_ms: cx.uptime().as_millis(),
             status,
             held: self.last_known(asker).or_else(of_log),
-            members: self.up_count(),
+            members: if is_refusal { NOT_ADMITTED } else { self.up_count() },
             end: MEMBER_LIST_END,
             observed: outgoing.to,
         };

@@ -8,6 +8,7 @@ use arrayvec::{ArrayString, ArrayVec};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 
 use crate::config::{Voters, VotersError};
+use crate::events::Notice;
 use crate::members::TagsError;
 use crate::net::error::CommandError;
 use crate::node::Node;
@@ -36,6 +37,8 @@ pub(crate) enum Request {
     SetTags(Arc<NewTags>),
     SetVoters(Arc<NewVoters>),
     ForgetSilentSeeds,
+    /// Pass a notice of another thread on to the program.
+    Notify(Notice),
     ForgetSeeds(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),
     /// Send with the label of the first cluster, and also accept that of the second.
     SetCluster(ClusterKey, Option<ClusterKey>),

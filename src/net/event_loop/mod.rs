@@ -156,7 +156,7 @@ impl Loop {
     #[cfg(feature = "testing")]
     pub(crate) fn set_seeds(&mut self, seeds: Vec<SocketAddr>) {
         if let Some(endpoint) = self.first() {
-            endpoint.seeds = seeds.into();
+            endpoint.seeds = Some(seeds.into());
         }
     }
 
@@ -295,7 +295,7 @@ impl Loop {
                     // This event loop handles only rumors. The node's first event loop makes it join.
                     return;
                 }
-                let seeds = core::mem::take(&mut endpoint.seeds);
+                let Some(seeds) = endpoint.seeds.take() else { return };
                 let joined = endpoint.node.handle_input(now, Input::Join(&seeds));
                 debug_assert!(joined.is_ok(), "their number was checked, and the node is new");
                 endpoint.take_output(now, buffers);

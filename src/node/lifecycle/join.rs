@@ -3,8 +3,9 @@
 use core::net::SocketAddr;
 
 use crate::context::{Sender, Timer};
-use crate::events::{Event, JoinRefusal};
+use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::LOCAL_SLOT;
+use crate::members::join::applicants::{UNASKED, is_refusal};
 use crate::members::join::progress::JoinStep;
 use crate::members::join::targets::TargetKind;
 use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE};
@@ -78,6 +79,7 @@ impl Node {
                 None => return Ok(()),
             },
             Phase::Joining => SeedStatus::Joining,
+            Phase::Joined if self.members.is_refused(&self.cx, sender.id, sender.boot) => SeedStatus::Full,
             Phase::Joined if missing.is_none() => SeedStatus::Joined,
             Phase::Joined => SeedStatus::Full,
             Phase::Idle | Phase::Leaving | Phase::Left => return Err(DropReason::NotRunning),
@@ -89,6 +91,10 @@ impl Node {
     pub(in crate::node) fn on_cookie(&mut self, sender: Sender, raw: &RawCookie) {
         let Some(cookie) = raw.get() else { return };
         let id = sender.id;
+        if is_refusal(&cookie) && cookie.nonce == UNASKED {
+            self.members.on_refusal(&mut self.cx, sender);
+            return;
+        }
         if !self.members.note_cookie(&mut self.cx, sender, cookie) {
             return;
         }
@@ -104,6 +110,9 @@ impl Node {
             return;
         }
         self.members.note_held_by(&mut self.cx, &cookie);
+        if is_refusal(&cookie) {
+            self.cx.notify(Notice::NotAdmitted { by: sender.addr });
+        }
         match cookie.status {
             SeedStatus::Joined => {
                 self.members.send_introduction(&mut self.cx, id, sender.addr);

@@ -62,8 +62,11 @@ impl Node {
     fn on_section(&mut self, sender: &Sender, section: &Section<'_>, via: &mut UpdateSource) -> Result<(), DropReason> {
         let only_rumors = self.cx.division.only_rumors;
         let is_data = matches!(section, Section::Rumors(_) | Section::RumorDigests(_) | Section::StatePage(_));
-        if sender.slot.is_none() && (is_data || only_rumors) {
-            self.admit_data(sender)?;
+        if sender.slot.is_none() {
+            if is_data || only_rumors {
+                self.admit_data(sender)?;
+            }
+            self.shut_out_refused(sender, section, *via)?;
         }
         match *section {
             Section::Rumors(new) => self.rumors.on_rumors(&mut self.cx, &self.members, sender, new),
@@ -76,7 +79,11 @@ impl Node {
             _ if only_rumors => {}
             Section::Ping(raw) => {
                 self.members.reachability.note_ping(self.cx.now());
-                return self.members.on_ping(&mut self.cx, *sender, raw.nonce.get());
+                self.members.on_ping(&mut self.cx, *sender, raw.nonce.get())?;
+                if sender.slot.is_none() {
+                    self.members.tell_if_refused(&mut self.cx, *sender);
+                }
+                return Ok(());
             }
             Section::PingRequest(raw) => return self.members.on_ping_request(&mut self.cx, *sender, raw),
             Section::Leave(raw) => return self.members.on_leave(&mut self.cx, *sender, raw),
@@ -92,8 +99,10 @@ impl Node {
             Section::Claims(claims) => self.apply_claims(claims, *via),
             Section::Profiles(profiles) => {
                 for profile in profiles {
-                    self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
-                    self.report_changes();
+                    if self.members.admits(&mut self.cx, sender, &profile) {
+                        self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
+                        self.report_changes();
+                    }
                 }
             }
             Section::Cookie(raw) => self.on_cookie(*sender, raw),
@@ -129,13 +138,28 @@ impl Node {
         Ok(())
     }
 
+    /// Drops the updates of a node that the program has refused, and its requests for the members and the keys.
+    fn shut_out_refused(&self, sender: &Sender, section: &Section<'_>, via: UpdateSource) -> Result<(), DropReason> {
+        let is_update = matches!(section, Section::Claims(_) | Section::Profiles(_));
+        let is_barred = (is_update && matches!(via, UpdateSource::Gossip { .. }))
+            || matches!(section, Section::PageRequest(_) | Section::StateWalk(_));
+        if is_barred && self.members.is_refused(&self.cx, sender.id, sender.boot) {
+            return Err(DropReason::UnknownSender);
+        }
+        Ok(())
+    }
+
     /// Rate-limits rumors and state from non-members. Some are accepted, because rumors of a new member may overtake
-    /// the update about its join. A joining node knows no members yet, and accepts all.
+    /// the update about its join. If the program may refuse members, none are, and anti-entropy fetches them later. A
+    /// joining node knows no members yet, and accepts all.
     fn admit_data(&mut self, sender: &Sender) -> Result<(), DropReason> {
-        let is_admitted = self.cx.phase() != Phase::Joined
-            || self.members.is_member(sender)
-            || self.cx.admit_data_of_stranger(sender.addr);
-        if is_admitted { Ok(()) } else { Err(DropReason::OverBudget) }
+        if self.cx.phase() != Phase::Joined || self.members.is_member(sender) {
+            return Ok(());
+        }
+        if self.cx.params.admit.is_some() {
+            return Err(DropReason::UnknownSender);
+        }
+        if self.cx.admit_data_of_stranger(sender.addr) { Ok(()) } else { Err(DropReason::OverBudget) }
     }
 
     /// Applies the claims in one section of a datagram.

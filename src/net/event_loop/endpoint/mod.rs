@@ -76,8 +76,8 @@ pub(crate) struct Endpoint {
     pub max_datagram: usize,
     probe_interval: Span,
     pub shared: Arc<Shared>,
-    /// The seeds to join through at the start.
-    pub seeds: Box<[SocketAddr]>,
+    /// The seeds to join through at the start. `None` if the node stays idle until a handle makes it join.
+    pub seeds: Option<Box<[SocketAddr]>>,
     /// The other event loops that work for the node, if there are any.
     pub grouped: Option<Box<GroupedLoop>>,
     /// Whether this event loop handles only rumors, because another one does everything else for the node.
@@ -207,7 +207,7 @@ impl Endpoint {
         let addr = advertised(identity.addr, &port)?;
         let max_datagram = params.max_datagram();
         let probe_interval = params.probe_interval;
-        let limits = params.limits().clone();
+        let (limits, joins) = (params.limits().clone(), !params.starts_idle);
         let (node_bytes, notices_max) = (Node::memory_bytes(&params), Notice::queued(&params));
         let started = setup.clock.now();
         let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
@@ -248,7 +248,7 @@ impl Endpoint {
             traces: Traces::new(identity.name),
             max_datagram,
             probe_interval,
-            seeds: seeds.iter().copied().filter(|seed| shared.fixed.needs_seed(*seed)).collect(),
+            seeds: joins.then(|| seeds.iter().copied().filter(|seed| shared.fixed.needs_seed(*seed)).collect()),
             grouped: None,
             only_rumors: false,
             snapshots: None,

@@ -62,6 +62,10 @@ impl Endpoint {
                 self.node.forget_silent_seeds(now);
                 return Ok(());
             }
+            Request::Notify(notice) => {
+                self.node.notify(*notice);
+                return Ok(());
+            }
             Request::ForgetSeeds(seeds) => {
                 return self.node.forget_seeds(seeds).then_some(()).ok_or(CommandError::Refused(Refusal::NotJoined));
             }

@@ -68,7 +68,8 @@ pub struct Cookie {
     pub status: SeedStatus,
     /// The last record that the answering node has of a member with the asking node's name, if there is one.
     pub held: Option<Held>,
-    /// The number of members that the answering node knows to be up.
+    /// The number of members that the answering node knows to be up, or `u32::MAX` if its program has refused the
+    /// asking node.
     pub members: u32,
     /// The position at which the answering node's list of members ends. The asking node requests this list page by
     /// page.

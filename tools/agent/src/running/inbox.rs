@@ -5,10 +5,10 @@ use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
 use bruit::Event;
+use bruit::net::seeds::Found;
 use bruit_terminal::failure::Failure;
 
 use crate::protocol::view::Left;
-use crate::running::network::resolver::Found;
 
 /// A message to the main thread.
 pub enum Message {

@@ -6,6 +6,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 
 use bruit::Profile;
+use bruit::net::seeds::Seeds;
 
 use crate::protocol::names::Names;
 use crate::running::clients::quotas::Connections;
@@ -21,7 +22,6 @@ use crate::running::membership::standing::Standings;
 use crate::running::membership::tags;
 use crate::running::network::advertising::Advertising;
 use crate::running::network::families::Families;
-use crate::running::network::seeds::Seeds;
 use crate::running::state::replica::Replica;
 use crate::running::threads::locked;
 

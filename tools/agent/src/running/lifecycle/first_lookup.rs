@@ -3,6 +3,7 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use bruit::net::seeds::{ANSWER_WITHIN, Failures, Found, PAUSE_MAX, PAUSE_MIN, Resolver};
 use bruit_config::{Resolved, Seed, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -10,8 +11,7 @@ use super::args::Args;
 use crate::protocol::event::Level;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
-use crate::running::network::resolver::{Found, Resolver};
-use crate::running::network::seeds::{self, ANSWER_WITHIN, LoggedFailures, PAUSE_MAX, PAUSE_MIN};
+use crate::running::network::seeds;
 use crate::running::server::gate::Gate;
 use crate::running::threads::{no_thread, thread};
 
@@ -70,7 +70,7 @@ fn first(
         return Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))));
     }
     let began = Instant::now();
-    let mut logged = LoggedFailures::default();
+    let mut logged = Failures::default();
     let mut pause = PAUSE_MIN;
     loop {
         let (asked, of, to) = (seeds.clone(), resolver.clone(), main.clone());
@@ -85,7 +85,7 @@ fn first(
                 Err(_) => return Ok(Err(Signal::End)),
             }
         };
-        logged.log_new(&found, log);
+        logged.report_new(&found, |seed, why| seeds::log_failure(log, seed, why));
         if !found.addrs.is_empty() || has_snapshot(settings) {
             return Ok(Ok(found));
         }

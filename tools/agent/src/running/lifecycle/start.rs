@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
 
 use bruit::Params;
+use bruit::net::seeds::{Found, Resolver, Seeds};
 use bruit::net::{self, Options, StartError};
 use bruit::seal::Sealing;
 use bruit_config::{Origin, Resolved, Settings};
@@ -41,8 +42,7 @@ use crate::running::network::address;
 use crate::running::network::advertising::{self, Advertising};
 use crate::running::network::families::Families;
 use crate::running::network::interfaces::Interfaces;
-use crate::running::network::resolver::{Found, Resolver};
-use crate::running::network::seeds::{self, Seeds};
+use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::state::replica::Replica;
 use crate::running::state::watchers::Watchers;
@@ -70,7 +70,7 @@ impl Agent {
         let params = params(&with_own_needs(&settings))?;
         let sealing = params.sealing().cloned();
         let cx = start_node(&settings, params, (advertised.addr, &addrs), &main, &log)?;
-        let (seeds, orders) = Seeds::new(resolver, &settings);
+        let (seeds, orders) = Seeds::new(resolver, seeds::of(&settings));
         let advertising = Advertising::new(&settings, &advertised, &found.addrs);
         let shared = Arc::new(assemble(cx, &settings, sealing, (seeds, advertising), &listening, main));
         log_start(&log, &shared, &settings);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use bruit::net::seeds::Resolver;
 use bruit::{Event, JoinRefusal};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
@@ -19,7 +20,6 @@ use super::reload;
 use crate::protocol::event::{self, Level};
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
-use crate::running::network::resolver::Resolver;
 use crate::running::server::gate::Gate;
 use crate::running::state::storage;
 use crate::running::system::{signals, systemd};

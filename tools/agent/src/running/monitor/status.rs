@@ -18,6 +18,7 @@ use crate::protocol::status::{
 use crate::protocol::view::Usage;
 use crate::running::convert;
 use crate::running::membership::standing;
+use crate::running::network::seeds;
 use crate::running::shared::Shared;
 
 /// The kinds of messages whose age is measured at their arrival, with the names of their histograms.
@@ -67,7 +68,7 @@ pub fn status(shared: &Shared, monitor: &Monitor) -> Status {
         limits: snapshot.info.limits.iter().map(limit).collect(),
         conflicts: snapshot.conflicts.clone(),
         recent: shared.cx.log.recent().lines(),
-        seed_names: shared.seeds.names(),
+        seed_names: seeds::names(shared.seeds.names()),
         ..empty(about(shared, &snapshot))
     };
     let problems = problems::find(&status, &snapshot, monitor, &shared.cx.log.recent());

@@ -9,5 +9,4 @@ mod announcements;
 mod announcements;
 pub mod families;
 pub mod interfaces;
-pub mod resolver;
 pub mod seeds;

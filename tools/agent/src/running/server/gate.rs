@@ -7,6 +7,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use bruit::net::seeds::Resolver;
 use bruit_config::{Seed, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -16,7 +17,6 @@ use crate::running::clients::quotas::Connections;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::recent::Recent;
 use crate::running::monitor::history::Monitor;
-use crate::running::network::resolver::Resolver;
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::threads::locked;
@@ -148,7 +148,7 @@ impl Waiting {
     /// Returns the status document.
     pub fn status(&self) -> Status {
         let about = About { uptime_s: self.since.elapsed().as_millis() as f64 / 1e3, ..self.about.clone() };
-        monitor::status_without_node(about, self.recent.lines(), self.resolver.report(&self.seeds))
+        monitor::status_without_node(about, self.recent.lines(), seeds::names(self.resolver.report(&self.seeds)))
     }
 
     /// Returns the failure for a request that needs the node.
@@ -167,12 +167,12 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
+    use bruit::net::seeds::FIRST_IS_ENOUGH;
     use std::sync::mpsc::channel;
 
     use bruit_config::{Environment, Flags};
 
     use super::*;
-    use crate::running::network::resolver::FIRST_IS_ENOUGH;
 
     /// Returns the gate of an agent with these seeds, and the time at which it began to wait.
     fn gate(seeds: &[&str]) -> (Gate, Instant) {

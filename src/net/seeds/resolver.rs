@@ -1,17 +1,14 @@
 //! Resolves host names on separate threads. The system's resolver may take half a minute and cannot be interrupted, and
-//! neither a client's request nor the end of the agent must wait for it.
+//! neither the start nor the end of a node must wait for it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
-use bruit_config::Seed;
-
-use crate::protocol::status::SeedName;
-use crate::running::convert::millis;
-use crate::running::threads::{locked, thread};
+use super::name::Seed;
 
 /// The longest time for which [`Resolver::resolve`] waits for answers if it knows at least one address.
 pub const FIRST_IS_ENOUGH: Duration = Duration::from_secs(1);
@@ -21,7 +18,7 @@ const LOOKUPS_MAX: usize = 64;
 const NAMES_MAX: usize = 256;
 
 /// A function that looks up one name, however long that takes.
-pub type Lookup = dyn Fn(&str, u16) -> Result<Vec<SocketAddr>, String> + Send + Sync;
+type Lookup = dyn Fn(&str, u16) -> Result<Vec<SocketAddr>, String> + Send + Sync;
 
 /// The state of the lookups of one name.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +40,7 @@ struct Name {
 pub struct Resolver(Arc<Inner>);
 
 struct Inner {
-    lookup: Box<Lookup>,
+    lookup: AssertUnwindSafe<Box<Lookup>>,
     names: Mutex<BTreeMap<Seed, Name>>,
     answered: Condvar,
 }
@@ -67,6 +64,24 @@ pub struct Found {
     pub waiting: Vec<Seed>,
 }
 
+/// The result of the last lookup of a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LastLookup {
+    /// The seed with this name.
+    pub seed: Seed,
+    /// The number of addresses that the lookup has found.
+    pub addresses: usize,
+    /// The reason why the lookup has failed. `None` if it has not, or if none has ended yet.
+    pub error: Option<String>,
+    /// How long the lookup took, or how long the present one has lasted if that is longer.
+    pub took: Duration,
+}
+
+/// Starts a thread. Its stack is small because neither lookups nor joins need more.
+pub(super) fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    std::thread::Builder::new().name(name.to_owned()).stack_size(256 << 10).spawn(work).map(drop)
+}
+
 impl Resolver {
     /// Creates a resolver that asks the system.
     pub fn of_system() -> Self {
@@ -78,11 +93,15 @@ impl Resolver {
 
     /// Creates a resolver that calls `lookup`.
     pub fn new(lookup: impl Fn(&str, u16) -> Result<Vec<SocketAddr>, String> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(Inner { lookup: Box::new(lookup), names: Mutex::default(), answered: Condvar::new() }))
+        Self(Arc::new(Inner {
+            lookup: AssertUnwindSafe(Box::new(lookup)),
+            names: Mutex::default(),
+            answered: Condvar::new(),
+        }))
     }
 
     fn names(&self) -> MutexGuard<'_, BTreeMap<Seed, Name>> {
-        locked(&self.0.names)
+        self.0.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Looks up all names at the same time. Waits up to `patience` for the answers, but only up to [`FIRST_IS_ENOUGH`]
@@ -130,7 +149,7 @@ impl Resolver {
     }
 
     /// Returns the results of the last lookups of those seeds that are not given by a usable address. Starts no lookup.
-    pub fn report(&self, seeds: &[Seed]) -> Vec<SeedName> {
+    pub fn report(&self, seeds: &[Seed]) -> Vec<LastLookup> {
         let report = |seed: &Seed| {
             let name = match seed.addr() {
                 Some(Ok(_)) => return None,
@@ -139,11 +158,11 @@ impl Resolver {
             };
             let took = name.began.map_or(name.took, |began| began.elapsed().max(name.took));
             let (addresses, error) = match name.last {
-                Some(Ok(addresses)) => (addresses as u32, None),
+                Some(Ok(addresses)) => (addresses, None),
                 Some(Err(why)) => (0, Some(why)),
                 None => (0, None),
             };
-            Some(SeedName { name: seed.to_string(), addresses, error, took_ms: millis(took) })
+            Some(LastLookup { seed: seed.clone(), addresses, error, took })
         };
         seeds.iter().filter_map(report).collect()
     }
@@ -175,7 +194,7 @@ impl Resolver {
     }
 
     fn look_up(&self, seed: &Seed) {
-        let answer = match (self.0.lookup)(&seed.host, seed.port) {
+        let answer = match (self.0.lookup.0)(&seed.host, seed.port) {
             Ok(addrs) if addrs.is_empty() => Err("it has no address".to_owned()),
             answer => answer,
         };
@@ -246,6 +265,6 @@ mod tests {
         assert_eq!(resolver.resolve(&asked, patience).failed, [(seed("peers"), "gone".to_owned())]);
         let report = resolver.report(&[seed("10.0.0.1:1"), seed("peers")]);
         assert_eq!(report.len(), 1, "an address needs no lookup");
-        assert_eq!((report[0].name.as_str(), report[0].error.as_deref()), ("peers:4100", Some("gone")));
+        assert_eq!((&report[0].seed, report[0].error.as_deref()), (&seed("peers:4100"), Some("gone")));
     }
 }
