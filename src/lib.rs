@@ -77,7 +77,7 @@
 //!
 //! # Where to start reading
 //! - `node`: connects the components. Begin with `node/receive` and `node/transmit`, the paths of a datagram.
-//! - `members`, `rumors`, `state`, `fences`, `averaging`: the components of the protocol, one folder each.
+//! - `members`, `rumors`, `state`, `fences`, `averaging`, `questions`: the components of the protocol, one folder each.
 //! - `context`: the time, timers, outbox and rate limits that the components share.
 //! - [`wire`], [`seal`]: the layout of datagrams, and their encryption.
 //! - [`net`]: sockets, threads and the event loop.
@@ -109,6 +109,7 @@ pub mod owners;
 #[cfg(feature = "plan")]
 pub mod plan;
 mod proposals;
+mod questions;
 mod rumors;
 pub mod seal;
 #[cfg(feature = "sim")]
@@ -124,13 +125,15 @@ pub mod wire;
 pub use averaging::{Aggregate, Estimate, Sketch};
 pub use config::{
     ACCUSERS_MAX, Applicant, Config, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Identity, Limits,
-    Params, Profile, Rule, RumorStart, SeenVoters, Sends, Standing, Voters, VotersError, ZoneLink, ZoneLinks,
+    Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule, RumorStart, SeenVoters, Sends, Standing, Voters,
+    VotersError, ZoneLink, ZoneLinks,
 };
 pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef};
 pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
 pub use members::{MemberView, TagKey, Tags, TagsError, ZoneTraffic, ZoneView};
 pub use node::{Handover, Input, Node, SnapshotPart, SnapshotStatus, Transmit, extensions};
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};
+pub use questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 pub use rumors::{Order, Publication};
 pub use snapshot::RestoreError;
 pub use state::{

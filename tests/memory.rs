@@ -144,6 +144,22 @@ fn members_alone(members: u32) -> Limits {
 }
 
 #[test]
+fn questions_take_their_declared_memory() {
+    let default = Params::try_from(Config::default()).expect("agrees with itself");
+    let mut odd = bruit::QuestionLimits::default();
+    (odd.asked, odd.awaited, odd.handled, odd.topics, odd.bytes) = (7, 3_001, 13, 3, 100_001);
+    let all = [default.clone().without_questions(), default.clone(), default.with_questions(odd).expect("in range")];
+    let [none, usual, _] = all.map(|params| {
+        let said = Node::memory_bytes(&params) as u64;
+        let (tally, _node) = counted(|| Node::new(params, &identity(), 1, Instant::ZERO));
+        assert_eq!(tally.held(), said);
+        said
+    });
+    println!("questions take {} bytes", usual - none);
+    assert!(usual - none < 768 << 10);
+}
+
+#[test]
 fn members_cost_132_bytes_plus_texts() {
     // Up to 1,024 members, each also adds 56 bytes to the list of absent processes.
     for (members, most) in [(1_000, 132.0 + 56.0), (10_000, 132.0), (100_000, 132.0)] {

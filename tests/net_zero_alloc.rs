@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
-use bruit::{Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Topic, Voters, Write};
+use bruit::{
+    Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Question, Topic, Voters, Write,
+};
 
 #[cfg(target_os = "linux")]
 #[path = "zero_alloc/in_memory.rs"]
@@ -197,6 +199,8 @@ fn running_loops_never_allocate() {
         std::thread::sleep(Duration::from_millis(200));
     }
 
+    ask_and_answer(&nodes[..NODES - 4]);
+
     let write = Write { key: b"kept", value: Some(b"v"), class: Class::Normal, durable: true, ttl: None };
     nodes[1].write(&write).expect("room");
     nodes[1].survey_stored(None).expect("it is a member");
@@ -240,6 +244,29 @@ fn running_loops_never_allocate() {
     std::fs::remove_dir_all(folders()).expect("it is writable");
     assert_eq!(ALLOCATIONS.load(Relaxed), 0, "allocations while stopping");
     assert_eq!(counted_after_one_allocation(), 1, "the counter must see an allocation");
+}
+
+/// Lets several nodes ask all members at once, with short and long payloads. Only `answering` have a handler.
+fn ask_and_answer(answering: &[Handle]) {
+    for node in answering {
+        let questions = node.answer("echo").expect("a new topic");
+        std::thread::spawn(move || {
+            questions
+                .map(|asked| (asked.payload().to_vec(), asked))
+                .try_for_each(|(payload, asked)| asked.reply(payload))
+        });
+    }
+    std::thread::scope(|scope| {
+        for (nth, len) in [(0, 0), (0, 40_000), (0, 65_536), (1, 10), (NODES / 2, 2_000)] {
+            scope.spawn(move || {
+                let payload = vec![7; len];
+                let answers =
+                    answering[nth].ask(Question::new("echo", &payload).timeout(PATIENCE)).expect("room in time");
+                // On a busy machine, a member may count as dead for a moment.
+                assert!(answers.filter(|answer| answer.result.as_ref() == Ok(&payload)).count() > answering.len() / 2);
+            });
+        }
+    });
 }
 
 /// Checks the fence of a node, and counts the allocations of this thread meanwhile.

@@ -13,7 +13,9 @@ mod support;
 
 use std::collections::BTreeMap;
 
-use bruit::{Class, Input, Order, Phase, Publication, SharedOp, SharedWrite, Span, Topic, Write};
+use bruit::{
+    Class, Input, Order, Phase, Publication, Question, QuestionEvent, SharedOp, SharedWrite, Span, Topic, Write,
+};
 
 use bruit::wire::MAX_MAX_DATAGRAM;
 use forge::forge;
@@ -86,6 +88,45 @@ fn inputs_allocate_nothing() {
     never.extend(EVENTS.map(|e| format!("event {e}")).into_iter().filter(|e| !seen.contains_key(e)));
     never.extend(FOLDS.map(String::from).into_iter().filter(|what| !seen.contains_key(what)));
     assert!(never.is_empty(), "the seeds {SEEDS:?} never exercised {never:?}\n{report}");
+}
+
+#[test]
+fn questions_allocate_nothing() {
+    let (mut all, payload) = (Hosts::new(SEEDS[0]), vec![7; bruit::QUESTION_PAYLOAD_MAX]);
+    let (mut long_answers, mut missing) = (0, 0);
+    all.run_for(Span::secs(5));
+    for round in 0..2_000 {
+        let (host, len) = (all.any_host(), [0, 10, 1_024, 3_000, payload.len()][round % 5]);
+        let topic = ["a", "b", "bruit.c"][round % 3];
+        if round % 20 < 3 {
+            let asked = all.call(host, |node, now| node.ask(now, &Question::new(topic, &payload[..len])));
+            if let Some(Ok(id)) = asked.filter(|_| round % 7 == 0) {
+                all.call(host, |node, now| node.cancel_question(now, id));
+            }
+        } else if round % 500 == 499 {
+            all.kill(host);
+            all.restart(host);
+        }
+        for host in 0..HOSTS {
+            all.call(host, |node, now| {
+                let _may_be_taken = node.answer(topic);
+                while let Some(event) = node.poll_question(now) {
+                    match event {
+                        QuestionEvent::Asked { id, .. } => {
+                            node.reply(now, id, &payload[..len]).unwrap_or_else(|_| node.decline(now, id));
+                        }
+                        QuestionEvent::Answered { answer: Ok(answer), .. } => {
+                            long_answers += u32::from(answer == payload)
+                        }
+                        QuestionEvent::Answered { .. } => missing += 1,
+                        _ => {}
+                    }
+                }
+            });
+        }
+        all.run_for(Span::millis(10));
+    }
+    assert!(long_answers > 10 && missing > 10, "{long_answers} long answers, {missing} missing ones");
 }
 
 /// Gives the nodes of one cluster this many inputs. Returns how often each kind of event, fault, command and dropped

@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::admit::{AdmitRule, Applicant};
 use super::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, SENDS_MAX};
 use super::limits::Limits;
+use super::question_limits::QuestionLimits;
 use super::rule::Rule;
 use super::voters::Voters;
 use super::zone_links::ZoneLinks;
@@ -78,6 +79,8 @@ pub struct Params {
     pub(crate) voters: Option<Voters>,
     pub(crate) fence: Option<FenceParams>,
     pub(crate) sealing: Option<Sealing>,
+    /// `None` if the node neither asks nor answers.
+    pub(crate) questions: Option<QuestionLimits>,
     /// The second cluster whose label the node accepts from its start on.
     pub(crate) accepted_cluster: Option<ClusterKey>,
     pub(crate) admit: Option<AdmitRule>,
@@ -120,7 +123,7 @@ impl Params {
     /// Removes everything that an event loop does not need if it handles only rumors.
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn handle_only_rumors(&mut self) {
-        (self.voters, self.fence) = (None, None);
+        (self.voters, self.fence, self.questions) = (None, None, None);
         self.limits = Limits {
             suspects: 1,
             book: 1,
@@ -197,6 +200,7 @@ impl Params {
             voters: None,
             fence: None,
             sealing: None,
+            questions: Some(QuestionLimits::default()),
             accepted_cluster: None,
             admit: None,
             #[cfg(feature = "net")]
@@ -282,6 +286,21 @@ impl Params {
     #[must_use]
     pub fn with_admit(self, rule: impl Fn(&Applicant<'_>) -> bool + Send + Sync + 'static) -> Self {
         Self { admit: Some(AdmitRule::new(rule)), ..self }
+    }
+
+    /// Sets the room for [questions](crate::Question) and their answers.
+    ///
+    /// # Errors
+    /// Returns the first value that is out of range.
+    pub fn with_questions(self, limits: QuestionLimits) -> Result<Self, ConfigError> {
+        limits.check()?;
+        Ok(Self { questions: Some(limits), ..self })
+    }
+
+    /// Saves the memory for [questions](crate::Question). The node cannot ask, and has no handler for any topic.
+    #[must_use]
+    pub fn without_questions(self) -> Self {
+        Self { questions: None, ..self }
     }
 
     /// Sets how nodes of different zones exchange data.

@@ -96,6 +96,14 @@ impl Context {
             && self.budgets.datagrams.covers(now, 1)
     }
 
+    /// Whether the limits on datagrams and bytes permit another datagram, and keep half of their bursts after it. Traffic
+    /// that waits for this cannot crowd out the rest.
+    pub(crate) fn has_spare_budget(&self) -> bool {
+        let (now, p) = (self.now, &self.params);
+        self.budgets.bytes.covers(now, p.bytes_per_second / 10 + p.max_datagram as u32)
+            && self.budgets.datagrams.covers(now, p.datagrams_per_second / 10 + 1)
+    }
+
     /// Takes one token from the datagram budget. Returns `false` unless [`Self::has_budget`] holds.
     pub(crate) fn spend_on_datagram(&mut self) -> bool {
         let now = self.now;

@@ -115,6 +115,8 @@ pub(crate) enum Timer {
     Recall,
     /// Check whether the logs of shared keys must be compacted into a checkpoint (a fold), or continue leading a fold.
     Fold,
+    /// Repeat sections of questions that got no response, and end the questions whose deadline has come.
+    Questions,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -143,7 +145,7 @@ macro_rules! fixed_timers {
 fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
-    Release Zones Predecessor Greet StateCheck Recall Fold
+    Release Zones Predecessor Greet StateCheck Recall Fold Questions
 }
 
 impl Context {

@@ -17,6 +17,7 @@ impl Node {
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.changes += 1;
         }
+        self.questions.on_member_change(&mut self.cx);
         for at in 0..noted {
             let change = self.members.changes.noted()[at];
             if let Some(fences) = &mut self.fences {

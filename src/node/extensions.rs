@@ -8,6 +8,7 @@
 
 pub use crate::fences::messages::{seating, seating_vote, vote, vote_request};
 pub use crate::members::messages::{keys_kept, padding};
+pub use crate::questions::messages::{question_offer, question_piece, question_status};
 pub use crate::rumors::messages::{loops, rumor_ends, rumor_start};
 pub use crate::state::messages::{fold_notes, fold_request, fold_vote, state_fetch, state_piece, survey_of_logs};
 
@@ -148,6 +149,18 @@ extensions! {
     /// Says that the sender leaves with shared keys on its disk that no member has confirmed.
     KeysKept(keys_kept::KeysKept) = (keys_kept::CODE, "keys_kept")
         => node.members.on_keys_kept(&node.cx, sender);
+    /// Announces a question, and asks the receiver to fetch its payload.
+    QuestionOffer(&'a question_offer::RawOffer) = (question_offer::CODE, "question_offer")
+        => node.questions.on_offer(&mut node.cx, &node.members, sender, body),
+        question_offer::RawOffer => write_record(writer, code, content);
+    /// A part of the payload of a question or an answer.
+    QuestionPiece(question_piece::Piece<'a>) = (question_piece::CODE, "question_piece")
+        => node.questions.on_piece(&mut node.cx, &node.members, sender, &body),
+        question_piece::NextPiece => node.questions.write_piece(&content, writer);
+    /// Requests pieces of a question or an answer, confirms them, refuses a question, or ends the exchange.
+    QuestionStatus(&'a question_status::RawStatus) = (question_status::CODE, "question_status")
+        => node.questions.on_status(&mut node.cx, &node.members, sender, body),
+        question_status::RawStatus => write_record(writer, code, content);
 }
 
 /// Writes a section with one record into an empty datagram.

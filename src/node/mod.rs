@@ -1,6 +1,6 @@
 //! The protocol node: takes one input, and returns datagrams to send, events and a deadline.
 //!
-//! The node only connects its components: members, rumors, state, averaging and fences. Each of them has a folder of
+//! The node only connects its components: members, rumors, state, averaging, fences and questions. Each has a folder of
 //! its own and owns its data. They never call each other, except that all can read the members.
 //!
 //! This file defines [`Node`], its inputs and the calls that drive it. `receive` handles incoming datagrams, `transmit`
@@ -29,6 +29,7 @@ use crate::events::{Event, Notice};
 use crate::fences::Fences;
 use crate::members::Members;
 use crate::members::join::cookie::CookieIssuer;
+use crate::questions::Questions;
 use crate::rumors::{Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
@@ -148,6 +149,7 @@ pub struct Node {
     averaging: Averaging,
     /// `None` if no voters are declared.
     fences: Option<Box<Fences>>,
+    questions: Questions,
     readiness: Readiness,
     /// The last attempt to make sure that another member holds this node's keys before it stops, if there was one.
     handing: Option<Handing>,
@@ -199,6 +201,7 @@ impl Node {
             states: States::new(limits, now),
             averaging: Averaging::new(limits, now),
             fences: Fences::new(params, now),
+            questions: Questions::new(params),
             cx,
             access,
             readiness: Readiness::default(),

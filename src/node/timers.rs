@@ -57,6 +57,7 @@ impl Node {
             Timer::StateFetch => self.states.on_state_fetch_timer(&mut self.cx, &self.members),
             Timer::Admission => self.on_admission_timer(),
             Timer::Fence => self.with_fences(Fences::on_fence_timer),
+            Timer::Questions => self.questions.on_timer(&mut self.cx, &self.members),
             Timer::Release => self.with_fences(Fences::on_release_timer),
             // These timers only wake the driver when a rate limit has refilled. Its next `poll_transmit` does the work.
             Timer::RumorPush | Timer::StatePush => {}
@@ -82,6 +83,7 @@ impl Node {
     pub fn check_invariants(&self) {
         let (cx, members) = (&self.cx, &self.members);
         members.check_invariants();
+        self.questions.check_invariants();
         cx.check_timers();
         if cx.phase() == crate::Phase::Left {
             assert_eq!(cx.next_due(), None, "a node that has left does nothing any more");
@@ -119,7 +121,7 @@ impl Node {
     }
 
     fn report_reach_of_members(&mut self) {
-        let Self { cx, members, fences, .. } = self;
+        let Self { cx, members, fences, questions, .. } = self;
         if members.zones.unreachable_len() == 0 && !members.zones.is_any_unreachable() {
             return;
         }
@@ -138,6 +140,7 @@ impl Node {
             }
             room -= 1;
             let change = members.report_reach(cx, slot);
+            questions.on_member_change(cx);
             if let Some(fences) = fences {
                 fences.on_change(cx, members, change);
             }

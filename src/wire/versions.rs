@@ -35,3 +35,6 @@ pub const fn protocols(newest: u8, zone: &str) -> (u8, u8) {
 /// The protocol version from which on a datagram with a page of the member list has the state fingerprint 0 only if its
 /// sender holds no replicated state.
 pub(crate) const SHOWS_STATE_VERSION: u8 = 4;
+
+/// The first version whose members ask and answer questions.
+pub(crate) const QUESTIONS_VERSION: u8 = 4;

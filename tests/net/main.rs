@@ -12,6 +12,7 @@ mod networks;
 #[path = "../common/not_run.rs"]
 mod not_run;
 mod printing;
+mod questions;
 mod rounds;
 mod rumors;
 mod several_loops;

@@ -10,6 +10,7 @@ mod late_mail;
 mod mongering_against_paper;
 mod plan_detection;
 mod promises;
+mod questions;
 mod random_histories;
 mod replicas;
 mod ring_watch;

@@ -226,6 +226,15 @@ impl Hosts {
         result
     }
 
+    /// Calls methods of a node, if its host has one. Fails if that allocates memory.
+    pub fn call<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Instant) -> T) -> Option<T> {
+        let (node, now) = (self.hosts[host].node.as_mut()?, self.now);
+        let (tally, result) = counted(|| call(node, now));
+        assert_eq!(tally.allocations, 0, "a call allocated after input {}", self.inputs);
+        self.drain(host);
+        Some(result)
+    }
+
     /// Takes all datagrams and events from a node. Fails if the node allocates memory.
     pub fn drain(&mut self, host: usize) {
         let (now, from) = (self.now, self.hosts[host].addr);

@@ -26,6 +26,14 @@ impl Zones {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now + ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES)))
     }
 
+    /// Returns the time from which this node has at least half of its burst left on the link to a member's zone.
+    #[must_use]
+    pub fn spare_at(&self, slot: MemberSlot) -> Instant {
+        let Some(zone) = self.get(slot).filter(|_| self.is_far(slot)) else { return Instant::ZERO };
+        let burst = ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES));
+        Instant::ZERO + zone.busy_until.since(Instant::ZERO + burst / 2)
+    }
+
     /// Whether this node is within its share of the link to a member's zone. Anti-entropy begins only then, which
     /// leaves budget for new data and answers.
     #[must_use]
@@ -58,6 +66,14 @@ impl Zones {
         if let Some(zone) = self.get_mut(slot) {
             zone.traffic.sent_datagrams += 1;
             zone.traffic.sent_bytes += len as u64;
+        }
+    }
+
+    /// Charges a datagram to a member with more than its length. This is for traffic that may fill the budget with short
+    /// datagrams, whose headers of IP and UDP would take more than the part of the link that is left for them.
+    pub fn note_overhead(&mut self, now: Instant, slot: MemberSlot) {
+        if self.is_far(slot) {
+            self.note_time_on_link(now, slot, OVERHEAD_BYTES);
         }
     }
 
@@ -95,6 +111,9 @@ const ADVANCE_MAX: Span = Span::secs(1);
 /// members of a zone, and the messages of one repair. With less, a tiny share would permit only isolated datagrams, and
 /// no repair would finish.
 pub(super) const BURST_BYTES: u64 = 4_800;
+
+/// The bytes that [`Zones::note_overhead`] charges: twice the headers of IPv6 and UDP.
+const OVERHEAD_BYTES: usize = 96;
 
 /// The bytes charged for one ping: three times a ping and its ack with all headers, because pings get a third as much
 /// of a link as data.

@@ -2,8 +2,8 @@
 //!
 //! | direction | queues | shared memory |
 //! |---|---|---|
-//! | handle to event loop | `commands`, `publications`, `state` | `departure` |
-//! | event loop to handle | `deliveries`, `state` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
+//! | handle to event loop | `commands`, `publications`, `state`, `questions` | `departure` |
+//! | event loop to handle | `deliveries`, `state`, `questions` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
 //! | between the event loops of a node | `loop_group` | `counter_lead` |
 //!
 //! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are
@@ -18,6 +18,7 @@ pub(crate) mod ending;
 pub(crate) mod loop_group;
 pub(crate) mod member_snapshot;
 pub(crate) mod publications;
+pub(crate) mod questions;
 pub(crate) mod reports;
 pub(crate) mod shared;
 pub(crate) mod state;

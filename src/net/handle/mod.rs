@@ -5,6 +5,7 @@ mod incoming;
 mod keys;
 mod lifecycle;
 mod members;
+mod questions;
 mod rumor_reader;
 mod rumors;
 mod settings;
@@ -23,6 +24,7 @@ use crate::net::channels::commands::{Command, Request, receive};
 use crate::net::channels::deliveries::Reader;
 use crate::net::channels::ending;
 use crate::net::channels::publications::Publisher;
+use crate::net::channels::questions::HandleEnds;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::state::calls::Client;
 use crate::net::error::CommandError;
@@ -31,6 +33,8 @@ use crate::types::{BootId, Name, NodeId};
 
 pub use self::incoming::Incoming;
 pub use self::lifecycle::Shutdown;
+use self::questions::Desk;
+pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumor_reader::RumorReader;
 pub use self::wait_any::Waiter;
 
@@ -68,6 +72,7 @@ pub(crate) struct Inner {
     /// Reads the rumors that this event loop delivers.
     pub own_rumors: Reader,
     pub state: Client,
+    desk: Arc<Desk>,
     /// The queue at which the next call of [`Handle::next`] looks first.
     pub turn: AtomicU8,
     /// Whether the node leaves the cluster when its last handle is dropped.
@@ -130,8 +135,10 @@ impl Handle {
         (events, notices): (Receiver<Event>, Receiver<Notice>),
         (publisher, own_rumors): (Publisher, Reader),
         state: Client,
+        questions: HandleEnds,
     ) -> Self {
         Self(Arc::new(Inner {
+            desk: Arc::new(Desk::new(Arc::clone(&shared), questions)),
             shared,
             commands,
             events,

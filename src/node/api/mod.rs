@@ -11,6 +11,7 @@ mod members;
 mod memory_errors;
 mod owners;
 mod profile;
+mod questions;
 mod rumors;
 mod sealing;
 mod state;

@@ -8,6 +8,7 @@ use crate::fences::Fences;
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
 use crate::members::Members;
 use crate::node::Node;
+use crate::questions::Questions;
 use crate::rumors::Rumors;
 use crate::state::States;
 use crate::types::{ClusterKey, Phase};
@@ -106,6 +107,7 @@ impl Node {
             + States::memory_bytes(limits)
             + Averaging::memory_bytes(limits)
             + Fences::memory_bytes(params)
+            + Questions::memory_bytes(params)
             // Nodes may share the parameters in an `Arc`, which also contains two reference counts.
             + 2 * size_of::<usize>()
             + size_of::<Params>()

@@ -13,6 +13,7 @@ use crate::context::{Message, Outgoing};
 use crate::members::probes::nonce;
 use crate::members::probes::nonce::Nonce;
 use crate::members::zones::table::Zones;
+use crate::questions::messages::question_piece;
 use crate::seal::Key;
 use crate::types::BootId;
 use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, SHOWS_STATE_VERSION, Writer};
@@ -127,7 +128,10 @@ impl Node {
             if self.members.zones.is_any_known() {
                 self.members.zones.note_sent(now, slot, len, !is_immediate);
             }
-            self.members.note_fill(&mut self.cx, slot, message, (len, room));
+            // The pieces of questions have a fixed size, so they gain nothing from longer datagrams.
+            if !matches!(message, Message::Extension(extension) if extension.code == question_piece::CODE) {
+                self.members.note_fill(&mut self.cx, slot, message, (len, room));
+            }
         }
     }
 
@@ -155,6 +159,7 @@ impl Node {
             && self.rumors.collects()
             && !self.members.has_updates_to_push()
             && !self.states.has_state_to_push()
+            && !self.questions.may_send()
     }
 
     /// Whether [`Node::poll_transmit`] may write a datagram.
@@ -163,7 +168,7 @@ impl Node {
         !self.has_nothing_to_send()
     }
 
-    /// Writes the next datagram: first new rumors, then the messages in the outbox.
+    /// Writes the next datagram: first new rumors, then the messages in the outbox, then questions and answers.
     pub(super) fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.is_congested() {
             if self.members.has_updates_to_push() || self.states.has_state_to_push() {
@@ -175,6 +180,15 @@ impl Node {
         }
         while let Some(outgoing) = &self.cx.next_outgoing() {
             let transmit = self.write_datagram(outgoing, buf);
+            if transmit.is_some() {
+                return transmit;
+            }
+        }
+        while let Some(outgoing) = &self.questions.next_outgoing(&mut self.cx, &self.members) {
+            let transmit = self.write_datagram(outgoing, buf);
+            if let (Some(_), (Some(slot), _)) = (transmit, self.members.resolve(outgoing.receiver)) {
+                self.members.zones.note_overhead(self.cx.now(), slot);
+            }
             if transmit.is_some() {
                 return transmit;
             }

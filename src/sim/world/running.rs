@@ -9,7 +9,7 @@ use super::storage::Storage;
 use crate::node::{Input, Node};
 use crate::sim::addresses::{AddressOwner, address};
 use crate::sim::observe::AnyObserver;
-use crate::sim::{Build, FolderEvent, HostId, Latency, Spec, Written};
+use crate::sim::{Build, FolderEvent, HostId, Latency, Observer, Spec, Written};
 use crate::types::{BootId, ConfigError, Instant, Refusal, Span};
 
 /// The world panics if it calls one node this many times for a timer at the same virtual instant. Such a node asks for
@@ -18,6 +18,18 @@ const TICKS_PER_INSTANT_MAX: u32 = 1_000;
 /// The world panics if a node sends this many datagrams after a single input, because the node would probably never
 /// stop.
 const TRANSMITS_PER_INPUT_MAX: u32 = 100_000;
+
+impl<O: Observer> World<O> {
+    /// Calls methods of a host's node, such as [`Node::ask`], with the time by the host's clock. The node sends nothing
+    /// until time passes. Returns `None` unless the process runs normally.
+    pub fn call<T>(&mut self, host: HostId, call: impl FnOnce(&mut Node, Instant) -> T) -> Option<T> {
+        let running = Some(&mut self.hosts[host.index()]).filter(|host| host.process == Process::Up)?;
+        let local = running.clock_time(self.now);
+        let result = call(running.node.as_mut()?, local);
+        self.erased().schedule_next_timer(host);
+        Some(result)
+    }
+}
 
 impl World<dyn AnyObserver + '_> {
     /// Creates a host and starts its node, which does not join yet.

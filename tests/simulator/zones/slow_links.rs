@@ -1,7 +1,7 @@
 //! Tests two zones whose link carries only 8,000 bytes a second.
 
 use bruit::sim::{Death, Fate, HostId};
-use bruit::{Class, Instant, Publication, Span, Topic, ZoneLink, ZoneLinks};
+use bruit::{Class, Instant, Publication, Question, Span, Topic, ZoneLink, ZoneLinks};
 
 use super::support::{Cluster, all_have, cluster, link, publish, write};
 
@@ -63,6 +63,20 @@ fn check_burst(world: &mut Cluster, begin: usize, has_arrived: impl Fn(&Cluster)
 /// Returns pairs of a seed and the number of members that share the rumors or writes of a burst.
 fn bursts() -> impl Iterator<Item = (u64, usize)> {
     (0..SEEDS).flat_map(|seed| [1, BURST.min(EACH as usize)].map(|senders| (seed, senders)))
+}
+
+#[test]
+fn questions_do_not_flood_slow_links() {
+    let (mut world, hosts, begin) = slow_cluster(3);
+    let (payload, far) = ([7; 10_000], world.zone(hosts[1]).to_owned());
+    let question = Question::message("t", &payload).in_zone(&far).timeout(core::time::Duration::from_secs(60));
+    hosts.iter().for_each(|host| assert_eq!(world.call(*host, |node, _| node.answer("t")), Some(Ok(()))));
+    for host in hosts.iter().step_by(2) {
+        assert!(world.call(*host, |node, now| node.ask(now, &question)).is_some_and(|asked| asked.is_ok()));
+    }
+    world.run_for(Span::secs(5));
+    check_burst(&mut world, begin, |_| true, "questions");
+    assert!(most_in(&world, begin, 60) > u64::from(BYTES_PER_SECOND) / 2, "the questions use the link");
 }
 
 #[test]

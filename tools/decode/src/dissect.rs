@@ -159,7 +159,10 @@ fn section(rest: &[u8], offset: usize) -> Result<(SectionDoc, usize), Mistake> {
             };
             bad(reason, detail)
         })?;
-    let records = sections.next().map_or_else(Vec::new, |section| records::section(section));
+    let records = match sections.extensions().next().and_then(records::questions::section) {
+        Some(record) => vec![record],
+        None => sections.next().map_or_else(Vec::new, |section| records::section(section)),
+    };
     Ok((SectionDoc { kind: name, offset, bytes: len, records }, len))
 }
 

@@ -26,6 +26,7 @@ use crate::net::channels::deliveries::{self, Deliveries, Reread};
 use crate::net::channels::loop_group::LoopGroup;
 use crate::net::channels::member_snapshot::{self, Snapshot};
 use crate::net::channels::publications::{self, Publications};
+use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
 use crate::net::channels::state::calls::{self, LoopSide};
@@ -62,6 +63,7 @@ pub(crate) struct Endpoint {
     pub publications: Publications,
     pub deliveries: Deliveries,
     pub state: LoopSide,
+    pub questions: LoopEnds,
     pub rereading: Reread,
     pub pending: PendingWork,
     /// The datagrams that the kernel had no room for.
@@ -176,6 +178,7 @@ struct Queues {
     publications: Publications,
     deliveries: Deliveries,
     state: LoopSide,
+    questions: LoopEnds,
 }
 
 /// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
@@ -189,9 +192,11 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
     let (state_client, state) = calls::channel(options.changes);
+    let (handle_ends, questions) = questions::channel();
     let receivers = (event_receiver, notice_receiver);
-    let handle = Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client);
-    (Queues { commands, events, notices, publications, deliveries, state }, handle)
+    let handle =
+        Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client, handle_ends);
+    (Queues { commands, events, notices, publications, deliveries, state, questions }, handle)
 }
 
 impl Endpoint {
@@ -240,6 +245,7 @@ impl Endpoint {
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,
+            questions: queues.questions,
             rereading: Reread::new(&limits),
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),
@@ -324,6 +330,7 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Publications::memory_bytes(options.publications, payload_max)
         + deliveries::memory_bytes(options.rumors, payload_max)
         + LoopSide::memory_bytes(options.changes)
+        + LoopEnds::memory_bytes()
 }
 
 /// Copies the members that have changed into the copy of the member table that handles read.

@@ -101,6 +101,22 @@ impl Endpoint {
         self.pending.work |= self.state.has_calls();
     }
 
+    /// Carries out the calls of handles about questions.
+    pub(super) fn take_question_calls(&mut self, now: Instant, buffers: &mut Buffers) {
+        if self.questions.has_orders() {
+            self.questions.take_orders(now, &mut self.node);
+            self.take_output(now, buffers);
+        }
+    }
+
+    /// Passes on the questions and answers that have arrived. That frees room, so the node may request more.
+    pub(super) fn report_questions(&mut self, now: Instant, buffers: &mut Buffers) {
+        while self.questions.report_events(now, &mut self.node) {
+            self.take_output(now, buffers);
+        }
+        self.questions.report_room(&self.node);
+    }
+
     /// Hands up to [`PUBLICATIONS_PER_ROUND`] publications to the node, and then sends the resulting datagrams. Returns
     /// the time.
     pub(super) fn take_publications(&mut self, now: Instant, buffers: &mut Buffers) -> Instant {

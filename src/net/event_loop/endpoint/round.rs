@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  errors -> datagrams, a batch at a time -> datagrams that other event loops of the node have passed on -> commands
-//!  -> publications -> tick, when due -> a part of a snapshot -> send -> members -> counters
+//!  -> publications -> tick, when due -> questions -> a part of a snapshot -> send -> members -> counters
 //!  after each step, the node's datagrams go into the outgoing batch and its events into the queues
 //! ```
 //! The socket is read before timers run. So an ack that has arrived counts even if the event loop is late, and its
@@ -57,12 +57,14 @@ impl Endpoint {
             self.tick(now, buffers);
         }
         self.take_commands(now, buffers);
+        self.take_question_calls(now, buffers);
         self.hand_over_if_told(now, buffers);
         self.leave_if_told(now, buffers);
         self.take_state_calls(now, buffers);
         let now = self.take_publications(now, buffers);
         self.read_again(now);
         self.tick(now, buffers);
+        self.report_questions(now, buffers);
         if self.snapshots.is_some() {
             self.keep_snapshots(now, buffers);
         }

@@ -2,6 +2,7 @@
 //! for people and for JSON. The functions are in `members`, `rumors` and `state`.
 
 mod members;
+pub mod questions;
 mod rumors;
 mod state;
 

@@ -1,0 +1,74 @@
+//! The answerer's side: admits offers, and takes the replies of the program.
+
+use super::exchange::{Exchange, Peer, Step};
+use super::lane::{Env, Lane, Terms};
+use super::messages::question_offer::RawOffer;
+use super::messages::question_status::Status;
+use super::values::{QuestionError, QuestionId};
+use crate::types::{Span, Topic};
+
+impl Lane {
+    /// Handles an offer for a topic of this lane.
+    pub(super) fn on_offer(&mut self, env: &mut Env<'_>, peer: Peer, offer: &RawOffer) {
+        let (topic, from) = (Topic::from_u64(offer.topic.get()), offer.from.get());
+        let used = || self.exchanges.iter().zip(&self.terms).zip(0..).filter(|((one, _), _)| one.step != Step::Free);
+        let known = used().find(|((one, _), _)| one.peer == peer && one.peer_number == from).map(|(_, index)| index);
+        // A slow handler must leave room for the other topics.
+        let has_share =
+            used().filter(|((_, terms), _)| terms.topic == topic).count() < self.limits.handled as usize / 2;
+        let Some(index) = known.or_else(|| has_share.then(|| self.admit(env, peer, offer)).flatten()) else {
+            env.cx.refused.questions_busy += 1;
+            return env.respond(peer, (from, 0), Status::Busy);
+        };
+        if self.at(index).step == Step::Queued {
+            env.cx.refused.questions_busy += 1;
+            env.respond(peer, (from, 0), Status::Busy);
+        } else if self.at(index).step == Step::Fetching {
+            self.to_send.push(index);
+        }
+    }
+
+    /// Creates the record for a new offer, if the table has room.
+    fn admit(&mut self, env: &Env<'_>, peer: Peer, offer: &RawOffer) -> Option<u32> {
+        let is_free = |index: &u32| self.exchanges.get(*index as usize).is_none_or(|one| one.step == Step::Free);
+        let index = (0..self.limits.handled).find(is_free)?;
+        let terms = Terms {
+            topic: Topic::from_u64(offer.topic.get()),
+            deadline: env.cx.now() + Span::millis(offer.timeout_ms.get().into()),
+            is_message: offer.is_message == 1,
+        };
+        self.exchanges.resize(self.exchanges.len().max(index as usize + 1), Exchange::FREE);
+        self.terms.resize(self.terms.len().max(index as usize + 1), terms);
+        self.terms[index as usize] = terms;
+        let (number, peer_number, repeat_ms) = (self.new_number(index), offer.from.get(), offer.repeat_ms.get());
+        *self.at(index) = Exchange { number, peer_number, peer, repeat_ms, ..Exchange::FREE };
+        self.open += 1;
+        self.expect_payload(index, offer.len.get());
+        Some(index)
+    }
+
+    /// Sends the program's answer to a question that it has taken. With `None`, tells the asker that none will come.
+    pub(super) fn reply(&mut self, id: QuestionId, answer: Option<&[u8]>) -> Result<(), QuestionError> {
+        let index = self.find(id.0).ok_or(QuestionError::Over)?;
+        match (self.at(index).step, answer) {
+            (Step::Handling, Some(answer)) => {
+                let payload = self.sent_answers.store(answer).ok_or(QuestionError::NoRoom)?;
+                (self.at(index).payload, self.at(index).pieces) = (payload, 0);
+                self.enter(index, Step::Sending);
+            }
+            (Step::Handling, None) => self.enter(index, Step::Refusing(Status::Declined)),
+            (Step::Abandoned, _) => {
+                self.enter(index, Step::Free);
+                return Err(QuestionError::Over);
+            }
+            _ => return Err(QuestionError::Over),
+        }
+        Ok(())
+    }
+
+    /// Ends an exchange whose asker has closed it, or is gone.
+    pub(super) fn abandon(&mut self, index: u32) {
+        let is_with_program = matches!(self.at(index).step, Step::Handling | Step::Abandoned);
+        self.enter(index, if is_with_program { Step::Abandoned } else { Step::Free });
+    }
+}

@@ -1,0 +1,235 @@
+//! The asker's side: chooses the members, offers them the question a window at a time, and reports each outcome.
+
+use super::exchange::{Exchange, Peer, Step};
+use super::lane::{Env, Lane, OwnQuestion, Terms, index_of};
+use super::messages::question_offer::RawOffer;
+use super::messages::question_piece::PIECE;
+use super::messages::question_status::Status;
+use super::selection::Selection;
+use super::values::{Question, QuestionError, QuestionId, Unanswered};
+use crate::bounded::{MemberSlot, NONE};
+use crate::config::Params;
+use crate::members::Members;
+use crate::types::{Span, Topic};
+use crate::wire::QUESTIONS_VERSION;
+
+/// The number of members whose first response may be outstanding at once, so that the responses fit into a socket's
+/// buffer. A long question counts as several.
+const WINDOW: u32 = 128;
+/// A repeat can come this many times sooner than a second ping, since a needless one accuses nobody.
+const FLOOR_PART: u32 = 5;
+
+/// Returns the time that a response of a member may take, if a round trip to it or to its zone has been measured.
+fn measured_wait(params: &Params, members: &Members, slot: MemberSlot) -> Option<Span> {
+    let own = members.table.contact(slot).rtt.timeout(params.ack_floor / FLOOR_PART, Span::ZERO, params.ack_ceiling);
+    Some(own.max(members.far_timeout(slot))).filter(|wait| *wait > Span::ZERO)
+}
+
+impl Lane {
+    /// Begins a question.
+    pub(super) fn ask(&mut self, env: &Env<'_>, question: &Question<'_>) -> Result<QuestionId, QuestionError> {
+        let selection = Selection::new(env.members, question)?;
+        let nth = self.questions.iter().position(Option::is_none).unwrap_or(self.questions.len());
+        // A question keeps the number of records with which it begins, so it must not begin with very few.
+        if self.spare < selection.count().min(self.awaited_max() / 4) || nth == self.limits.asked as usize {
+            return Err(QuestionError::NoRoom);
+        }
+        let payload = self.sent_questions.store(question.payload).ok_or(QuestionError::NoRoom)?;
+        let (number, deadline) = (self.new_number(nth as u32), env.cx.now() + question.timeout);
+        // In a large cluster, a node has pinged few members. It expects the others of its zone to be like these.
+        let near = selection.rest(env.members).filter(|slot| !env.members.is_far(*slot));
+        self.questions.resize(self.questions.len().max(nth + 1), None);
+        self.questions[nth] = Some(OwnQuestion {
+            number,
+            terms: Terms { topic: Topic::new(question.topic), deadline, is_message: question.is_message },
+            payload,
+            unsent: NONE,
+            undelivered: 1,
+            open: 0,
+            unlisted: Some(selection),
+            near_wait: near.filter_map(|slot| measured_wait(&env.cx.params, env.members, slot)).max(),
+            is_over: false,
+        });
+        self.timers.set(self.deadline_key(nth as u32), deadline);
+        self.list_members(env, nth as u16, self.spare.min(self.awaited_max()));
+        Ok(QuestionId(number))
+    }
+
+    /// Creates the exchanges with the next members of a question, at most `count`.
+    fn list_members(&mut self, env: &Env<'_>, nth: u16, count: u32) {
+        let Some(mut selection) = self.question_mut(nth).unlisted else { return };
+        for listed in 0..=count {
+            let Some(slot) = selection.rest(env.members).next() else { return self.end_listing(nth) };
+            if listed < count {
+                selection.pass(slot);
+                self.list_member(env, nth, slot);
+            }
+        }
+        self.question_mut(nth).unlisted = Some(selection);
+    }
+
+    fn end_listing(&mut self, nth: u16) {
+        if self.question_mut(nth).unlisted.take().is_some() {
+            self.release_payload(nth);
+        }
+    }
+
+    fn list_member(&mut self, env: &Env<'_>, nth: u16, slot: MemberSlot) {
+        let (params, members, question) = (&env.cx.params, env.members, self.question_mut(nth));
+        (question.open, question.undelivered) = (question.open + 1, question.undelivered + 1);
+        let OwnQuestion { payload, unsent, near_wait, is_over, .. } = *question;
+        let wait = measured_wait(params, members, slot).or(near_wait.filter(|_| !members.is_far(slot)));
+        let repeat_ms = wait.unwrap_or(params.ack_prior).as_millis().clamp(1, u16::MAX.into()) as u16;
+        let peer = Peer::at(members, slot);
+        let index =
+            self.add_asker(Exchange { peer, payload, question: nth, next: unsent, repeat_ms, ..Exchange::FREE });
+        if !peer.is_up(members) {
+            self.enter(index, Step::Missing(Unanswered::Dead));
+        } else if members.table.get(slot).protocol.1 < QUESTIONS_VERSION {
+            self.enter(index, Step::Missing(Unanswered::TooOld));
+        } else if is_over {
+            self.enter(index, Step::Missing(Unanswered::Silent));
+        } else {
+            self.question_mut(nth).unsent = index;
+            self.starting.push(nth.into());
+        }
+    }
+
+    /// Puts an `Unsent` exchange into a spare record, and returns its index.
+    fn add_asker(&mut self, record: Exchange) -> u32 {
+        let mut index = self.first_free;
+        if index == NONE {
+            index = (self.exchanges.len() as u32).max(self.limits.handled);
+            self.exchanges.resize(index as usize + 1, Exchange::FREE);
+        } else {
+            self.first_free = self.at(index).next;
+        }
+        *self.at(index) = Exchange { number: self.new_number(index), step: Step::Unsent, ..record };
+        (self.spare, self.open) = (self.spare - 1, self.open + 1);
+        index
+    }
+
+    fn question_mut(&mut self, nth: u16) -> &mut OwnQuestion {
+        self.questions[usize::from(nth)].as_mut().expect("a question outlives its exchanges")
+    }
+
+    /// Returns the question with this id, unless it has ended.
+    pub(super) fn question(&self, id: QuestionId) -> Option<&OwnQuestion> {
+        self.questions.get(index_of(id.0) as usize)?.as_ref().filter(|question| question.number == id.0)
+    }
+
+    /// Begins further exchanges while the window has room.
+    pub(super) fn fill_window(&mut self, members: &Members) {
+        while self.window_used < WINDOW {
+            let Some(nth) = self.starting.pop() else { return };
+            let Some(question) = self.questions[nth as usize].filter(|question| question.unsent != NONE) else {
+                continue;
+            };
+            let index = question.unsent;
+            self.question_mut(nth as u16).unsent = self.at(index).next;
+            self.starting.push(nth);
+            if self.at(index).peer.is_up(members) {
+                let weight = 1 + question.payload.len / (8 * PIECE as u32);
+                self.at(index).weight = weight as u8;
+                self.window_used += weight;
+                self.enter(index, Step::Offering { is_busy: false });
+            } else {
+                self.enter(index, Step::Missing(Unanswered::Dead));
+            }
+        }
+    }
+
+    /// Returns the offer of an exchange.
+    pub(super) fn offer(&mut self, env: &Env<'_>, index: u32) -> RawOffer {
+        let Exchange { number, payload, question, repeat_ms, .. } = *self.at(index);
+        let terms = self.question_mut(question).terms;
+        RawOffer {
+            from: number.into(),
+            topic: terms.topic.as_u64().into(),
+            len: payload.len.into(),
+            timeout_ms: (terms.deadline.since(env.cx.now()).as_nanos().div_ceil(1_000_000) as u32).into(),
+            repeat_ms: repeat_ms.into(),
+            is_message: terms.is_message.into(),
+            zero: 0,
+        }
+    }
+
+    /// Handles the answerer's first response to an offer. Returns whether it was expected.
+    pub(super) fn on_response(&mut self, env: &mut Env<'_>, index: u32, status: Status, from: u64) -> bool {
+        match status {
+            // From here on, the payload goes only to this one record of the answerer. So the question cannot be handled
+            // twice, even if a repeated offer creates another record there.
+            Status::Wanted => {
+                self.at(index).peer_number = from;
+                self.enter(index, Step::Sending);
+                if self.at(index).is_short() {
+                    self.leave_window(index);
+                }
+            }
+            Status::Busy => {
+                self.at(index).step = Step::Offering { is_busy: true };
+                self.leave_window(index);
+                // Many askers may wait for one member. With the same waits, they would all return at once.
+                let longest = self.at(index).note_send(&env.cx.params).min(env.cx.params.ack_prior);
+                let wait = self.at(index).first_wait() + longest.permille(env.cx.rng.below(1_000).into());
+                self.arm(index, Some(env.cx.now() + wait));
+            }
+            Status::NoHandler => self.enter(index, Step::Missing(Unanswered::NoHandler)),
+            Status::Received | Status::Declined | Status::Closed => return false,
+        }
+        true
+    }
+
+    /// Ends an exchange of the asker with `step`, and lets the answerer free its record.
+    pub(super) fn close(&mut self, env: &mut Env<'_>, index: u32, step: Step) {
+        let Exchange { peer, peer_number, number, .. } = *self.at(index);
+        if peer_number != 0 && peer.is_up(env.members) {
+            env.respond(peer, (peer_number, number), Status::Closed);
+        }
+        self.enter(index, step);
+    }
+
+    /// Gives up on the members that have not answered a question. If `is_reported` is not set, the question ends at once,
+    /// and the program gets no further outcome.
+    pub(super) fn end_question(&mut self, env: &mut Env<'_>, nth: u32, is_reported: bool) {
+        let question = self.question_mut(nth as u16);
+        (question.unsent, question.is_over) = (NONE, true);
+        if !is_reported {
+            self.end_listing(nth as u16);
+        }
+        self.timers.cancel(self.deadline_key(nth));
+        for index in self.limits.handled..self.exchanges.len() as u32 {
+            let Exchange { step, question, peer, .. } = *self.at(index);
+            let has_outcome = matches!(step, Step::Complete | Step::Missing(_));
+            if step == Step::Free || u32::from(question) != nth {
+                continue;
+            }
+            if !has_outcome {
+                let reason = match step {
+                    _ if !peer.is_up(env.members) && env.cx.is_member() => Unanswered::Dead,
+                    Step::Offering { is_busy: true } => Unanswered::Busy,
+                    _ => Unanswered::Silent,
+                };
+                self.close(env, index, Step::Missing(reason));
+            }
+            if !is_reported {
+                self.take_outcome(env, index);
+            }
+        }
+    }
+
+    /// Frees an exchange that has an outcome. Returns the id of its question, and how many outcomes are still to come.
+    pub(super) fn take_outcome(&mut self, env: &Env<'_>, index: u32) -> (QuestionId, u32) {
+        self.enter(index, Step::Free);
+        let nth = self.at(index).question;
+        self.list_members(env, nth, 1);
+        let question = self.question_mut(nth);
+        question.open -= 1;
+        let (number, remaining) = (question.number, question.remaining());
+        if remaining == 0 {
+            self.questions[usize::from(nth)] = None;
+            self.timers.cancel(self.deadline_key(nth.into()));
+        }
+        (QuestionId(number), remaining)
+    }
+}

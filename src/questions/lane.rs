@@ -1,0 +1,294 @@
+//! The tables of one *lane*. A node has two lanes, which share no room: one for the topics of the program, and one for
+//! those that begin with `bruit.`.
+
+use arrayvec::ArrayString;
+
+use super::buffer::{Buffer, Extent};
+use super::exchange::{Exchange, Peer, Step};
+use super::messages::question_status::{RawStatus, Status};
+use super::selection::Selection;
+use crate::bounded::{Deadlines, NONE, Ring, SetQueue};
+use crate::config::QuestionLimits;
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::{Instant, Name, Span, Topic};
+
+/// A number of an exchange or a question has its index in this many low bits, then a bit for the lane, then a serial
+/// number.
+const INDEX_BITS: u32 = 25;
+/// The greatest number of payloads that arrive at once, besides those of the questions that the node answers.
+const ARRIVING_MAX: u32 = 256;
+
+/// Returns the lane to which a number belongs.
+pub(super) const fn lane_of(number: u64) -> usize {
+    (number >> INDEX_BITS & 1) as usize
+}
+
+/// Returns the index in its table that a number contains.
+pub(super) const fn index_of(number: u64) -> u32 {
+    (number & ((1 << INDEX_BITS) - 1)) as u32
+}
+
+/// Everything outside of a lane that it works with.
+pub(super) struct Env<'a> {
+    pub cx: &'a mut Context,
+    pub members: &'a Members,
+    /// The statuses that are sent once, in response to a section. The other side repeats the section if one is lost.
+    pub statuses: &'a mut Ring<(Peer, RawStatus)>,
+}
+
+impl Env<'_> {
+    /// Queues a status for the record `to` at a peer.
+    pub(super) fn respond(&mut self, peer: Peer, (to, from): (u64, u64), status: Status) {
+        let is_queued = self.statuses.push((peer, RawStatus::new(to, from, status)));
+        self.cx.refused.question_statuses_dropped += u64::from(!is_queued);
+    }
+
+    /// Returns the name of a peer, or its id as text if the member table has forgotten it.
+    pub(super) fn name(&self, peer: Peer) -> Name {
+        use core::fmt::Write as _;
+        let from_id = || {
+            let mut text = ArrayString::<16>::new();
+            write!(text, "{:016x}", peer.id.as_u64()).ok().and_then(|()| Name::new(&text))
+        };
+        let listed = self.members.table.find(peer.id).and_then(|slot| Name::accepted(self.members.table.name(slot)));
+        listed.or_else(from_id).unwrap_or(self.cx.me.name)
+    }
+}
+
+/// A question of this node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnQuestion {
+    pub number: u64,
+    pub terms: Terms,
+    pub payload: Extent,
+    /// The first exchange that is `Unsent`.
+    pub unsent: u32,
+    /// The number of exchanges that may still need the payload, plus one while there are `unlisted` members.
+    pub undelivered: u32,
+    /// The number of exchanges whose outcome the program has not got.
+    pub open: u32,
+    /// The members that have no exchange yet.
+    pub unlisted: Option<Selection>,
+    /// The time before a repeat to a member of this zone whose round-trip time is not known.
+    pub near_wait: Option<Span>,
+    /// Whether the deadline has come.
+    pub is_over: bool,
+}
+
+impl OwnQuestion {
+    /// Returns the number of outcomes that the program has not got.
+    pub(super) fn remaining(&self) -> u32 {
+        self.open + self.unlisted.map_or(0, |selection| selection.count())
+    }
+}
+
+/// The properties of a question that both sides know.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub topic: Topic,
+    pub deadline: Instant,
+    pub is_message: bool,
+}
+
+/// The questions of one lane that this node asks and answers.
+#[derive(Debug)]
+pub(super) struct Lane {
+    pub limits: QuestionLimits,
+    /// The last number that was given out, without its index.
+    serial: u64,
+    /// The topics that this node answers.
+    pub topics: Vec<Topic>,
+    /// The first `limits.handled` records are the answerer's, the others the asker's. Like the next two tables, this
+    /// one is reserved at the start and filled as needed.
+    pub exchanges: Vec<Exchange>,
+    /// The greatest number of records.
+    records: u32,
+    /// The terms of the answerer's records.
+    pub terms: Vec<Terms>,
+    pub questions: Vec<Option<OwnQuestion>>,
+    /// The first of the asker's free records.
+    pub first_free: u32,
+    /// The number of the asker's records that are free, or were never used.
+    pub spare: u32,
+    /// The number of records that are not free.
+    pub open: u32,
+    /// The sum of the weights of all exchanges.
+    pub window_used: u32,
+    /// The questions that have `Unsent` exchanges. They take turns.
+    pub starting: SetQueue,
+    // A record may change or be reused while its index waits in one of these queues, so the reader checks its step.
+    pub to_send: SetQueue,
+    pub to_report: SetQueue,
+    pub to_make_room: SetQueue,
+    /// A timer for each exchange, followed by the deadline of each own question.
+    pub timers: Deadlines,
+    pub sent_questions: Buffer,
+    pub sent_answers: Buffer,
+    pub arriving: Buffer,
+    /// How often room for a question or an answer of this node has become free.
+    pub frees: u64,
+}
+
+/// Returns the number of the asker's records, and the number of all records.
+fn record_counts(limits: &QuestionLimits, members: u32) -> (u32, usize) {
+    // A small member table needs room for only a few questions to all.
+    let askers = limits.awaited.min(16 * members) + limits.asked;
+    (askers, (askers + limits.handled) as usize)
+}
+
+impl Lane {
+    pub(super) fn new(lane: u64, limits: &QuestionLimits, members: u32) -> Self {
+        let ((spare, records), asked) = (record_counts(limits, members), limits.asked as usize);
+        assert!(records < 1 << INDEX_BITS, "the limits keep an index within its bits");
+        Self {
+            limits: limits.clone(),
+            serial: lane << INDEX_BITS,
+            topics: Vec::with_capacity(limits.topics as usize),
+            exchanges: Vec::with_capacity(records),
+            records: records as u32,
+            terms: Vec::with_capacity(limits.handled as usize),
+            questions: Vec::with_capacity(asked),
+            first_free: NONE,
+            spare,
+            open: 0,
+            window_used: 0,
+            starting: SetQueue::new(asked),
+            to_send: SetQueue::new(records),
+            to_report: SetQueue::new(records),
+            to_make_room: SetQueue::new(records),
+            timers: Deadlines::new(records + asked),
+            sent_questions: Buffer::new(limits.bytes, limits.asked),
+            sent_answers: Buffer::new(limits.bytes, limits.handled),
+            arriving: Buffer::new(limits.bytes, limits.handled + ARRIVING_MAX),
+            frees: 0,
+        }
+    }
+
+    /// Returns the number of bytes that [`Lane::new`] allocates.
+    pub(super) fn memory_bytes(limits: &QuestionLimits, members: u32) -> usize {
+        let (records, asked) = (record_counts(limits, members).1, limits.asked as usize);
+        limits.topics as usize * size_of::<Topic>()
+            + records * size_of::<Exchange>()
+            + limits.handled as usize * size_of::<Terms>()
+            + asked * size_of::<Option<OwnQuestion>>()
+            + SetQueue::memory_bytes(asked)
+            + 3 * SetQueue::memory_bytes(records)
+            + Deadlines::memory_bytes(records + asked)
+            + Buffer::memory_bytes(limits.bytes, limits.asked)
+            + Buffer::memory_bytes(limits.bytes, limits.handled)
+            + Buffer::memory_bytes(limits.bytes, limits.handled + ARRIVING_MAX)
+    }
+
+    /// Returns a new number for the entry at `index` of a table. It is not 0, even when the serial number wraps.
+    pub(super) const fn new_number(&mut self, index: u32) -> u64 {
+        const STEP: u64 = 2 << INDEX_BITS;
+        self.serial = if self.serial > u64::MAX - STEP { self.serial % STEP + STEP } else { self.serial + STEP };
+        self.serial | index as u64
+    }
+
+    /// Returns the index of the record with this number, if it is in use.
+    pub(super) fn find(&self, number: u64) -> Option<u32> {
+        let record = self.exchanges.get(index_of(number) as usize)?;
+        (record.number == number && record.step != Step::Free).then_some(index_of(number))
+    }
+
+    /// Returns the greatest number of records that one question takes.
+    pub(super) const fn awaited_max(&self) -> u32 {
+        self.records - self.limits.handled - self.limits.asked
+    }
+
+    /// Whether this node is the answerer in the exchange at an index.
+    pub(super) const fn answers(&self, index: u32) -> bool {
+        index < self.limits.handled
+    }
+
+    pub(super) fn at(&mut self, index: u32) -> &mut Exchange {
+        &mut self.exchanges[index as usize]
+    }
+
+    /// Returns the key of the timer for the deadline of an own question.
+    pub(super) fn deadline_key(&self, question: u32) -> u32 {
+        self.records + question
+    }
+
+    /// Sets the timer of an exchange. At the answerer, it also watches the deadline.
+    pub(super) fn arm(&mut self, index: u32, at: Option<Instant>) {
+        let deadline = self.answers(index).then(|| self.terms[index as usize].deadline);
+        match at.into_iter().chain(deadline).min() {
+            Some(at) => self.timers.set(index, at),
+            None => self.timers.cancel(index),
+        }
+    }
+
+    /// Moves an exchange to another step, frees what only the former step needed, and queues the work of the new one.
+    pub(super) fn enter(&mut self, index: u32, step: Step) {
+        let Exchange { step: former, payload, .. } = *self.at(index);
+        let needs_question = |step| matches!(step, Step::Unsent | Step::Offering { .. } | Step::Sending);
+        let holds_arriving = |step| matches!(step, Step::Fetching | Step::Complete);
+        if holds_arriving(former) && !holds_arriving(step) {
+            self.arriving.free(payload);
+        } else if former == Step::Sending && self.answers(index) {
+            self.sent_answers.free(payload);
+            self.frees += 1;
+        } else if needs_question(former) && !needs_question(step) {
+            self.end_delivery(index);
+        }
+        (self.at(index).step, self.at(index).sends) = (step, 0);
+        self.arm(index, None);
+        match step {
+            Step::Offering { .. } | Step::Sending | Step::Fetching | Step::Refusing(_) => self.to_send.push(index),
+            Step::Complete | Step::Missing(_) => self.to_report.push(index),
+            Step::Free => {
+                self.recycle(index);
+                false
+            }
+            Step::Unsent | Step::Waiting | Step::Queued | Step::Handling | Step::Abandoned => false,
+        };
+    }
+
+    fn recycle(&mut self, index: u32) {
+        self.timers.cancel(index);
+        self.open -= 1;
+        if !self.answers(index) {
+            self.at(index).next = core::mem::replace(&mut self.first_free, index);
+            self.spare += 1;
+            self.frees += 1;
+        }
+    }
+
+    /// Notes that an exchange of the asker needs the payload of its question no more.
+    fn end_delivery(&mut self, index: u32) {
+        self.leave_window(index);
+        let nth = self.at(index).question;
+        self.release_payload(nth);
+    }
+
+    /// Notes that one user of a question's payload is done with it.
+    pub(super) fn release_payload(&mut self, nth: u16) {
+        let Some(question) = &mut self.questions[usize::from(nth)] else { return };
+        question.undelivered -= 1;
+        if question.undelivered == 0 {
+            self.sent_questions.free(question.payload);
+            self.frees += 1;
+        }
+    }
+
+    /// Gives the place of an exchange in the window to the next one.
+    pub(super) fn leave_window(&mut self, index: u32) {
+        self.window_used -= u32::from(core::mem::take(&mut self.at(index).weight));
+    }
+
+    /// Checks that the counts agree with the records, and that no record waits for ever.
+    #[cfg(feature = "sim")]
+    pub(super) fn check_invariants(&self) {
+        let used = || self.exchanges.iter().zip(0..).filter(|(record, _)| record.step != Step::Free);
+        assert_eq!(used().count(), self.open as usize);
+        assert_eq!(self.exchanges.iter().map(|record| u32::from(record.weight)).sum::<u32>(), self.window_used);
+        let askers = used().filter(|(_, index)| !self.answers(*index)).count() as u32;
+        assert_eq!(self.questions.iter().flatten().map(|question| question.open).sum::<u32>(), askers);
+        assert!(used().all(|(_, index)| !self.answers(index) || self.timers.has(index)), "each has its deadline");
+        let buffers = [&self.sent_questions, &self.sent_answers, &self.arriving];
+        assert!(self.open > 0 || buffers.iter().all(|buffer| buffer.is_empty()), "no payload is left behind");
+    }
+}

@@ -1,0 +1,356 @@
+//! Questions to members, and their answers. `docs/questions.md` describes them for users.
+//!
+//! The asker has an *exchange* with each member that it asks:
+//!
+//! ```text
+//! asker                              answerer
+//!   offer: topic, length, deadline ->  creates a record with a new number, and reserves room
+//!                                  <-  status `wanted`
+//!   pieces, to that number         ->  passes the question to the program
+//!                                  <-  the answer; a long one is announced and requested too
+//!   status `closed`                ->  frees the record
+//! ```
+//!
+//! The offer costs a round trip, but makes "at most once" independent of memory and clocks: only pieces make a record
+//! complete, the asker sends them to one number only, and no number is used twice.
+
+mod answering;
+mod asking;
+mod buffer;
+mod exchange;
+mod lane;
+pub(crate) mod messages;
+mod selection;
+mod sending;
+mod transfer;
+mod values;
+
+pub(crate) use values::check_payload;
+pub use values::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
+
+use crate::bounded::Ring;
+use crate::config::{Params, QuestionLimits};
+use crate::context::{Context, Sender, Timer};
+use crate::members::Members;
+use crate::types::{Phase, Topic};
+use crate::wire::QUESTIONS_VERSION;
+use exchange::{Peer, Step};
+use lane::{Env, Lane, index_of, lane_of};
+use messages::question_offer::RawOffer;
+use messages::question_piece::Piece;
+use messages::question_status::{RawStatus, Status};
+
+const LANES: usize = 2;
+/// The number of statuses that can wait to be sent.
+const STATUSES: usize = 256;
+
+/// Whether a topic has the lane that is reserved for bruit's own tools.
+pub(crate) fn is_reserved(topic: &str) -> bool {
+    topic.starts_with("bruit.")
+}
+
+/// The questions that this node asks and answers.
+#[derive(Debug)]
+pub(crate) struct Questions {
+    /// The lane of the program and the reserved one; none if the node has no questions.
+    lanes: Box<[Lane]>,
+    statuses: Ring<(Peer, RawStatus)>,
+    /// The lane that has sent last.
+    turn: usize,
+    may_send: bool,
+    /// Whether members have come or gone since the peers of the exchanges were checked.
+    have_members_changed: bool,
+}
+
+/// Returns the limits of the program's lane, unless the node has no questions.
+fn limits(params: &Params) -> Option<&QuestionLimits> {
+    params.questions.as_ref().filter(|_| params.newest_protocol >= QUESTIONS_VERSION)
+}
+
+impl Questions {
+    pub(crate) fn new(params: &Params) -> Self {
+        let members = params.limits.members;
+        let lanes: Box<[Lane]> = match limits(params) {
+            Some(own) => Box::new([Lane::new(0, own, members), Lane::new(1, &QuestionLimits::RESERVED, members)]),
+            None => Box::new([]),
+        };
+        Self { lanes, statuses: Ring::new(STATUSES), turn: 0, may_send: false, have_members_changed: false }
+    }
+
+    /// Returns the number of bytes that [`Questions::new`] allocates.
+    pub(crate) fn memory_bytes(params: &Params) -> usize {
+        let lane = |limits| size_of::<Lane>() + Lane::memory_bytes(limits, params.limits.members);
+        Ring::<(Peer, RawStatus)>::memory_bytes(STATUSES)
+            + limits(params).map_or(0, |own| lane(own) + lane(&QuestionLimits::RESERVED))
+    }
+
+    /// Makes the node answer a topic.
+    pub(crate) fn answer(&mut self, topic: &str) -> Result<(), QuestionError> {
+        let lane = self.lanes.get_mut(usize::from(is_reserved(topic))).ok_or(QuestionError::Disabled)?;
+        if lane.topics.contains(&Topic::new(topic)) {
+            return Err(QuestionError::TopicTaken);
+        } else if lane.topics.len() == lane.limits.topics as usize {
+            return Err(QuestionError::TooManyTopics);
+        }
+        lane.topics.push(Topic::new(topic));
+        Ok(())
+    }
+
+    pub(crate) fn stop_answering(&mut self, topic: Topic) {
+        self.lanes.iter_mut().for_each(|lane| lane.topics.retain(|other| *other != topic));
+    }
+
+    pub(crate) fn ask(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        question: &Question<'_>,
+    ) -> Result<QuestionId, QuestionError> {
+        question.check()?;
+        let lane = self.lanes.get_mut(usize::from(is_reserved(question.topic))).ok_or(QuestionError::Disabled)?;
+        if !cx.is_member() {
+            return Err(QuestionError::NotJoined);
+        }
+        let asked = lane.ask(&Env { cx, members, statuses: &mut self.statuses }, question);
+        self.settle_after_call(cx, members);
+        asked
+    }
+
+    /// Returns the number of members whose outcome the program has not got yet.
+    pub(crate) fn remaining(&self, id: QuestionId) -> u32 {
+        self.lanes.get(lane_of(id.0)).and_then(|lane| lane.question(id)).map_or(0, |question| question.remaining())
+    }
+
+    /// Ends an own question without further events.
+    pub(crate) fn cancel(&mut self, cx: &mut Context, members: &Members, id: QuestionId) {
+        if self.remaining(id) > 0 {
+            let env = &mut Env { cx, members, statuses: &mut self.statuses };
+            self.lanes[lane_of(id.0)].end_question(env, index_of(id.0), false);
+            self.settle_after_call(cx, members);
+        }
+    }
+
+    /// Answers a question that the program has taken, or declines it.
+    pub(crate) fn reply(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        id: QuestionId,
+        answer: Option<&[u8]>,
+    ) -> Result<(), QuestionError> {
+        answer.map_or(Ok(()), check_payload)?;
+        let replied = self.lanes.get_mut(lane_of(id.0)).ok_or(QuestionError::Over)?.reply(id, answer);
+        self.settle_after_call(cx, members);
+        replied
+    }
+
+    /// Returns a number that changes whenever room for a question or an answer becomes free.
+    #[cfg(feature = "net")]
+    pub(crate) fn frees(&self) -> u64 {
+        self.lanes.iter().map(|lane| lane.frees).sum()
+    }
+
+    /// Whether any exchange is open.
+    pub(crate) fn is_active(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.open > 0)
+    }
+
+    /// Returns the next event for the program. With `sends_receipts`, a message is answered at once.
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sends_receipts: bool,
+    ) -> Option<QuestionEvent<'_>> {
+        if self.is_active() && !cx.is_member() {
+            self.settle(cx, members);
+        }
+        let (nth, index) = self.lanes.iter_mut().zip(0..).find_map(|(lane, nth)| Some((nth, lane.next_report(cx)?)))?;
+        let lane: &mut Lane = &mut self.lanes[nth];
+        let record = *lane.at(index);
+        let env = Env { cx, members, statuses: &mut self.statuses };
+        let from = env.name(record.peer);
+        let outcome = (!lane.answers(index)).then(|| lane.take_outcome(&env, index));
+        if outcome.is_none() {
+            lane.enter(index, Step::Handling);
+            if sends_receipts && lane.terms[index as usize].is_message {
+                let sent = lane.reply(QuestionId(record.number), Some(&[]));
+                debug_assert!(sent.is_ok(), "an empty answer needs no room");
+            }
+        }
+        // The room of the payload is free from here on. Nothing can be written there while the event borrows it.
+        self.settle_after_call(cx, members);
+        let lane = &self.lanes[nth];
+        Some(match (outcome, record.step) {
+            (Some((id, remaining)), Step::Missing(reason)) => {
+                QuestionEvent::Answered { id, from, answer: Err(reason), remaining }
+            }
+            (Some((id, remaining)), _) => {
+                QuestionEvent::Answered { id, from, answer: Ok(lane.arriving.get(record.payload)), remaining }
+            }
+            (None, _) => {
+                let (terms, payload) = (lane.terms[index as usize], lane.arriving.get(record.payload));
+                let (id, within) = (QuestionId(record.number), terms.deadline.since(cx.now()));
+                QuestionEvent::Asked { id, from, topic: terms.topic, payload, within, is_message: terms.is_message }
+            }
+        })
+    }
+
+    /// Handles a section with `take`, if its sender is a member that is up. Strangers get no response.
+    fn receive(
+        &mut self,
+        (cx, members): (&mut Context, &Members),
+        sender: Sender,
+        take: impl FnOnce(&mut Self, &mut Context, Peer),
+    ) {
+        match sender.slot.map(|slot| Peer::at(members, slot)).filter(|peer| cx.is_member() && peer.is_up(members)) {
+            Some(peer) => take(self, cx, peer),
+            None => return cx.refused.questions_of_strangers += 1,
+        }
+        self.settle(cx, members);
+    }
+
+    pub(crate) fn on_offer(&mut self, cx: &mut Context, members: &Members, sender: Sender, offer: &RawOffer) {
+        self.receive((cx, members), sender, |this, cx, peer| this.take_offer(cx, members, peer, offer));
+    }
+
+    pub(crate) fn on_piece(&mut self, cx: &mut Context, members: &Members, sender: Sender, piece: &Piece<'_>) {
+        self.receive((cx, members), sender, |this, cx, peer| this.take_piece(cx, members, peer, piece));
+    }
+
+    pub(crate) fn on_status(&mut self, cx: &mut Context, members: &Members, sender: Sender, status: &RawStatus) {
+        self.receive((cx, members), sender, |this, cx, peer| this.take_status(cx, members, peer, status));
+    }
+
+    fn take_offer(&mut self, cx: &mut Context, members: &Members, peer: Peer, offer: &RawOffer) {
+        let (env, topic) = (&mut Env { cx, members, statuses: &mut self.statuses }, Topic::from_u64(offer.topic.get()));
+        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.topics.contains(&topic)) {
+            return lane.on_offer(env, peer, offer);
+        }
+        env.cx.refused.questions_without_handler += 1;
+        env.respond(peer, (offer.from.get(), 0), Status::NoHandler);
+    }
+
+    fn take_piece(&mut self, cx: &mut Context, members: &Members, peer: Peer, piece: &Piece<'_>) {
+        let (env, to) = (&mut Env { cx, members, statuses: &mut self.statuses }, piece.head.to.get());
+        if !self.lanes.get_mut(lane_of(to)).is_some_and(|lane| lane.on_piece(env, peer, piece)) {
+            env.cx.refused.question_sections_late += 1;
+            env.respond(peer, (piece.head.from.get(), to), Status::Closed);
+        }
+    }
+
+    fn take_status(&mut self, cx: &mut Context, members: &Members, peer: Peer, raw: &RawStatus) {
+        let (env, to) = (&mut Env { cx, members, statuses: &mut self.statuses }, raw.to.get());
+        let Some(status) = raw.status() else { return };
+        if !self.lanes.get_mut(lane_of(to)).is_some_and(|lane| lane.on_status(env, peer, raw, status)) {
+            env.cx.refused.question_sections_late += 1;
+            if status != Status::Closed && raw.from.get() != 0 {
+                env.respond(peer, (raw.from.get(), to), Status::Closed);
+            }
+        }
+    }
+
+    /// Notes that members have come or gone. Many may do so at once, so the exchanges are checked once afterwards.
+    pub(crate) fn on_member_change(&mut self, cx: &mut Context) {
+        if self.is_active() && cx.phase() != Phase::Left {
+            self.have_members_changed = true;
+            cx.arm_earlier(Timer::Questions, cx.now());
+        }
+    }
+
+    /// Repeats what got no response, and ends what has reached its deadline.
+    pub(crate) fn on_timer(&mut self, cx: &mut Context, members: &Members) {
+        let env = &mut Env { cx, members, statuses: &mut self.statuses };
+        for lane in &mut self.lanes {
+            while let Some((_, key)) = lane.timers.pop_due(env.cx.now()) {
+                match key.checked_sub(lane.deadline_key(0)) {
+                    Some(question) => lane.end_question(env, question, true),
+                    None => lane.on_exchange_timer(env, key),
+                }
+            }
+        }
+        self.settle(cx, members);
+    }
+
+    /// Begins the work that a change has made possible, and sets the node's timer. Every change ends with this call.
+    fn settle(&mut self, cx: &mut Context, members: &Members) {
+        let checks_peers = core::mem::take(&mut self.have_members_changed);
+        let env = &mut Env { cx, members, statuses: &mut self.statuses };
+        for lane in &mut self.lanes {
+            if !env.cx.is_member() {
+                lane.end_all(env);
+            } else if checks_peers {
+                lane.drop_departed_peers(members);
+            }
+            lane.make_room();
+            lane.fill_window(members);
+        }
+        self.may_send =
+            cx.is_member() && (!self.statuses.is_empty() || self.lanes.iter().any(|lane| !lane.to_send.is_empty()));
+        match self.lanes.iter().filter_map(|lane| lane.timers.first()).min() {
+            Some((at, _)) => cx.arm(Timer::Questions, at),
+            None => cx.disarm(Timer::Questions),
+        }
+    }
+
+    /// Like [`Questions::settle`], after a call of the program. A driver may make such a call after it has drained the
+    /// datagrams, so the timer brings it back.
+    fn settle_after_call(&mut self, cx: &mut Context, members: &Members) {
+        self.settle(cx, members);
+        if self.may_send {
+            cx.arm_earlier(Timer::Questions, cx.now());
+        }
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn check_invariants(&self) {
+        self.lanes.iter().for_each(Lane::check_invariants);
+    }
+}
+
+impl Lane {
+    /// Returns the index of the next exchange that has something for the program.
+    fn next_report(&mut self, cx: &mut Context) -> Option<u32> {
+        while let Some(index) = self.to_report.pop() {
+            if !matches!(self.at(index).step, Step::Complete | Step::Missing(_)) {
+                continue;
+            } else if !self.answers(index) || self.topics.contains(&self.terms[index as usize].topic) {
+                return Some(index);
+            }
+            cx.refused.questions_without_handler += 1;
+            self.enter(index, Step::Refusing(Status::NoHandler));
+            cx.arm_earlier(Timer::Questions, cx.now());
+        }
+        None
+    }
+
+    /// Ends the exchanges with members that are no longer up. [`Lane::fill_window`] checks the `Unsent` ones.
+    fn drop_departed_peers(&mut self, members: &Members) {
+        for index in 0..self.exchanges.len() as u32 {
+            let record = *self.at(index);
+            // A complete question is still handled, since its asker may have left right after sending it.
+            let is_exempt = matches!(record.step, Step::Free | Step::Unsent | Step::Complete | Step::Missing(_));
+            if is_exempt || record.peer.is_up(members) {
+                continue;
+            } else if self.answers(index) {
+                self.abandon(index);
+            } else {
+                self.enter(index, Step::Missing(Unanswered::Dead));
+            }
+        }
+    }
+
+    /// Ends all exchanges, because this node is no member any more.
+    fn end_all(&mut self, env: &mut Env<'_>) {
+        for nth in 0..self.questions.len() as u32 {
+            if self.timers.has(self.deadline_key(nth)) {
+                self.end_question(env, nth, true);
+            }
+        }
+        for index in 0..self.terms.len() as u32 {
+            if self.at(index).step != Step::Free {
+                self.enter(index, Step::Free);
+            }
+        }
+    }
+}
