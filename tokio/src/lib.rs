@@ -30,6 +30,7 @@ mod helper;
 #[cfg(unix)]
 mod pipe;
 mod poll;
+mod questions;
 
 use std::future::pending;
 use std::io;
@@ -45,6 +46,7 @@ use tokio::task::{coop, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::helper::Helper;
+pub use crate::questions::{Answers, Questions};
 
 #[cfg(feature = "testing")]
 pub use bruit::testing;

@@ -18,6 +18,8 @@ use tokio::task::coop::unconstrained;
 
 #[path = "node/in_memory.rs"]
 mod in_memory;
+#[path = "node/questions.rs"]
+mod questions;
 
 /// The time limit for each condition.
 const PATIENCE: Duration = Duration::from_secs(120);
