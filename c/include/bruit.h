@@ -33,6 +33,9 @@
 // A flag for bruit_owners: skips the members that are suspected.
 #define BRUIT_WITHOUT_SUSPECTS 1
 
+// The size of a buffer that holds every question and every answer, with a zero byte after it.
+#define BRUIT_PAYLOAD_SIZE 65537
+
 // The maximum length of a datagram in bytes. Receive into a buffer with one byte more, so that a datagram that is too
 // long is not cut to a valid length.
 #define BRUIT_DATAGRAM_SIZE 1200
@@ -123,6 +126,26 @@ typedef enum {
   BRUIT_STATE_LEFT = 3,
 } bruit_state;
 
+// The kinds of bruit_question_event. All but the first two are the outcome of a question at one member.
+typedef enum {
+  // A member asks this node. Reply or decline, at once or later.
+  BRUIT_ASKED = 0,
+  // A member has sent a message, which needs no reply.
+  BRUIT_MESSAGE = 1,
+  // The member has answered.
+  BRUIT_ANSWERED = 2,
+  // The member has failed, left or restarted. It may have handled the question.
+  BRUIT_MISSING_DEAD = 3,
+  // The member does not answer the topic.
+  BRUIT_MISSING_NO_HANDLER = 4,
+  // The member had no room for the question.
+  BRUIT_MISSING_BUSY = 5,
+  // The member's version of bruit has no questions.
+  BRUIT_MISSING_TOO_OLD = 6,
+  // The member has not answered in time, or has declined. It may have handled the question.
+  BRUIT_MISSING_SILENT = 7,
+} bruit_question_kind;
+
 // How urgently a message spreads.
 typedef enum {
   // Each member forwards the message as soon as it arrives.
@@ -166,6 +189,9 @@ typedef enum {
   BRUIT_RULE_SET = 6,
 } bruit_rule;
 
+// The answers to one question of a bruit_node. It belongs to one thread at a time.
+typedef struct bruit_answers bruit_answers;
+
 // A node without sockets, clock and thread. Its program hands in datagrams and the time, and sends what it returns.
 // Times are nanoseconds on a monotonic clock. If a time is before the last one, the last one counts. After
 // bruit_core_new, no function allocates memory.
@@ -173,6 +199,9 @@ typedef struct bruit_core bruit_core;
 
 // A node that runs on a thread of its own.
 typedef struct bruit_node bruit_node;
+
+// The questions on one topic of a bruit_node. Several threads may use it at the same time, except to free it.
+typedef struct bruit_questions bruit_questions;
 
 // The settings of a node. Set size and name; everything else may be zero, and then has its default:
 // `bruit_config config = {.size = sizeof config, .name = "web-1", .seeds = "10.0.0.1:4100"};`
@@ -259,6 +288,44 @@ typedef struct {
   // The address of the member.
   char address[BRUIT_ADDRESS_SIZE];
 } bruit_member;
+
+// A question. Only the topic is needed. Without `to`, `tags` and `zone`, it is for all members, the asker included.
+typedef struct {
+  // The topic.
+  const char *topic;
+  // The payload.
+  const void *data;
+  // The length of the payload: at most 65536.
+  size_t len;
+  // The name of the only member to ask.
+  const char *to;
+  // The tags that a member must have, with one KEY=VALUE in each line.
+  const char *tags;
+  // The zone in which a member must be.
+  const char *zone;
+  // How long to wait for answers; 0 stands for 5000.
+  uint32_t timeout_ms;
+  // 1 for a message: its empty answer is sent as soon as the receiving program takes it.
+  uint32_t is_message;
+} bruit_question;
+
+// A question for this node, or the outcome of one that it has asked. The payload goes to a buffer of the caller.
+typedef struct {
+  // The kind of the event.
+  bruit_question_kind kind;
+  // For an outcome, the number of members that are still to come. With 0, the question has ended.
+  uint32_t remaining;
+  // For BRUIT_ASKED, the id for the reply. For an outcome at a core, the id that bruit_core_ask has given.
+  uint64_t id;
+  // For a question or a message, the topic: see bruit_topic.
+  uint64_t topic;
+  // For a question, the time for which the asker still waits, in nanoseconds.
+  uint64_t within_ns;
+  // The length of the payload. If the buffer is not longer than this, the payload was cut.
+  size_t len;
+  // The name of the other member.
+  char name[BRUIT_NAME_SIZE];
+} bruit_question_event;
 
 // A datagram to send: `sendto(fd, out.data, out.len, 0, (struct sockaddr *)&out.to, out.to_len)`.
 typedef struct {
@@ -373,6 +440,60 @@ bruit_status bruit_owners(const bruit_node *node, const void *key, size_t len, c
 
 // Like bruit_owners.
 bruit_status bruit_core_owners(bruit_core *core, const void *key, size_t len, const char *tag, uint32_t flags, uint64_t *owners, size_t room, size_t *count);
+
+// Asks members, and stores at `answers` the object from which bruit_next_answer reads. Free that with
+// bruit_answers_free. Returns BRUIT_NOT_FOUND if the question selects nobody. Like all functions for the questions of a
+// bruit_node, this allocates memory.
+bruit_status bruit_ask(const bruit_node *node, const bruit_question *question, bruit_answers **answers);
+
+// Waits for the outcome at the next member. A negative timeout means no limit. Returns BRUIT_ENDED after the last one.
+bruit_status bruit_next_answer(bruit_answers *answers, int timeout_ms, bruit_question_event *event, void *data, size_t size);
+
+// Frees the answers, and cancels their question if it is still open. Null is ignored.
+void bruit_answers_free(bruit_answers *answers);
+
+// Makes the node answer a topic, and stores at `questions` the object from which bruit_next_question reads. The node
+// answers the topic until bruit_questions_free.
+bruit_status bruit_answer(const bruit_node *node, const char *topic, bruit_questions **questions);
+
+// Waits for the next question or message. A negative timeout means no limit. Returns BRUIT_ENDED if the node has ended.
+bruit_status bruit_next_question(const bruit_questions *questions, int timeout_ms, bruit_question_event *event, void *data, size_t size);
+
+// Answers the question with this id. Returns BRUIT_REFUSED if it needs no reply any more.
+bruit_status bruit_reply(const bruit_questions *questions, uint64_t id, const void *data, size_t len);
+
+// Tells the asker of the question with this id that no answer will come.
+bruit_status bruit_decline(const bruit_questions *questions, uint64_t id);
+
+// Ends the answering of the topic, declines the questions that have no reply, and frees the object. Null is ignored.
+void bruit_questions_free(bruit_questions *questions);
+
+// Sends a message to one member, and waits up to 5 s until its program has taken it. After BRUIT_NO_ANSWER, the message
+// may have arrived all the same.
+bruit_status bruit_send(const bruit_node *node, const char *name, const char *topic, const void *data, size_t len);
+
+// Like bruit_ask, but stores the id of the question. bruit_core_question returns one outcome for each member. Returns
+// BRUIT_BUSY while other questions take the room.
+bruit_status bruit_core_ask(bruit_core *core, uint64_t now, const bruit_question *question, uint64_t *id);
+
+// Ends a question of this core early. There are no further events about it.
+bruit_status bruit_core_cancel(bruit_core *core, uint64_t now, uint64_t id);
+
+// Makes the core answer a topic: bruit_core_question returns its questions.
+bruit_status bruit_core_answer(bruit_core *core, const char *topic);
+
+// Ends the answering of a topic.
+bruit_status bruit_core_stop_answering(bruit_core *core, const char *topic);
+
+// Takes the next question for this core, or the next outcome of one that it has asked. Returns BRUIT_TIMEOUT if none is
+// waiting. Drain these after the datagrams, like the events.
+bruit_status bruit_core_question(bruit_core *core, uint64_t now, bruit_question_event *event, void *data, size_t size);
+
+// Like bruit_reply. Returns BRUIT_BUSY while other answers take the room: try again after the next input.
+bruit_status bruit_core_reply(bruit_core *core, uint64_t now, uint64_t id, const void *data, size_t len);
+
+// Like bruit_decline.
+bruit_status bruit_core_decline(bruit_core *core, uint64_t now, uint64_t id);
 
 // Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
 // have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;

@@ -120,7 +120,7 @@ pub struct bruit_member {
 }
 
 /// Returns a text in an array of fixed size, with zeros after it.
-fn array<const SIZE: usize>(text: impl Display) -> [c_char; SIZE] {
+pub(crate) fn array<const SIZE: usize>(text: impl Display) -> [c_char; SIZE] {
     let mut array = [0; SIZE];
     // SAFETY: the array has `SIZE` bytes, and nothing else uses it until `room` has been used for the last time.
     let mut room = unsafe { Room::new(array.as_mut_ptr().cast(), SIZE) };

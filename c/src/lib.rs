@@ -19,6 +19,7 @@ mod node;
 #[path = "../../tools/terminal/src/opened.rs"]
 mod opened;
 mod owners;
+mod questions;
 mod sans_io;
 mod shared_keys;
 mod storage;

@@ -59,6 +59,12 @@ fn cores_without_sockets_form_a_cluster() {
 }
 
 #[test]
+fn nodes_and_cores_ask_and_answer() {
+    let program = compile("questions", &["tests/questions.c"], &["-lbruit"]);
+    run(&program, &[]);
+}
+
+#[test]
 fn nodes_and_cores_keep_their_state() {
     let program = compile("storage", &["tests/storage.c"], &["-lbruit"]);
     let dir = program.with_extension("data");
