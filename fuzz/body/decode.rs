@@ -4,7 +4,9 @@
 //! behind the checksum is reached. The writer is the reference: when an accepted datagram is written again, the bytes
 //! must be the same.
 
-use bruit::wire::{Datagram, Header, Kind, MAX_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, Writer};
+use bruit::wire::{
+    Datagram, Header, Kind, MAX_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, Sections, Writer,
+};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::open::{binding_at_receiver, open};
@@ -23,6 +25,9 @@ pub fn run(input: &[u8]) {
     let Ok((header, records)) = open(&datagram) else { return };
     let overhead = if header.intro.is_some() { OVERHEAD_INTRO } else { OVERHEAD };
     let body = &datagram[overhead - CHECK..datagram.len() - CHECK];
+    if let Ok(sections) = Sections::check(body) {
+        let _may_be_invalid = bruit::extensions::check(sections);
+    }
     if is_canonical(body) {
         assert_eq!(written(&header, &records), datagram, "written again, the bytes differ");
     }

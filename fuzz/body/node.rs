@@ -5,6 +5,7 @@
 //! does, and whether peers answer the datagrams of the node. [`Stage::check`] checks the invariants after each step.
 
 pub mod folds;
+pub mod questions;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,7 @@ pub fn run(input: &[u8], sealed: bool) -> (Counters, SealDrops) {
     let mut stage = Stage::new(u.arbitrary().unwrap_or_default(), sealed);
     // A script that runs out of bytes has ended. This is not a failure.
     let _ended = script(&mut stage, &mut u);
+    questions::run(input, sealed);
     if !sealed {
         let _ended = voters::script(&mut Unstructured::new(input));
         folds::run(input);

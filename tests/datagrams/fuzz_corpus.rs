@@ -42,6 +42,15 @@ fn node_corpus_covers_everything() {
 }
 
 #[test]
+fn node_corpora_reach_questions_and_answers() {
+    let plain = replay("node", 30, |input| node::questions::run(input, false));
+    let sealed = replay("sealed_node", 8, |input| node::questions::run(input, true));
+    for reached in [plain, sealed] {
+        assert!((0..2).all(|what| reached.iter().any(|counts| counts[what] > 0)), "{reached:?}");
+    }
+}
+
+#[test]
 fn sealed_corpus_covers_all_seals() {
     let run = |input: &[u8]| node::run(input, true);
     // The scripts for a node without keys are valid for one with keys too.
