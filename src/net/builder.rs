@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::config::{AdmitRule, Applicant, Config, Identity, Params, Profile};
 use crate::folder;
-use crate::net::error::StartError;
+use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
 use crate::net::host::Host;
@@ -16,6 +16,7 @@ use crate::net::options::Options;
 use crate::net::seeds::Resolver;
 use crate::net::seeds::of_builder::{FirstLookup, Lacks, first_seeds};
 use crate::net::system::address::{default_bind, source_towards};
+use crate::net::view::early::Early;
 use crate::text::NameError;
 use crate::types::Name;
 
@@ -41,6 +42,7 @@ pub struct Builder {
     cluster: String,
     zone: String,
     tags: Vec<(String, String)>,
+    attributes: Vec<(Vec<u8>, Vec<u8>)>,
     advertised: Option<SocketAddr>,
     seeds: Vec<SocketAddr>,
     seed_names: Vec<String>,
@@ -69,6 +71,7 @@ impl Builder {
             cluster: "default".to_owned(),
             zone: String::new(),
             tags: Vec::new(),
+            attributes: Vec::new(),
             advertised: None,
             seeds: Vec::new(),
             seed_names: Vec::new(),
@@ -175,6 +178,13 @@ impl Builder {
         self
     }
 
+    /// Adds an [attribute](Handle::set_attribute), which the node writes as soon as it has joined. Unlike a tag, it is
+    /// cheap to change later.
+    pub fn attribute(mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
+        self.attributes.push((key.as_ref().to_vec(), value.as_ref().to_vec()));
+        self
+    }
+
     /// Selects the parameters for a kind of network. Default: [`Profile::Lan`]. To change single parameters or limits,
     /// call [`Builder::params`] instead.
     pub fn profile(self, profile: Profile) -> Self {
@@ -230,7 +240,8 @@ impl Builder {
         self
     }
 
-    /// Starts the node, with a thread for each event loop. The node draws a new boot id each time.
+    /// Starts the node, with a thread for each event loop and one that builds [views](Handle::view). The node draws a
+    /// new boot id each time.
     ///
     /// Returns before the node has joined; [`Handle::wait_joined`] waits for that.
     ///
@@ -241,6 +252,8 @@ impl Builder {
             Some(params) => params.clone(),
             None => Params::try_from(Config::default())?,
         };
+        let attributes = Early::of(params.limits(), &self.attributes)
+            .map_err(|refusal| os("setting the attributes")(io::Error::new(io::ErrorKind::InvalidInput, refusal)))?;
         let tags: Vec<(&str, &str)> = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         params.admit = self.admit.clone().or(params.admit);
         let lookup = self.first_lookup()?;
@@ -279,6 +292,7 @@ impl Builder {
             }
         })?;
         handle.0.leaves.store(self.leaves, Relaxed);
+        handle.0.viewer.start_with(attributes).map_err(os("starting the thread that builds views"))?;
         if let Some(lookup) = lookup {
             lookup.follow(&handle, (&seeds, max), lacks)?;
         }

@@ -80,7 +80,8 @@ impl From<ConfigError> for StartError {
 pub enum CommandError {
     /// The node refused the command.
     Refused(Refusal),
-    /// The queue is full: as many commands as permitted wait for the event loop already.
+    /// The queue to the event loop is full, and the loop has run no round for a second. Only
+    /// [`Handle::try_publish`](crate::net::Handle::try_publish) does not wait for room.
     QueueFull,
     /// The event loop has not answered in time: it hangs, or has too little processor time. The command may still be
     /// carried out.

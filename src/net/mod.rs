@@ -30,6 +30,7 @@
 //   host         what a builder asks of a network in memory
 //   event_loop   drives the nodes;  seeds: resolves the names of seeds
 //   handle       the calls of a program;  data_dir: the thread that writes snapshots;  socket: batches of datagrams
+//   view         the thread that builds views, and their types
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
 //   lock_free    seqlock and ring;  system: system calls;  error;  options
@@ -50,6 +51,7 @@ pub mod seeds;
 mod socket;
 mod system;
 mod values;
+mod view;
 mod wakeups;
 
 pub use builder::Builder;
@@ -64,6 +66,14 @@ pub use values::delivery::{Delivery, Rumor};
 pub use values::fence::Fence;
 pub use values::keys::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
 pub use values::stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
+#[doc(hidden)]
+pub use view::DEPARTURE_KEY;
+#[cfg(feature = "serde")]
+pub use view::json::Json;
+pub use view::member::ViewMember;
+pub use view::readers::{KeyChange, Views, Watch};
+pub use view::snapshot::{View, ViewId};
+pub use view::value::ViewValue;
 #[cfg(unix)]
 pub use wakeups::readiness::Readiness;
 #[cfg(feature = "testing")]

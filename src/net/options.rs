@@ -43,7 +43,7 @@ pub struct Options {
     /// the queue is full, newer events are lost, and one [`Event::Resync`](crate::Event::Resync) says how many.
     pub events: usize,
     /// The number of commands that may wait for the event loop. Default: 16. When the queue is full, further commands
-    /// are refused with [`CommandError::QueueFull`](super::CommandError::QueueFull).
+    /// wait for room.
     pub commands: usize,
     /// The number of changes of watched keys that may wait for [`Handle::next_change`](super::Handle::next_change).
     /// Default: 1,024. When the queue is full, newer changes are lost, and one
@@ -57,8 +57,8 @@ pub struct Options {
     /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been
     /// used. A slot uses only 128 bytes if its payloads never exceed 72 bytes.
     pub rumors: usize,
-    /// The number of publications that may wait for the event loop. Default: 256. When the queue is full, further
-    /// publications are refused with [`CommandError::QueueFull`](super::CommandError::QueueFull). A longer queue
+    /// The number of publications that may wait for the event loop. Default: 256. When the queue is full,
+    /// [`Handle::publish`](super::Handle::publish) waits for room, and `try_publish` fails. A longer queue
     /// accepts longer bursts. Each slot has [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes.
     pub publications: usize,
 }

@@ -34,6 +34,8 @@ impl Node {
                 MembershipChange::Up { slot, was_up } => {
                     let Some(id) = self.members.table.at(slot).map(|member| member.id) else { continue };
                     self.rumors.origin_up_or_down(&mut self.cx, id);
+                    let generation = self.members.table.get(slot).incarnation.generation();
+                    self.states.emit_owner_changed(&mut self.cx, id, Some(generation));
                     self.states.on_owner_up(&self.members, slot);
                     self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
                     if !was_up {
@@ -42,6 +44,7 @@ impl Node {
                 }
                 MembershipChange::Down(id) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
+                    self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_down(&mut self.cx, id);
                     self.states.on_member_change(&mut self.cx, &self.members, None);
                 }

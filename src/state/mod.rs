@@ -38,6 +38,13 @@ pub use shared::{SharedOp, SharedWrite};
 pub use store::Stamp;
 pub use surveys::survey::{Coverage, Inability};
 
+#[cfg(feature = "net")]
+pub(crate) use keys::{
+    changed::{AttributeEntry, SlotContent},
+    groups::{COMMIT_KEY, MARKER_KEY},
+    write_all::{AttributeChange, check_attribute},
+};
+
 use arrayvec::ArrayVec;
 
 use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, MemberSlot, TransmitQueue, boxed_slice};
@@ -110,6 +117,8 @@ pub(crate) struct States {
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
+    /// Whether this process has written a [group](keys::groups) of attributes.
+    writes_groups: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
     deadlines: CompactTimers<EntrySlot>,
@@ -159,6 +168,7 @@ impl States {
             watches: Watches::new(limits.watches as usize),
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip_queue: TransmitQueue::new(Store::log_slots(limits), LOGS_IN_A_DATAGRAM),
+            writes_groups: false,
             burst: 0,
             urgent_push: None,
             push_held_since: None,

@@ -125,7 +125,8 @@ pub enum Refusal {
         /// The maximum length of a key in bytes.
         max: usize,
     },
-    /// The key begins with a zero byte. Such keys are reserved for the library.
+    /// The key begins with a zero byte. Such keys are reserved for the library. The short calls of a handle,
+    /// such as `set`, also refuse keys that begin with `bruit.`.
     ReservedKey,
     /// The value is longer than this node may write.
     ValueTooLong {
@@ -199,7 +200,9 @@ impl fmt::Display for Refusal {
                 write!(f, "the table of rumor origins is full: it holds {max}; raise limits.origins at every node")
             }
             Self::KeyLength { got, max } => write!(f, "the key has {got} bytes; it can have 1 to {max}"),
-            Self::ReservedKey => f.write_str("keys that begin with a zero byte are reserved; choose another key"),
+            Self::ReservedKey => {
+                f.write_str("keys that begin with a zero byte or with `bruit.` are reserved; choose another key")
+            }
             Self::ValueTooLong { got, max } => write!(
                 f,
                 "the value has {got} bytes, and the limit for this key is {max}; shorten it, or raise \

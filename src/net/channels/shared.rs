@@ -7,12 +7,16 @@ use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::time::Duration;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 
+use crossbeam_channel::{SendTimeoutError, Sender};
+
 use super::advertised::Advertised;
+use super::commands::ANSWER_WITHIN;
 use super::departure::Departure;
 use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
 use super::vitals::Vitals;
+use crate::net::error::CommandError;
 use crate::net::system::address::is_own;
 use crate::net::system::clock::Clock;
 use crate::net::values::fence::Fence;
@@ -114,6 +118,34 @@ impl Shared {
     /// Wakes the event loop, which then runs a round of this node.
     pub(crate) fn wake(&self) {
         self.waker.wake();
+    }
+
+    /// Repeats `wait`, which waits for the given time, until it has a result. Gives up if the event loop has run no
+    /// round of the node in that time.
+    pub(crate) fn while_running<T>(&self, mut wait: impl FnMut(Duration) -> Option<T>) -> Option<T> {
+        let mut last_round = self.vitals.round_at();
+        loop {
+            let result = wait(ANSWER_WITHIN);
+            let round = self.vitals.round_at();
+            if result.is_some() || core::mem::replace(&mut last_round, round) == round {
+                return result;
+            }
+            self.wake();
+        }
+    }
+
+    /// Puts a request into a queue to the event loop, and wakes the loop. Waits for room unless the loop hangs.
+    pub(crate) fn send<T>(&self, queue: &Sender<T>, request: T) -> Result<(), CommandError> {
+        let mut unsent = Some(request);
+        let sent = self.while_running(|timeout| match queue.send_timeout(unsent.take()?, timeout) {
+            Ok(()) => Some(Ok(())),
+            Err(SendTimeoutError::Disconnected(_)) => Some(Err(CommandError::Stopped)),
+            Err(SendTimeoutError::Timeout(request)) => {
+                unsent = Some(request);
+                None
+            }
+        });
+        sent.unwrap_or(Err(CommandError::QueueFull)).inspect(|()| self.wake())
     }
 
     pub(crate) fn stop(&self) {

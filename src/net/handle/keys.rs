@@ -16,7 +16,7 @@ use crate::types::{NodeId, Span};
 
 impl Handle {
     /// Writes a key of the node's own map, of which every member holds a copy. Returns when this node has stored the
-    /// write.
+    /// write. [`Handle::set_attribute`] is shorter, and also works before the join.
     ///
     /// # Errors
     /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
@@ -24,10 +24,11 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let update = Update::Write { key_len: key.len(), removed: value.is_none(), class, durable, ttl };
-        self.update(update, &[key, value.unwrap_or(&[])])
+        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.catch_up_if_read())
     }
 
     /// Writes a shared key, which every member may write. Returns when this node has stored the write.
+    /// [`Handle::set`] is shorter, unless you choose the merge rule or the class.
     ///
     /// # Errors
     /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
@@ -305,6 +306,16 @@ impl Handle {
     }
 
     fn update_shared(&self, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) -> Result<(), CommandError> {
+        self.pass_shared_write(write, ttl, is_beside).inspect(|()| self.0.viewer.catch_up_if_read())
+    }
+
+    /// Passes the write of a shared key to the event loop. A write without a wall time gets the present one.
+    pub(super) fn pass_shared_write(
+        &self,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+        is_beside: bool,
+    ) -> Result<(), CommandError> {
         let SharedWrite { key, op, rule, class, wall_ms } = *write;
         let (op, value): (_, &[u8]) = match op {
             SharedOp::Set(value) => (OpKind::Set, value),
@@ -314,6 +325,7 @@ impl Handle {
             SharedOp::Remove(element) => (OpKind::Remove, element),
         };
         let host_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        let wall_ms = if wall_ms == 0 { host_ms } else { wall_ms };
         let update = Update::WriteShared { key_len: key.len(), op, rule, class, wall_ms, host_ms, is_beside, ttl };
         self.update(update, &[key, value])
     }

@@ -60,7 +60,7 @@ impl Handle {
     }
 
     /// Waits until the node is a member and [ready](Handle::is_ready), or until `timeout`. Returns whether it is a
-    /// member. Before that, the node refuses to publish and to write.
+    /// member. Before that, the node refuses to publish and to write shared keys.
     ///
     /// A node that founds a cluster is a member at once, and ready after 3 s with the default settings.
     #[must_use]
@@ -69,18 +69,23 @@ impl Handle {
         self.wait_ready(timeout) || shared.vitals.phase_after_round() == Phase::Joined && !shared.has_stopped()
     }
 
-    /// Waits until the node is [ready](Handle::is_ready), or until `timeout`. Returns whether it is.
+    /// Waits until the node is [ready](Handle::is_ready), or until `timeout`. Returns whether it is. Its
+    /// [view](Handle::view) then has the members and keys that it has copied from the cluster.
     #[must_use]
     pub fn wait_ready(&self, timeout: Duration) -> bool {
-        let shared = &*self.0.shared;
-        poll_until(timeout, || match shared.vitals.phase_after_round() {
+        let (shared, began) = (&*self.0.shared, std::time::Instant::now());
+        let is_ready = poll_until(timeout, || match shared.vitals.phase_after_round() {
             // A node that has ended keeps its last phase, which may be `Joined`. So check first whether it has ended.
             _ if shared.has_stopped() => Some(false),
             Phase::Joined => shared.vitals.is_ready().then_some(true),
             Phase::Leaving | Phase::Left => Some(false),
             Phase::Idle | Phase::Joining => None,
         })
-        .unwrap_or(false)
+        .unwrap_or(false);
+        if is_ready {
+            self.0.viewer.catch_up_within(timeout.saturating_sub(began.elapsed()));
+        }
+        is_ready
     }
 
     /// Waits until other members hold all keys that this node holds, or until `timeout`; see

@@ -1,6 +1,9 @@
 //! The [`Handle`], with which a program controls a running node from any thread. Its methods are in one file for each
 //! topic. They reach the event loop only through `channels`.
 
+// The documentation lists the methods in the order of these modules.
+mod views;
+
 mod incoming;
 mod keys;
 mod lifecycle;
@@ -17,7 +20,7 @@ use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, OnceLock};
 
-use crossbeam_channel::{Receiver, Sender, TrySendError};
+use crossbeam_channel::{Receiver, Sender};
 
 use crate::events::{Event, Notice};
 use crate::net::channels::commands::{Command, Request, receive};
@@ -29,6 +32,7 @@ use crate::net::channels::shared::Shared;
 use crate::net::channels::state::calls::Client;
 use crate::net::error::CommandError;
 use crate::net::values::fence::Fence;
+use crate::net::view::viewer::Viewer;
 use crate::types::{BootId, Name, NodeId};
 
 pub use self::incoming::Incoming;
@@ -40,26 +44,47 @@ pub use self::wait_any::Waiter;
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
 ///
-/// Most programs need only these ten methods:
+/// Most programs need only these methods:
 ///
 /// | to | call |
 /// |---|---|
-/// | wait until the node is a member | [`wait_joined`](Self::wait_joined) |
-/// | list the members | [`members`](Self::members) |
-/// | receive events, rumors and changes of keys | [`next`](Self::next), or the iterator [`incoming`](Self::incoming) |
+/// | wait until the node is a member that holds the keys of its cluster | [`wait_ready`](Self::wait_ready) |
+/// | read the members, their attributes and the shared keys | [`view`](Self::view) |
+/// | wait for the next view, or for changes of some keys | [`views`](Self::views), [`follow`](Self::follow) |
+/// | tell the others about this node | [`set_attribute`](Self::set_attribute) |
+/// | write and read a key that all members share | [`set`](Self::set), [`get`](Self::get) |
 /// | choose which rumors to receive, and send one | [`subscribe`](Self::subscribe), [`publish`](Self::publish) |
-/// | write, read and watch a shared key | [`write_shared`](Self::write_shared), [`shared`](Self::shared), [`watch_prefix`](Self::watch_prefix) |
-/// | leave the cluster and end the node | [`shutdown`](Self::shutdown) |
+/// | receive rumors, events, and notices for the operator | [`incoming`](Self::incoming) |
+/// | stop getting work, then leave the cluster | [`announce_departure`](Self::announce_departure), [`shutdown`](Self::shutdown) |
 ///
-/// Prefer `next` and `incoming` to the other methods that take the next item. Those serve special needs: one kind of
-/// item only ([`next_event`](Self::next_event)), no blocking ([`try_next`](Self::try_next)), or no allocation
-/// ([`try_next_reusing`](Self::try_next_reusing)).
+/// ```no_run
+/// # fn serve(node: &bruit::net::Handle) -> Result<(), bruit::net::CommandError> {
+/// node.set_attribute("http", "10.0.0.7:8080")?;
+/// for view in node.views() {
+///     let servers: Vec<_> = view.members().iter().filter_map(|member| member.attribute("http")).collect();
+///     println!("{servers:?} serve with the color {:?}", view.get("color"));
+/// }
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The other methods serve special needs:
+///
+/// | need | begin at |
+/// |---|---|
+/// | several attributes at once, counters, sets | [`set_attributes`](Self::set_attributes), [`add`](Self::add), [`insert`](Self::insert) |
+/// | keys that are durable or expire, merge rules, versions and writers | [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
+/// | knowing that others hold a write | [`wait_held`](Self::wait_held) |
+/// | members that have failed or left, round-trip times | [`members`](Self::members) |
+/// | items of one kind, without blocking, or without allocation | [`next_event`](Self::next_event), [`try_next`](Self::try_next), [`try_next_reusing`](Self::try_next_reusing) |
+/// | acting only in the majority | [`fence`](Self::fence) |
+/// | monitoring | [`info`](Self::info), [`stats`](Self::stats) |
 ///
 /// A handle is cheap to clone. When the last clone is dropped, the node ends, as by [`Handle::stop`]. A node that a
 /// [`Builder`](super::Builder) has started leaves the cluster first.
 ///
-/// No call here can disturb the event loop: queues are bounded, readers take no lock, and every call that waits for an
-/// answer gives up after a bounded time.
+/// No call here can disturb the event loop, and any number of threads may call at once. A call waits for room in its
+/// queue, and gives up if the loop hangs.
 #[derive(Clone)]
 pub struct Handle(pub(crate) Arc<Inner>);
 
@@ -73,6 +98,7 @@ pub(crate) struct Inner {
     pub own_rumors: Reader,
     pub state: Client,
     desk: Arc<Desk>,
+    pub viewer: Viewer,
     /// The queue at which the next call of [`Handle::next`] looks first.
     pub turn: AtomicU8,
     /// Whether the node leaves the cluster when its last handle is dropped.
@@ -134,7 +160,7 @@ impl Handle {
         commands: Sender<Command>,
         (events, notices): (Receiver<Event>, Receiver<Notice>),
         (publisher, own_rumors): (Publisher, Reader),
-        state: Client,
+        (state, viewer): (Client, Viewer),
         questions: HandleEnds,
     ) -> Self {
         Self(Arc::new(Inner {
@@ -146,6 +172,7 @@ impl Handle {
             publisher,
             own_rumors,
             state,
+            viewer,
             turn: AtomicU8::new(0),
             leaves: AtomicBool::new(false),
             rumor_loops: OnceLock::new(),
@@ -201,11 +228,7 @@ impl Handle {
     /// Hands a request to the event loop and waits for its answer.
     pub(crate) fn command(&self, request: Request) -> Result<(), CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
-        self.0.commands.try_send(Command { request, reply }).map_err(|error| match error {
-            TrySendError::Full(_) => CommandError::QueueFull,
-            TrySendError::Disconnected(_) => CommandError::Stopped,
-        })?;
-        self.0.shared.wake();
+        self.0.shared.send(&self.0.commands, Command { request, reply })?;
         receive(&answer)?
     }
 

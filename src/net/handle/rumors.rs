@@ -2,11 +2,14 @@
 
 use core::time::Duration;
 
+use crossbeam_channel::Sender;
+
 use super::Handle;
 use crate::net::channels::commands::{Request, receive};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
+use crate::net::wakeups::reader_backoff::poll_until;
 use crate::rumors::{Order, Publication};
 use crate::types::{Class, NodeId, Part, Refusal, RumorId, Topic};
 
@@ -19,7 +22,7 @@ impl Handle {
     /// event loop does not accept or answer the request.
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
-        self.0.publisher.put(&Publication { topic, class, payload }, Some(reply))?;
+        self.put_when_room(&Publication { topic, class, payload }, reply)?;
         self.wake_for_publications();
         receive(&answer)?.map_err(CommandError::Refused)
     }
@@ -40,7 +43,7 @@ impl Handle {
         // `None` stands for a publication whose answer has not been read yet. The answers come in the order of the
         // publications.
         let mut results: Vec<Option<Result<RumorId, CommandError>>> = Vec::with_capacity(publications.len());
-        let mut oldest = 0;
+        let (mut oldest, mut is_stuck) = (0, false);
         for publication in publications {
             let mut queued = self.0.publisher.put(publication, Some(reply.clone()));
             while queued == Err(CommandError::QueueFull) {
@@ -48,7 +51,14 @@ impl Handle {
                 while results.get(oldest).is_some_and(Option::is_some) {
                     oldest += 1;
                 }
-                let Some(waiting) = results.get_mut(oldest) else { break };
+                let Some(waiting) = results.get_mut(oldest) else {
+                    // The queue is full of the publications of other threads, or the event loop hangs.
+                    if !is_stuck {
+                        queued = self.put_when_room(publication, reply.clone());
+                        is_stuck = queued == Err(CommandError::QueueFull);
+                    }
+                    break;
+                };
                 *waiting = Some(answered());
                 queued = self.0.publisher.put(publication, Some(reply.clone()));
             }
@@ -74,6 +84,21 @@ impl Handle {
         self.0.publisher.put(&Publication { topic, class, payload }, None)?;
         self.wake_for_publications();
         Ok(())
+    }
+
+    /// Queues a publication. Waits for room unless the event loop hangs.
+    fn put_when_room(
+        &self,
+        publication: &Publication<'_>,
+        reply: Sender<Result<RumorId, Refusal>>,
+    ) -> Result<(), CommandError> {
+        let put = || match self.0.publisher.put(publication, Some(reply.clone())) {
+            Err(CommandError::QueueFull) if self.0.shared.has_stopped() => Some(Err(CommandError::Stopped)),
+            Err(CommandError::QueueFull) => None,
+            queued => Some(queued),
+        };
+        let queued = put().or_else(|| self.0.shared.while_running(|timeout| poll_until(timeout, put)));
+        queued.unwrap_or(Err(CommandError::QueueFull))
     }
 
     fn wake_for_publications(&self) {

@@ -14,7 +14,7 @@ use crate::types::ClusterKey;
 impl Handle {
     /// Replaces all tags of the node while it runs. The node begins a new generation, as after a restart, and the other
     /// members report that it is up; see [`Node::set_tags`](crate::Node::set_tags). When this call returns,
-    /// [`Handle::members`] has the new tags.
+    /// [`Handle::view`] and [`Handle::members`] have the new tags.
     ///
     /// ```no_run
     /// # fn drain(node: &bruit::net::Handle) -> Result<(), bruit::net::SetTagsError> {
@@ -25,7 +25,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the tags, or the event loop does not accept or answer the request.
     pub fn set_tags<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), SetTagsError> {
-        self.pass_tags(tags, false)
+        self.pass_tags(tags, false).inspect(|()| self.0.viewer.catch_up_if_read())
     }
 
     /// Tells a node with a data folder with which tags it will be started next time; see
@@ -75,7 +75,9 @@ impl Handle {
     /// When the address cannot be used, or the event loop does not accept or answer the request.
     pub fn set_addr(&self, addr: SocketAddr) -> Result<(), SetAddrError> {
         advertised::check(addr, self.local_addr())?;
-        self.command(Request::SetAddr(addr)).map_err(SetAddrError::Command)
+        self.command(Request::SetAddr(addr)).map_err(SetAddrError::Command)?;
+        self.0.viewer.catch_up_if_read();
+        Ok(())
     }
 
     /// Replaces the encryption keys of the node. `sealing` also decides whether the node encrypts its datagrams, and

@@ -16,5 +16,7 @@ mod rumors;
 mod sealing;
 mod state;
 mod stats;
+#[cfg(feature = "net")]
+mod views;
 #[cfg(feature = "sim")]
 mod watchers;

@@ -25,6 +25,7 @@ impl States {
         self.drop_folded_entries(cx, &new, is_expected);
         self.folds.installed = Some(new);
         self.release_logs(cx, |states, log| states.is_replaced(&new, log));
+        self.store.mark_all_changed();
         self.folds.status.checkpoints += 1;
         (self.folds.status.waits_for, self.folds.leading, self.folds.asked_at) = (None, None, None);
         self.folds.has_handed_over = false;

@@ -123,6 +123,14 @@ impl States {
         if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
     }
 
+    /// Whether the limits permit this node to write this many new attributes.
+    #[cfg(feature = "net")]
+    pub(in crate::state) const fn permits_new_keys(&self, limits: &crate::config::Limits, new: usize) -> bool {
+        let max = limits.state_keys as usize;
+        self.store.key_count() as usize + new <= max
+            && self.store.len() as usize + new <= max * WITH_WRITERS_EIGHTHS / 8
+    }
+
     /// Returns the number of bytes that the entries in the slots `replaced` take.
     fn stored_len_of(&self, replaced: &Replaced) -> usize {
         replaced.iter().map(|slot| self.store.stored_len(*slot)).sum()
@@ -131,7 +139,12 @@ impl States {
     /// Forgets the tombstones that are at least half as old as the oldest one, except for those in `kept`. Returns
     /// whether there were any. A contribution that only unsets a shared key counts as a tombstone, once nothing depends
     /// on it any more.
-    fn forget_older_tombstones(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
+    pub(in crate::state) fn forget_older_tombstones(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        kept: &Replaced,
+    ) -> bool {
         let now = cx.now();
         let next_old_tombstone = |states: &Self, from: EntrySlot, age: Span| {
             let store = &states.store;

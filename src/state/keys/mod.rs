@@ -1,5 +1,10 @@
 //! Writes this node's own keys, reads the keys of all members, and reports their changes.
 
+#[cfg(feature = "net")]
+pub(super) mod changed;
+pub(super) mod groups;
 pub(crate) mod read;
 pub(crate) mod watch;
 pub(crate) mod write;
+#[cfg(feature = "net")]
+pub(super) mod write_all;

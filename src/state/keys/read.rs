@@ -98,6 +98,25 @@ impl States {
         cx.emit(Event::Changed(changed));
     }
 
+    /// Emits [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
+    /// generation, or with `None` as down. These keys appear or disappear without a write.
+    pub(crate) fn emit_owner_changed(&mut self, cx: &mut Context, id: NodeId, generation: Option<u32>) {
+        if self.watches.len() == 0 {
+            return;
+        }
+        let log = match generation {
+            Some(generation) => self.store.find_log(id, generation).filter(|log| !self.store.log(*log).owner_is_up),
+            None => self.store.logs_in(id, id).find(|log| self.store.log(*log).owner_is_up),
+        };
+        let mut next = log.and_then(|log| self.store.first_after(log, 0));
+        while let Some(slot) = next {
+            next = self.store.next_in_log(slot);
+            if self.store.get(slot).is_ephemeral() && !self.store.get(slot).is_tombstone() {
+                self.emit_changed(cx, slot, generation.is_none());
+            }
+        }
+    }
+
     /// Describes the key in a slot for an event.
     pub(in crate::state) fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
         let entry = self.store.get(slot);

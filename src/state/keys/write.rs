@@ -68,7 +68,9 @@ impl States {
         check_key(write.key)?;
         let nature =
             Nature { class: write.class, durable: write.durable, shared: false, removed: write.value.is_none() };
-        self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)
+        self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)?;
+        self.commit(cx, members, write.class);
+        Ok(())
     }
 
     pub(crate) fn on_watch(&mut self, cx: &mut Context, prefix: &[u8]) -> Result<(), Refusal> {
@@ -232,6 +234,7 @@ impl States {
                 states.drop_entry(now, slot);
             }
         });
+        self.commit(cx, members, Class::Normal);
     }
 
     /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. The iteration

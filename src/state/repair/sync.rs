@@ -32,7 +32,7 @@ pub(in crate::state) struct SyncStatus {
     /// Like `differs_since`, but only for members in distant zones, and reset by each comparison with one of them.
     far_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
-    agreed_at: Instant,
+    pub(in crate::state) agreed_at: Instant,
     /// The number of comparisons in succession that have brought no new entry.
     fruitless: u32,
     /// A peer whose listing may have writes of another process with this node's name. This node has requested these

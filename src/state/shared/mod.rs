@@ -62,5 +62,6 @@ pub struct SharedWrite<'a> {
     /// [`MergeRule::Latest`] orders concurrent writes by it. A write always replaces the values that its node has seen.
     /// With any rule, pass the time if the node may start alone: otherwise its writes can seem older than the cluster's
     /// checkpoint, and are [dropped](crate::Notice::WriteDropped) when it joins.
+    /// A `net::Handle` replaces 0 by the time of its host.
     pub wall_ms: u64,
 }

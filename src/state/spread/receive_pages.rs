@@ -91,6 +91,7 @@ impl States {
         if self.is_own_present_log(cx, members, head.owner, head.life) {
             self.on_own_generation(cx, members, sender, page);
             self.handle_omitted_entries(cx, members, page);
+            self.commit(cx, members, Class::Normal);
             return;
         }
         // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to

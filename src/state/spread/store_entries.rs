@@ -78,10 +78,11 @@ impl States {
     /// Records that no version of a log up to `to` is missing. Entries that were waiting for these versions now take
     /// effect, and replace their predecessors.
     pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: LogSlot, to: u64) {
-        let record = self.store.log(log);
-        if to <= record.complete {
+        if to <= self.store.log(log).complete {
             return;
         }
+        self.store.mark_changed_upto(log, to);
+        let record = self.store.log(log);
         let mut next =
             record.id().kind().is_of_writer().then(|| self.store.first_after(log, record.complete)).flatten();
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {

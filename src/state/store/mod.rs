@@ -1,5 +1,6 @@
 //! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `sums`
-//! maintains the [fingerprint](crate::state), and `tracking` records changes for snapshots.
+//! maintains the [fingerprint](crate::state), `tracking` records changes for snapshots, and `changed` for
+//! views.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
@@ -10,6 +11,7 @@
 //! its successor has settled.
 
 mod born;
+mod changed;
 mod entry;
 mod log;
 mod log_id;
@@ -28,7 +30,7 @@ pub(crate) use log_id::{LogId, LogKind};
 pub use stamp::Stamp;
 pub(crate) use tracking::CopiedLog;
 
-use crate::bounded::{Arena, EntrySlot, Index, LogSlot, boxed_slice};
+use crate::bounded::{Arena, EntrySlot, Index, LogSlot, SlotSet, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, KEY_MAX, MAX_MAX_DATAGRAM, STATE_BUCKETS, TTL_LEN, key_hash, shared_hash};
@@ -125,6 +127,10 @@ pub struct Store {
     bucket_logs: Box<[u32]>,
     /// The changes that snapshots need to know. `None` if the node keeps no snapshots.
     pub tracker: Option<Box<tracking::Tracker>>,
+    /// The slots whose entries have changed. `None` unless a copy outside of the node follows the store.
+    pub changed: Option<Box<SlotSet<EntrySlot>>>,
+    /// The log for which [`Store::plain_sum`] was called last, and its present sum.
+    summed: Option<(LogSlot, u64)>,
 }
 
 /// The capacity of the store, as a multiple of the configured limits. A shared key has an entry for each writer, so its
@@ -185,6 +191,8 @@ impl Store {
             bucket_logs: boxed_slice(STATE_BUCKETS, 0),
             root: 0,
             tracker: None,
+            changed: None,
+            summed: None,
         }
     }
 
@@ -288,6 +296,13 @@ impl Store {
     #[must_use]
     pub const fn bytes_used(&self) -> usize {
         self.records.arena.used()
+    }
+
+    /// Returns the number of bytes that further keys and values may have together.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub const fn bytes_left(&self, limits: &Limits) -> usize {
+        arena_capacity(limits).saturating_sub(self.bytes_used())
     }
 
     /// Returns the entry at a slot, if the slot has ever been used.
@@ -440,6 +455,7 @@ impl Store {
         entries[slot.index()] = Entry::new(log, offset, draft, born);
         self.link(slot);
         self.track_stored(slot);
+        self.note_stored(slot);
         self.held_count += 1;
         self.settling_count += 1;
         debug_assert!(
@@ -499,6 +515,7 @@ impl Store {
     fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
         self.track_removed(slot);
+        self.note_removed(slot);
         self.unlink(slot);
         self.held_count -= 1;
         let entry = &mut self.records.entries[slot.index()];
@@ -536,6 +553,7 @@ impl Store {
         let log = entry.log();
         self.free_slot(slot);
         self.track_loss(log);
+        self.note_damage();
         let mut record = self.records.logs[log.index()];
         let before = record.sum();
         (record.sum, record.ephemeral_sum) = (0, 0);

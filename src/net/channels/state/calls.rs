@@ -1,12 +1,13 @@
 //! The calls with which handles read and write replicated state through the event loop, and the answers to them.
 
-use crossbeam_channel::{Receiver, SendTimeoutError, Sender};
+use crossbeam_channel::{Receiver, Sender};
 
 use crate::events::StateRef;
-use crate::net::channels::commands::{ANSWER_WITHIN, receive};
+use crate::net::channels::commands::receive;
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
+use crate::state::AttributeChange;
 use crate::types::{Class, MergeRule, NodeId, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 
@@ -33,6 +34,10 @@ pub(crate) enum Update {
         class: Class,
         durable: bool,
         ttl: Option<Span>,
+    },
+    /// Write all attributes of the payload, or none; see [`attribute_changes`].
+    WriteAll {
+        is_group: bool,
     },
     WriteShared {
         key_len: usize,
@@ -112,7 +117,7 @@ pub(super) struct Answer {
 }
 
 /// The handles' side of two queues: one for requests about replicated state, one for changes of watched keys.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Client {
     calls: Sender<Call>,
     pub changes: Receiver<Change>,
@@ -147,14 +152,35 @@ impl Client {
     ) -> Result<(Option<u32>, Vec<u8>), CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
         let call = Call { request, payload: payload.concat(), answer_buffer: Vec::with_capacity(capacity), reply };
-        // Wait for room, because each caller waits for its answer anyway. Otherwise, many threads that read after the
-        // same change would make the calls of all other threads fail.
-        self.calls.send_timeout(call, ANSWER_WITHIN).map_err(|error| match error {
-            SendTimeoutError::Timeout(_) => CommandError::QueueFull,
-            SendTimeoutError::Disconnected(_) => CommandError::Stopped,
-        })?;
-        shared.wake();
+        shared.send(&self.calls, call)?;
         let Answer { result, answer_buffer, .. } = receive(&answer)?;
         result.map(|next| (next, answer_buffer))
     }
+
+    /// Writes ephemeral attributes, whose keys and values must have valid lengths: all of them, or none.
+    pub(crate) fn write_all<'a>(
+        &self,
+        shared: &Shared,
+        changes: impl Iterator<Item = AttributeChange<'a>>,
+        is_group: bool,
+    ) -> Result<(), CommandError> {
+        let mut payload = Vec::new();
+        for (key, value) in changes {
+            let [low, high] = (value.map_or(0, <[u8]>::len) as u16).to_le_bytes();
+            payload.extend([key.len() as u8, u8::from(value.is_some()), low, high]);
+            payload.extend(key.iter().chain(value.unwrap_or(&[])));
+        }
+        self.call(shared, StateRequest::Update(Update::WriteAll { is_group }), &[&payload], 0).map(drop)
+    }
+}
+
+/// Reads the payload that [`Client::write_all`] has written.
+pub(super) fn attribute_changes(mut payload: &[u8]) -> impl Iterator<Item = AttributeChange<'_>> + Clone {
+    core::iter::from_fn(move || {
+        let (&[key_len, has_value, low, high], rest) = payload.split_first_chunk()?;
+        let (key, rest) = rest.split_at_checked(key_len.into())?;
+        let (value, rest) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;
+        payload = rest;
+        Some((key, (has_value != 0).then_some(value)))
+    })
 }

@@ -1,7 +1,7 @@
 //! Carries out, in the event loop, the calls that read or write replicated state. Answers are copied into the buffer
 //! that came with the call.
 
-use super::calls::{Answer, CALLS, Call, LoopSide, OpKind, Query, StateRequest, Update};
+use super::calls::{Answer, CALLS, Call, LoopSide, OpKind, Query, StateRequest, Update, attribute_changes};
 use super::encode::{
     put_aggregate, put_estimate, put_folding, put_shared, put_surveyed, put_suspicions, put_unable, put_value,
     put_zones,
@@ -71,6 +71,7 @@ fn apply(now: Instant, node: &mut Node, update: Update, payload: &[u8]) -> Resul
             let (key, value) = payload.split_at(key_len);
             Input::Write(Write { key, value: (!removed).then_some(value), class, durable, ttl })
         }
+        Update::WriteAll { is_group } => return node.write_all(now, attribute_changes(payload), is_group),
         Update::WriteShared { key_len, op, rule, class, wall_ms, host_ms, is_beside, ttl } => {
             let (key, value) = payload.split_at(key_len);
             let write = SharedWrite { key, op: shared_op(op, value), rule, class, wall_ms };

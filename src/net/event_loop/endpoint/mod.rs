@@ -30,6 +30,7 @@ use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
 use crate::net::channels::state::calls::{self, LoopSide};
+use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
 use crate::net::handle::Handle;
@@ -42,6 +43,7 @@ use crate::net::system::address::reaches;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
+use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::node::Node;
 use crate::snapshot::RestoreError;
@@ -64,6 +66,7 @@ pub(crate) struct Endpoint {
     pub deliveries: Deliveries,
     pub state: LoopSide,
     pub questions: LoopEnds,
+    pub views: FeedWriter,
     pub rereading: Reread,
     pub pending: PendingWork,
     /// The datagrams that the kernel had no room for.
@@ -179,6 +182,7 @@ struct Queues {
     deliveries: Deliveries,
     state: LoopSide,
     questions: LoopEnds,
+    views: FeedWriter,
 }
 
 /// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
@@ -192,11 +196,13 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
     let (state_client, state) = calls::channel(options.changes);
+    let (feed, views) = view_feed::feed(limits);
+    let viewer = Viewer::new(shared, state_client.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
     let receivers = (event_receiver, notice_receiver);
     let handle =
-        Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), state_client, handle_ends);
-    (Queues { commands, events, notices, publications, deliveries, state, questions }, handle)
+        Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), (state_client, viewer), handle_ends);
+    (Queues { commands, events, notices, publications, deliveries, state, questions, views }, handle)
 }
 
 impl Endpoint {
@@ -229,8 +235,8 @@ impl Endpoint {
         let members = Snapshot::new(&limits);
         let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
         let mut members = member_snapshot::Writer::new();
-        copy_members(&mut node, &mut members, &shared.snapshot);
-        let (queues, handle) = queues(&shared, options, &limits, notices_max);
+        let (mut queues, handle) = queues(&shared, options, &limits, notices_max);
+        copy_members(&mut node, &mut members, &shared.snapshot, &mut queues.views);
         let endpoint = Self {
             node,
             port,
@@ -246,6 +252,7 @@ impl Endpoint {
             deliveries: queues.deliveries,
             state: queues.state,
             questions: queues.questions,
+            views: queues.views,
             rereading: Reread::new(&limits),
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),
@@ -298,7 +305,7 @@ impl Endpoint {
     /// Copies the members that have changed to where handles can read them.
     pub(crate) fn publish_members(&mut self) {
         if !self.only_rumors {
-            copy_members(&mut self.node, &mut self.members, &self.shared.snapshot);
+            copy_members(&mut self.node, &mut self.members, &self.shared.snapshot, &mut self.views);
         }
     }
 
@@ -331,12 +338,15 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + deliveries::memory_bytes(options.rumors, payload_max)
         + LoopSide::memory_bytes(options.changes)
         + LoopEnds::memory_bytes()
+        + FeedWriter::memory_bytes(limits)
 }
 
-/// Copies the members that have changed into the copy of the member table that handles read.
-fn copy_members(node: &mut Node, members: &mut member_snapshot::Writer, snapshot: &Snapshot) {
+/// Copies the members that have changed into the copy of the member table that handles read, and marks them for
+/// views.
+fn copy_members(node: &mut Node, members: &mut member_snapshot::Writer, snapshot: &Snapshot, views: &mut FeedWriter) {
     while let Some((at, entry)) = node.poll_changed_entry() {
         members.put(snapshot, at, entry.as_ref());
+        views.note_member(at, entry.as_ref());
     }
     members.finish(snapshot);
 }

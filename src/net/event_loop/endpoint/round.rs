@@ -157,6 +157,7 @@ impl Endpoint {
         self.deliveries.report_lost_items();
         self.state.report_lost_items();
         self.publish_members();
+        self.views.send(&self.shared, &mut self.node);
         let now = self.shared.now();
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);

@@ -1,0 +1,174 @@
+//! Carries the changes of members and keys from the event loop to the thread that builds views.
+//!
+//! The node marks the slots that change. The thread lends the loop one [`Batch`]. At the end of a round, the loop
+//! copies the marked slots into it, and returns it. While the thread has the batch, marks accumulate, so nothing can
+//! overflow. If a batch leaves no mark, the thread's copy equals the node at one moment.
+
+use core::hash::{Hash, Hasher};
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::{AtomicBool, AtomicU64, fence};
+use core::time::Duration;
+use std::hash::DefaultHasher;
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+
+use super::shared::Shared;
+use super::view_batch::Batch;
+use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
+use crate::config::Limits;
+use crate::members::table::MemberEntry;
+use crate::net::wakeups::reader_backoff::sleep_for;
+use crate::node::Node;
+use crate::state::SlotContent;
+use crate::state::store::Store;
+
+/// The requests for a batch, and the loop's wish for one to fill.
+#[derive(Debug, Default)]
+pub(crate) struct Requests {
+    /// The number of the last request. The loop marks nothing before the first.
+    last: AtomicU64,
+    /// Whether the loop has something to copy, and no batch.
+    lacks_batch: AtomicBool,
+}
+
+impl Requests {
+    /// Asks for a batch even if nothing has changed. Returns the number that [`Batch::request`] will reach.
+    pub(crate) fn ask(&self, shared: &Shared) -> u64 {
+        let number = self.last.fetch_add(1, SeqCst) + 1;
+        shared.wake();
+        number
+    }
+}
+
+/// The side of the thread that builds views.
+#[derive(Debug)]
+pub(crate) struct FeedReader {
+    pub requests: Arc<Requests>,
+    empty: Sender<Batch>,
+    filled: Receiver<Batch>,
+}
+
+impl FeedReader {
+    /// Lends the loop a batch to fill.
+    pub(crate) fn lend(&self, shared: &Shared, batch: Batch) {
+        // This fails only if the node has ended, which `wait` reports.
+        let _ = self.empty.try_send(batch);
+        // With the fence in `FeedWriter::send`: the loop finds the batch, or this thread sees that the loop lacks it.
+        fence(SeqCst);
+        if self.requests.lacks_batch.load(Relaxed) {
+            shared.wake();
+        }
+    }
+
+    /// Waits until the loop returns the batch.
+    pub(crate) fn wait(&self, timeout: Duration) -> Result<Batch, RecvTimeoutError> {
+        sleep_for(&self.filled, timeout)
+    }
+}
+
+/// The side of the event loop.
+#[derive(Debug)]
+pub(crate) struct FeedWriter {
+    requests: Arc<Requests>,
+    empty: Receiver<Batch>,
+    filled: Sender<Batch>,
+    /// The number of the last request that a batch has answered.
+    answered: u64,
+    /// The marks for the store, until the first request hands them to the node.
+    unused_marks: Option<Box<SlotSet<EntrySlot>>>,
+    changed_members: SlotSet<MemberSlot>,
+    /// For each slot of the member table, a hash of all that a view shows. Each ack changes a member's round-trip time,
+    /// which must not wake the thread.
+    member_hashes: Box<[u64]>,
+}
+
+/// Makes both sides of a feed.
+pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
+    let requests = Arc::new(Requests::default());
+    let (empty_in, empty) = crossbeam_channel::bounded(1);
+    let (filled, filled_out) = crossbeam_channel::bounded(1);
+    let writer = FeedWriter {
+        requests: Arc::clone(&requests),
+        empty,
+        filled,
+        answered: 0,
+        unused_marks: Some(Box::new(SlotSet::new(Store::entry_slots(limits)))),
+        changed_members: SlotSet::new(limits.members as usize),
+        member_hashes: vec![0; limits.members as usize].into_boxed_slice(),
+    };
+    (FeedReader { requests, empty: empty_in, filled: filled_out }, writer)
+}
+
+impl FeedWriter {
+    pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
+        let members = limits.members as usize;
+        SlotSet::memory_bytes(Store::entry_slots(limits)) + SlotSet::memory_bytes(members) + members * size_of::<u64>()
+    }
+
+    /// Marks a slot of the member table, if a view would show a difference.
+    pub(crate) fn note_member(&mut self, at: u32, entry: Option<&MemberEntry<'_>>) {
+        if self.unused_marks.is_some() {
+            return;
+        }
+        let mut hasher = DefaultHasher::new();
+        if let Some(MemberEntry { member, is_unreachable, .. }) = entry {
+            let instance = (member.id, member.boot, member.incarnation.generation());
+            (instance, member.state, is_unreachable, member.addr, member.raw_tags).hash(&mut hasher);
+        }
+        let hash = hasher.finish();
+        if core::mem::replace(&mut self.member_hashes[at as usize], hash) != hash {
+            self.changed_members.insert(MemberSlot::new(at));
+        }
+    }
+
+    /// Sends the thread a batch, if there are changes or requests, and if the thread has lent one.
+    pub(crate) fn send(&mut self, shared: &Shared, node: &mut Node) {
+        let request = self.requests.last.load(Relaxed);
+        if request == 0 {
+            return;
+        }
+        if let Some(marks) = self.unused_marks.take() {
+            node.mark_changes_in(marks);
+            node.member_slots().for_each(|slot| self.changed_members.insert(slot));
+        }
+        let has_keys = node.changed_slots().is_some_and(|marks| !marks.is_empty());
+        if request == self.answered && !has_keys && self.changed_members.is_empty() {
+            return;
+        }
+        self.requests.lacks_batch.store(true, Relaxed);
+        fence(SeqCst);
+        let Ok(mut batch) = self.empty.try_recv() else { return };
+        batch.begin(shared.now(), node, request);
+        batch.is_last = self.copy_members(node, &mut batch) && copy_keys(node, &mut batch);
+        self.answered = request;
+        self.requests.lacks_batch.store(!batch.is_last, Relaxed);
+        // The channel has room for the only batch, and the thread runs as long as the node.
+        let _ = self.filled.try_send(batch);
+    }
+
+    /// Copies the marked members. Returns `false` if some do not fit.
+    fn copy_members(&mut self, node: &Node, batch: &mut Batch) -> bool {
+        while let Some(slot) = self.changed_members.pop() {
+            if !batch.put_member(slot, node.member_at(slot).as_ref()) {
+                self.changed_members.insert(slot);
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// Copies the marked slots of the store. Returns `false` if some do not fit.
+fn copy_keys(node: &mut Node, batch: &mut Batch) -> bool {
+    while let Some(slot) = node.changed_slots().and_then(SlotSet::pop) {
+        if !batch.put_slot(node, slot) {
+            node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
+            return false;
+        }
+        if matches!(node.slot_content(slot), SlotContent::Contribution(_)) {
+            node.unmark_contributions(slot);
+        }
+    }
+    true
+}

@@ -1,0 +1,30 @@
+//! Views: the usable members with their attributes, and the shared keys, as one immutable value.
+//!
+//! ```text
+//!  event loop --changed slots--> thread: mirror, attributes --View--> published --> Handle::view, Views, Watch
+//! ```
+//! Successive views share all that has not changed (`map.rs`), so a change costs the same in a large store as in a
+//! small one, and so does the difference of two views.
+
+mod attributes;
+pub(crate) mod early;
+#[cfg(feature = "serde")]
+pub(crate) mod json;
+mod map;
+pub(crate) mod member;
+mod mirror;
+mod published;
+pub(crate) mod readers;
+pub(crate) mod snapshot;
+mod thread;
+pub(crate) mod value;
+pub(crate) mod viewer;
+
+/// The attribute by which a member announces that it will leave. Any value counts.
+#[doc(hidden)]
+pub const DEPARTURE_KEY: &str = "bruit.leaving";
+
+/// Whether bruit uses a key for itself. Views do not show such keys.
+pub(crate) fn is_reserved(key: &[u8]) -> bool {
+    key.starts_with(&[0]) || key.starts_with(b"bruit.")
+}

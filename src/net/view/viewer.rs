@@ -1,0 +1,149 @@
+//! The handles' side of views: starts the thread, reads views, and lets writers wait until views show their writes.
+
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::SeqCst;
+use core::time::Duration;
+use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::{io, thread};
+
+use super::early::Early;
+use super::mirror::Mirror;
+use super::published::Cursor;
+use super::readers::Views;
+use super::snapshot::View;
+use super::thread::{Common, ViewThread};
+use crate::config::Limits;
+use crate::net::channels::shared::Shared;
+use crate::net::channels::state::calls::Client;
+use crate::net::channels::view_feed::FeedReader;
+use crate::net::error::CommandError;
+use crate::state::{AttributeChange, check_attribute};
+use crate::types::{Phase, Refusal};
+
+/// The longest time for which the first read waits until the view is up to date.
+const FIRST_READ_WITHIN: Duration = Duration::from_secs(1);
+
+/// The views of one node.
+#[derive(Debug)]
+pub(crate) struct Viewer {
+    common: Arc<Common>,
+    limits: Limits,
+    /// Whether the thread has been started.
+    has_thread: Mutex<bool>,
+    first_read: Once,
+    /// Whether the program has read a view. Until then, most writers need not wait for the thread.
+    is_read: AtomicBool,
+    /// Whether a writer has not waited for the thread, or the thread has not been started.
+    is_behind: AtomicBool,
+}
+
+impl Viewer {
+    pub(crate) fn new(shared: &Arc<Shared>, state: Client, feed: FeedReader, limits: &Limits) -> Self {
+        let common =
+            Common { shared: Arc::clone(shared), state, feed, published: Arc::default(), early: Mutex::default() };
+        Self {
+            common: Arc::new(common),
+            limits: limits.clone(),
+            has_thread: Mutex::new(false),
+            first_read: Once::new(),
+            is_read: AtomicBool::new(false),
+            is_behind: AtomicBool::new(true),
+        }
+    }
+
+    /// Starts the thread with the attributes of a builder, and waits for the first view.
+    pub(crate) fn start_with(&self, early: Early) -> io::Result<()> {
+        *self.common.early() = early;
+        self.start()?;
+        self.is_behind.store(false, SeqCst);
+        self.catch_up();
+        Ok(())
+    }
+
+    /// Starts the thread, unless it has been started before.
+    fn start(&self) -> io::Result<()> {
+        let mut has_thread = self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        if !*has_thread {
+            let common = Arc::clone(&self.common);
+            thread::Builder::new().name("bruit-view".to_owned()).spawn(move || ViewThread::run(common))?;
+            *has_thread = true;
+            self.common.feed.requests.ask(&self.common.shared);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn view(&self) -> View {
+        self.first_read.call_once(|| {
+            self.is_read.store(true, SeqCst);
+            if self.is_behind.load(SeqCst) && self.start().is_ok() {
+                self.catch_up_within(FIRST_READ_WITHIN);
+            }
+        });
+        self.common.published.view().unwrap_or_else(|| {
+            // If the system had no thread to give, a later call tries again.
+            let _ = self.start();
+            Mirror::members_only(&self.common.shared)
+        })
+    }
+
+    pub(crate) fn views(&self) -> Views {
+        Views(Cursor::new(&self.common.published, self.view()))
+    }
+
+    /// Asks the thread, if there is one, for a view of the node as it is now. Returns the number of the request.
+    fn ask(&self) -> Option<u64> {
+        let has_thread = *self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        has_thread.then(|| self.common.feed.requests.ask(&self.common.shared))
+    }
+
+    /// Waits until views show all that the node has done so far. Gives up if the event loop hangs.
+    pub(crate) fn catch_up(&self) {
+        let Some(request) = self.ask() else { return };
+        self.common.shared.while_running(|timeout| self.common.published.wait_for(request, timeout).then_some(()));
+    }
+
+    /// Like [`Viewer::catch_up`], but waits for at most `timeout`.
+    pub(crate) fn catch_up_within(&self, timeout: Duration) {
+        if let Some(request) = self.ask() {
+            self.common.published.wait_for(request, timeout);
+        }
+    }
+
+    /// Like [`Viewer::catch_up`], but leaves the wait to the first read if there has been none. So a program that never
+    /// reads views does not pay for them with each write.
+    pub(crate) fn catch_up_if_read(&self) {
+        self.is_behind.store(true, SeqCst);
+        if self.is_read.load(SeqCst) {
+            self.catch_up();
+        }
+    }
+
+    /// Writes attributes, whose keys must differ from each other, or keeps them until the node has joined.
+    pub(crate) fn write_attributes(&self, changes: &[AttributeChange<'_>]) -> Result<(), CommandError> {
+        changes.iter().try_for_each(|change| check_attribute(&self.limits, *change)).map_err(CommandError::Refused)?;
+        let Common { shared, state, .. } = &*self.common;
+        let write = || state.write_all(shared, changes.iter().copied(), changes.len() > 1);
+        let mut early = self.common.early();
+        let written = if early.is_empty() {
+            drop(early);
+            let written = write();
+            early = self.common.early();
+            written
+        } else if matches!(shared.vitals.phase(), Phase::Idle | Phase::Joining) && !shared.has_stopped() {
+            Err(CommandError::Refused(Refusal::NotJoined))
+        } else {
+            // The early attributes come first. If the store has no room for them, the thread tries again, but must not
+            // overwrite these changes.
+            let _ = self.common.write_early(&mut early);
+            write().inspect(|()| changes.iter().for_each(|(key, _)| early.forget(key)))
+        };
+        if written == Err(CommandError::Refused(Refusal::NotJoined)) && self.start().is_ok() {
+            early.keep(&self.limits, changes).map_err(CommandError::Refused)?;
+        } else {
+            written?;
+        }
+        drop(early);
+        self.catch_up();
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! The calls with which the event loop keeps a copy of the members and keys for views, and writes attributes for them.
+
+use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
+use crate::members::MemberView;
+use crate::node::Node;
+use crate::state::{AttributeChange, SlotContent};
+use crate::types::{Instant, Refusal, Span};
+
+impl Node {
+    /// Writes ephemeral attributes, whose keys must differ from each other: all of them, or none. With `is_group`, no
+    /// view shows a part of them.
+    pub(crate) fn write_all<'a>(
+        &mut self,
+        now: Instant,
+        changes: impl Iterator<Item = AttributeChange<'a>> + Clone,
+        is_group: bool,
+    ) -> Result<(), Refusal> {
+        self.set_now(now);
+        let done = self.states.on_write_all(&mut self.cx, &self.members, changes, is_group);
+        self.report_changes();
+        done
+    }
+
+    /// Begins to mark the slots of the store that change in `marks`. At first, all are marked.
+    pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
+        self.states.mark_changes_in(marks);
+    }
+
+    /// Returns the slots of the store that have changed, after [`Node::mark_changes_in`].
+    pub(crate) fn changed_slots(&mut self) -> Option<&mut SlotSet<EntrySlot>> {
+        self.states.store.changed.as_deref_mut()
+    }
+
+    /// Removes the marks of all contributions to the shared key that has one in `slot`.
+    pub(crate) fn unmark_contributions(&mut self, slot: EntrySlot) {
+        let store = &mut self.states.store;
+        let Some(mut marks) = store.changed.take() else { return };
+        store.contributions(store.key(slot)).for_each(|slot| marks.remove(slot));
+        store.changed = Some(marks);
+    }
+
+    /// Returns the content of a slot of the store that has been in use.
+    pub(crate) fn slot_content(&self, slot: EntrySlot) -> SlotContent<'_> {
+        self.states.slot_content(slot)
+    }
+
+    /// Returns the slots of all contributions to a shared key.
+    pub(crate) fn contribution_slots<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.states.store.contributions(key)
+    }
+
+    /// Returns the slots of the member table that hold a member.
+    pub(crate) fn member_slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.members.table.slots()
+    }
+
+    /// Returns the member in a slot of the member table.
+    pub(crate) fn member_at(&self, slot: MemberSlot) -> Option<MemberView<'_>> {
+        self.members.table.at(slot).map(|_| self.members.view(slot))
+    }
+
+    /// Returns the last time at which a member had the same fingerprint of the state as this node.
+    pub(crate) const fn state_agreed_at(&self) -> Instant {
+        self.states.agreed_at()
+    }
+
+    /// Returns the time in which an update reaches all members.
+    pub(crate) fn settle_time(&self) -> Span {
+        self.members.settle_time()
+    }
+}

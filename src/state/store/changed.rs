@@ -1,0 +1,87 @@
+//! Follows the changes of the store for two users: a copy outside of the node, which needs the slots that have changed,
+//! and [groups of writes](crate::state::keys::groups), which need a sum over this node's own log.
+
+use super::Store;
+use crate::bounded::{EntrySlot, LogSlot};
+
+impl Store {
+    /// Whether an entry is *plain*: an attribute with a value that is neither durable nor has a time to live. Only a
+    /// write of its owner ends it, so all replicas that have the same writes have the same plain entries.
+    #[must_use]
+    pub fn is_plain(&self, slot: EntrySlot) -> bool {
+        let entry = self.get(slot);
+        let has_value = entry.is_ephemeral() && !entry.is_tombstone() && !entry.has_ttl() && !entry.is_shared();
+        has_value && !self.key(slot).starts_with(&[0])
+    }
+
+    /// Returns the sum of the hashes of a log's [plain](Store::is_plain) entries. Takes constant time if the last call
+    /// was for the same log.
+    pub fn plain_sum(&mut self, log: LogSlot) -> u64 {
+        if let Some((_, sum)) = self.summed.filter(|(summed, _)| *summed == log) {
+            return sum;
+        }
+        let slots = core::iter::successors(self.first_after(log, 0), |slot| self.next_in_log(*slot));
+        let sum = slots.filter(|slot| self.is_plain(*slot)).map(|slot| self.get(slot).check).fold(0, u64::wrapping_add);
+        self.summed = Some((log, sum));
+        sum
+    }
+
+    /// Marks a slot as changed, if a copy follows the store.
+    pub fn mark_changed(&mut self, slot: EntrySlot) {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(slot);
+        }
+    }
+
+    /// Marks all slots as changed.
+    pub fn mark_all_changed(&mut self) {
+        if self.changed.is_some() {
+            self.used_slots().for_each(|slot| self.mark_changed(slot));
+        }
+    }
+
+    /// Marks the entries of a log that follow its watermark, up to the version `upto`.
+    pub fn mark_changed_upto(&mut self, log: LogSlot, upto: u64) {
+        if self.changed.is_none() {
+            return;
+        }
+        let mut next = self.first_after(log, self.log(log).complete);
+        while let Some(slot) = next.filter(|slot| self.get(*slot).version() <= upto) {
+            self.mark_changed(slot);
+            next = self.next_in_log(slot);
+        }
+    }
+
+    /// Notes an entry that has just been stored.
+    pub(super) fn note_stored(&mut self, slot: EntrySlot) {
+        self.mark_changed(slot);
+        self.update_plain_sum(slot, u64::wrapping_add);
+    }
+
+    /// Notes an entry that is about to be removed or replaced.
+    pub(super) fn note_removed(&mut self, slot: EntrySlot) {
+        self.update_plain_sum(slot, u64::wrapping_sub);
+        if self.changed.is_none() {
+            return;
+        }
+        self.mark_changed(slot);
+        // A free slot does not show which shared key has lost a contribution. Any other contribution to the key does.
+        if self.get(slot).is_shared() {
+            let other = self.contributions(self.key(slot)).find(|other| *other != slot);
+            other.into_iter().for_each(|other| self.mark_changed(other));
+        }
+    }
+
+    /// Notes that a damaged entry was removed. Neither its key nor its hash is known.
+    pub(super) fn note_damage(&mut self) {
+        self.summed = None;
+        self.mark_all_changed();
+    }
+
+    fn update_plain_sum(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
+        let Some((log, sum)) = self.summed else { return };
+        if self.get(slot).log() == log && self.is_plain(slot) {
+            self.summed = Some((log, apply(sum, self.get(slot).check)));
+        }
+    }
+}
