@@ -20,13 +20,24 @@ pub struct StateRef {
     pub version: u64,
     /// The key. It is copied, because the entry of a removed key may be gone when the program learns of the change.
     pub key: Key,
-    /// Whether the key has no value any more, because it was removed or has expired.
+    /// Whether the key has no value any more, because it was removed, has expired, or its owner is no longer up.
     pub removed: bool,
     /// Whether all members may write the key, and not only one owner. `owner` is then the member that made this write.
     pub shared: bool,
     /// The slot that the entry of this write has, or had, in the store.
     #[cfg_attr(feature = "serde", serde(skip, default = "no_slot"))]
     pub(crate) slot: EntrySlot,
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) follows_owner: bool,
+}
+
+impl StateRef {
+    /// Whether the key has not been written, but has disappeared or appeared because its owner went down or came up. A
+    /// deserialized copy returns `false`.
+    #[must_use]
+    pub const fn follows_owner(&self) -> bool {
+        self.follows_owner
+    }
 }
 
 /// Returns a slot that no store has.

@@ -16,12 +16,9 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
-use bruit::net::{Builder, CommandError};
-use bruit::{Class, SharedOp, SharedWrite};
+use bruit::net::{Builder, ViewMember};
 use bruit_tokio::Node;
 use tokio::net::TcpListener;
-
-const COLOR: &[u8] = b"color";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -30,7 +27,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let builder = Builder::new(&next()?)?.bind(next()?.parse()?);
     let listener = TcpListener::bind(next()?).await?;
     let seeds = args.map(|seed| seed.parse()).collect::<Result<Vec<_>, _>>()?;
-    let node = Arc::new(bruit_tokio::start(builder.seeds(seeds)).await?);
+    let builder = builder.seeds(seeds).attribute("http", listener.local_addr()?.to_string());
+    let node = Arc::new(bruit_tokio::start(builder).await?);
 
     let events = Arc::clone(&node);
     tokio::spawn(async move {
@@ -50,24 +48,19 @@ pub fn service(node: Arc<Node>) -> Router {
 }
 
 async fn peers(State(node): State<Arc<Node>>) -> String {
-    node.members().iter().map(|member| format!("{member}\n")).collect()
+    let line = |member: &ViewMember| match member.attribute("http") {
+        Some(http) => format!("{member} serves http://{http}\n"),
+        None => format!("{member}\n"),
+    };
+    node.view().members().iter().map(line).collect()
 }
 
 async fn color(State(node): State<Arc<Node>>) -> Result<String, Failure> {
-    let color = node.call(|node| node.shared(COLOR)).await.map_err(failure)?;
-    color.map(|color| format!("{}\n", color.value)).ok_or((StatusCode::NOT_FOUND, "no color is set\n".to_owned()))
+    node.get("color").map(|color| format!("{color}\n")).ok_or((StatusCode::NOT_FOUND, "no color is set\n".to_owned()))
 }
 
 async fn set_color(State(node): State<Arc<Node>>, color: String) -> Result<(), Failure> {
-    let set = move |node: &bruit::net::Handle| {
-        let op = SharedOp::Set(color.as_bytes());
-        node.write_shared(&SharedWrite { key: COLOR, op, rule: None, class: Class::Urgent, wall_ms: 0 })
-    };
-    node.call(set).await.map_err(failure)
+    node.set("color", color).await.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")))
 }
 
 type Failure = (StatusCode, String);
-
-fn failure(error: CommandError) -> Failure {
-    (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"))
-}

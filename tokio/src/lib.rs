@@ -7,8 +7,10 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let builder = Builder::new("web-1")?.bind("10.0.0.7:4100".parse()?).seed("10.0.0.1:4100".parse()?);
 //!     let node = bruit_tokio::start(builder).await?;
-//!     while let Some(incoming) = node.next().await {
-//!         println!("{incoming}");
+//!     node.set_attribute("http", "10.0.0.7:8080").await?;
+//!     let mut views = node.views();
+//!     while let Some(view) = views.next().await {
+//!         println!("{} members, and the color {:?}", view.members().len(), view.get("color"));
 //!     }
 //!     Ok(())
 //! }
@@ -23,14 +25,17 @@
 //! All futures of this crate can be dropped at any time, for example by `tokio::select!`.
 //!
 //! - [`Node::next`] takes an item out of its queue only at the moment at which it returns the item. So nothing is lost.
+//!   The same holds for [`Views::next`] and [`Watch::next`].
 //! - A command, such as [`Node::publish`], reaches the node as a whole or not at all. If its future is dropped before
 //!   it is complete, the command may still be carried out.
 
 mod helper;
+mod keys;
 #[cfg(unix)]
 mod pipe;
 mod poll;
 mod questions;
+mod views;
 
 use std::future::pending;
 use std::io;
@@ -47,9 +52,13 @@ use tokio::time::sleep;
 
 use crate::helper::Helper;
 pub use crate::questions::{Answers, Questions};
+pub use crate::views::{Views, Watch};
 
 #[cfg(feature = "testing")]
 pub use bruit::testing;
+
+/// The longest time for which [`Node::joined`] waits for the view of a node that is ready.
+const VIEW_WITHIN: Duration = Duration::from_secs(10);
 
 /// Starts a node. Returns before the node has joined the cluster; [`Node::joined`] waits until it has.
 ///
@@ -65,6 +74,22 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 }
 
 /// A running node. All calls take `&self`, so several tasks can share the node in an `Arc`.
+///
+/// Most programs need only these methods:
+///
+/// | to | call |
+/// |---|---|
+/// | wait until the node is a member that holds the keys of its cluster | [`joined`](Self::joined) |
+/// | read the members, their attributes and the shared keys | [`view`](Self::view) |
+/// | wait for the next view, or for changes of some keys | [`views`](Self::views), [`follow`](Self::follow) |
+/// | tell the others about this node | [`set_attribute`](Self::set_attribute) |
+/// | write and read a key that all members share | [`set`](Self::set), [`get`](Self::get) |
+/// | choose which rumors to receive, and send one | [`subscribe`](Self::subscribe), [`publish`](Self::publish) |
+/// | receive rumors, events, and notices for the operator | [`next`](Self::next) |
+/// | stop getting work, then leave the cluster | [`announce_departure`](Self::announce_departure), [`shutdown`](Self::shutdown) |
+///
+/// [`Node::call`] reaches all other methods of the [`Handle`]. Any number of tasks may call at once: calls wait for
+/// room.
 ///
 /// When the node is dropped, it leaves the cluster, unless other handles of it exist; see [`Builder::leave_on_drop`].
 /// The drop may block the thread for up to 1 s, until the farewell is sent. [`Node::shutdown`] does not block, and
@@ -139,8 +164,7 @@ impl Node {
     }
 
     /// Waits until the node is a member, and [ready](Handle::is_ready). Before it is a member, it refuses to publish and to
-    /// write. Returns `false` if it leaves
-    /// or ends instead. To limit the time, use `tokio::time::timeout`.
+    /// write shared keys. Returns `false` if it leaves or ends instead. To limit the time, use `tokio::time::timeout`.
     ///
     /// # Panics
     /// If the runtime has no timers (`enable_time`).
@@ -150,7 +174,8 @@ impl Node {
             match self.handle.phase() {
                 // Check first whether the node has ended, because its phase does not show that.
                 _ if self.handle.wait_stopped(Duration::ZERO) => return false,
-                Phase::Joined if self.handle.is_ready() => return true,
+                // The call waits until the view has the members and keys that the node has copied.
+                Phase::Joined if self.handle.is_ready() => return self.call(|node| node.wait_ready(VIEW_WITHIN)).await,
                 Phase::Leaving | Phase::Left => return false,
                 Phase::Idle | Phase::Joining | Phase::Joined => {}
             }
@@ -182,16 +207,13 @@ impl Node {
         self.call(move |node| node.subscribe(topic, order)).await
     }
 
-    /// Calls the handle, for everything that this type has no method for: keys, surveys, counters. Such a call waits
+    /// Calls the handle, for everything that this type has no method for, such as tags and surveys. Such a call waits
     /// for the thread of the node, usually for some microseconds. So `ask` runs on a thread that the runtime keeps for
     /// blocking work. Do not block for long in `ask`, because the runtime cannot end before `ask` returns.
     ///
     /// ```no_run
-    /// # async fn color(node: bruit_tokio::Node) -> Result<(), bruit::net::CommandError> {
-    /// if let Some(color) = node.call(|node| node.shared(b"color")).await? {
-    ///     println!("{}", color.value);
-    /// }
-    /// # Ok(())
+    /// # async fn promote(node: bruit_tokio::Node) -> Result<(), bruit::net::SetTagsError> {
+    /// node.call(|node| node.set_tags([("role", "primary")])).await
     /// # }
     /// ```
     pub async fn call<T, F>(&self, ask: F) -> T

@@ -90,12 +90,13 @@ impl States {
 
     /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
-        let store = &self.store;
-        if self.watches.len() == 0 || !self.watches.matches(store.key(slot)) || !self.is_shown(slot) {
-            return;
+        if self.is_watched(slot) {
+            cx.emit(Event::Changed(self.state_ref(slot, removed)));
         }
-        let changed = self.state_ref(slot, removed);
-        cx.emit(Event::Changed(changed));
+    }
+
+    fn is_watched(&self, slot: EntrySlot) -> bool {
+        self.watches.len() > 0 && self.watches.matches(self.store.key(slot)) && self.is_shown(slot)
     }
 
     /// Emits [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
@@ -111,8 +112,8 @@ impl States {
         let mut next = log.and_then(|log| self.store.first_after(log, 0));
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_ephemeral() && !self.store.get(slot).is_tombstone() {
-                self.emit_changed(cx, slot, generation.is_none());
+            if self.store.get(slot).is_ephemeral() && !self.store.get(slot).is_tombstone() && self.is_watched(slot) {
+                cx.emit(Event::Changed(StateRef { follows_owner: true, ..self.state_ref(slot, generation.is_none()) }));
             }
         }
     }
@@ -122,7 +123,16 @@ impl States {
         let entry = self.store.get(slot);
         let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
         let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");
-        StateRef { owner, life: generation, version, key, removed, shared: entry.is_shared(), slot }
+        StateRef {
+            owner,
+            life: generation,
+            version,
+            key,
+            removed,
+            shared: entry.is_shared(),
+            slot,
+            follows_owner: false,
+        }
     }
 
     /// Returns the log and the version of the last write of this node.

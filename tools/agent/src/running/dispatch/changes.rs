@@ -21,6 +21,8 @@ pub fn changes(shared: &Shared) {
     control_keys::catch_up(shared);
     loop {
         match shared.cx.handle.next_change(Duration::from_secs(60)) {
+            // Watchers learn of owners that go and come from the events about members.
+            Some(Change::Changed(changed)) if changed.follows_owner() => {}
             Some(Change::Changed(changed)) => {
                 watchers.tell(Update::Changed(changed));
                 control_keys::on_change(shared, &changed);

@@ -55,7 +55,7 @@ impl Agent {
     fn announce_departure(&self, delay: Duration) -> Option<(Option<Duration>, LeaveReply)> {
         let until = Instant::now() + delay;
         let after = humantime::format_duration(delay);
-        match departures::announce(&self.shared.cx.handle) {
+        match self.shared.cx.handle.announce_departure() {
             Ok(()) => self.log.say(Level::Info, &format!("leaving in {after}; the other members have been told")),
             Err(error) => self.log.say(
                 Level::Warn,

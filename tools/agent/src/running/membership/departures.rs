@@ -1,22 +1,19 @@
-//! Announces that this agent will leave, and keeps track of the other members that have announced their own departure.
-//! Programs that send work to a member can then stop before the member is gone.
-//!
-//! The announcement is an attribute, a key that only its owner writes. Every member receives it, also one that joins
-//! later, and it disappears when its owner is gone.
+//! Keeps track of the members that have announced their departure, so that programs can stop sending them work. The
+//! announcement is an attribute, which [`Handle::announce_departure`] writes.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle};
-use bruit::{Class, NodeId, Write};
+use bruit::NodeId;
+use bruit::net::Handle;
 
 use crate::protocol::event::Level;
 use crate::running::context::Context;
 use crate::running::threads::locked;
 
 /// The key that an agent writes to announce its departure.
-pub const KEY: &str = "bruit.leaving";
+pub const KEY: &str = bruit::net::DEPARTURE_KEY;
 
 /// The value of the key if the agent leaves without a delay.
 const IMMEDIATE: &[u8] = b"0";
@@ -43,27 +40,15 @@ impl Departures {
     }
 }
 
-/// Tells all members that this agent will leave after a delay.
-///
-/// # Errors
-/// If the node has not stored the announcement.
-pub fn announce(handle: &Handle) -> Result<(), CommandError> {
-    write(handle, b"1")
-}
-
 /// Tells all members that this agent leaves now, and waits until they should know. So they see it as leaving before it
 /// has left.
 ///
 /// Meanwhile, signals wait in the inbox of the agent. A second one then ends the departure as soon as it has begun.
 pub fn announce_immediate(handle: &Handle) {
     let has_others = handle.members().iter().any(|member| !member.is_self && member.state.is_up());
-    if has_others && write(handle, IMMEDIATE).is_ok() {
+    if has_others && handle.announce_immediate_departure().is_ok() {
         std::thread::sleep(SPREAD);
     }
-}
-
-fn write(handle: &Handle, value: &[u8]) -> Result<(), CommandError> {
-    handle.write(&Write { key: KEY.as_bytes(), value: Some(value), class: Class::Urgent, durable: false, ttl: None })
 }
 
 /// Looks up which members have announced that they will leave. Reports each new one to the subscribers of events, and
