@@ -156,7 +156,7 @@ fn losses_are_reported_if_the_answer_never_comes() {
         world.meddle(Some(Box::new(drop_answers)));
         world.join(late, &[world.addr(hosts[1])]);
         world.run_for(Span::secs(20));
-        assert_eq!(outcome(&world, late, 0).1, []);
+        assert_eq!(outcome(&world, late, 0).1, [0_u64; 0]);
         if crashes {
             world.crash(hosts[0], Death::Silent);
         }
@@ -180,7 +180,7 @@ fn members_answer_for_rumors_that_they_have_evicted() {
     world.run_for(Span::secs(20));
     world.crash(origin, Death::Silent);
     world.run_for(Span::secs(60));
-    assert_eq!(outcome(&world, late, 0).1, []);
+    assert_eq!(outcome(&world, late, 0).1, [0_u64; 0]);
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
     world.join(namesake, &[world.addr(witness)]);
     world.run_for(Span::secs(60));
     assert_eq!(world.node(namesake).expect("it runs").members_up(), 2);
-    assert_eq!(outcome(&world, namesake, 0).1, []);
+    assert_eq!(outcome(&world, namesake, 0).1, [0_u64; 0]);
 }
 
 #[test]
@@ -252,6 +252,6 @@ fn members_answer_for_an_origin_that_the_newcomer_has_never_met() {
         world.network.heal();
         world.network.partition(&[&[origin]]);
         world.run_for(Span::secs(60));
-        assert_eq!(outcome(&world, late, 0).1, [], "seed {seed}");
+        assert_eq!(outcome(&world, late, 0).1, [0_u64; 0], "seed {seed}");
     }
 }

@@ -128,7 +128,7 @@ impl Fingerprint {
             self.changed_at = now;
         }
         debug_assert!(
-            !self.settling.is_empty() || self.root == self.sums.iter().fold(0, |sum, bucket| sum.wrapping_add(*bucket)),
+            !self.settling.is_empty() || self.root == self.sums.iter().copied().fold(0, u64::wrapping_add),
             "once all changes have settled, the root is the sum of all buckets"
         );
     }

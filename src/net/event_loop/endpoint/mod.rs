@@ -200,8 +200,14 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let viewer = Viewer::new(shared, state_client.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
     let receivers = (event_receiver, notice_receiver);
-    let handle =
-        Handle::new(Arc::clone(shared), command_sender, receivers, (publisher, reader), (state_client, viewer), handle_ends);
+    let handle = Handle::new(
+        Arc::clone(shared),
+        command_sender,
+        receivers,
+        (publisher, reader),
+        (state_client, viewer),
+        handle_ends,
+    );
     (Queues { commands, events, notices, publications, deliveries, state, questions, views }, handle)
 }
 
