@@ -27,6 +27,8 @@ const ANSWER_WAIT: u32 = 2;
 /// A node waits longer to learn which rumors predate its join if their origin is up and able to answer: at least the
 /// retention time divided by this number.
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
+/// After each this many requests without a timely answer, a node waits one more ack timeout for the next answer.
+const QUESTIONS_PER_PATIENCE: u8 = 16;
 /// The first protocol version that answers a [`RawRumorStartRequest`].
 pub(super) const ANSWERS_VERSION: u8 = 4;
 /// The rates of two clocks differ by at most one part in this many. NTP slews each by at most half as much.
@@ -36,6 +38,16 @@ const CLOCK_RATE_PART: u32 = 1_000;
 /// join only if it precedes the join by more than this, so that no real loss goes unreported.
 fn clock_error(cx: &Context, joined_at: Instant) -> Span {
     cx.now().since(joined_at) / CLOCK_RATE_PART
+}
+
+/// Returns the longest time that another member's clock may have counted since this node joined.
+fn time_since_join(cx: &Context, joined_at: Instant) -> Span {
+    cx.now().since(joined_at) + clock_error(cx, joined_at)
+}
+
+/// Returns by how much the time to which an answer refers may lie after the join.
+fn tolerated_delay(cx: &Context) -> Span {
+    cx.params.gossip_interval * 2
 }
 
 impl Rumors {
@@ -152,8 +164,13 @@ impl Rumors {
             let ids = RumorIds { origin: record.id, boot: record.boot, base: base.get(), which: 1 };
             cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
         }
-        let travel_time = members.travel_time(request.receiver).unwrap_or_default();
-        let ago = cx.now().since(joined_at) + clock_error(cx, joined_at) + travel_time;
+        // The request names a relative time, which gets later while it travels. So if this node will wait long for the
+        // answer, it names a time before the join.
+        let slot = request.receiver;
+        let patience = members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip);
+        let patience = patience * (1 + u32::from(self.deferred.questions(request.origin) / QUESTIONS_PER_PATIENCE));
+        let lead = members.travel_time(slot).unwrap_or_default() + patience.saturating_sub(tolerated_delay(cx));
+        let ago = time_since_join(cx, joined_at) + lead;
         let written = RawRumorStartRequest::new(record.id, record.boot, ago).write(writer);
         debug_assert!(written, "the datagram is nearly empty");
     }
@@ -198,19 +215,12 @@ impl Rumors {
     }
 
     /// Processes the answer to a [`RawRumorStartRequest`]. Only the answer of the origin itself is final.
-    pub(crate) fn on_start_answer(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        answer: &RawRumorStart,
-    ) {
+    pub(crate) fn on_start_answer(&mut self, cx: &mut Context, sender: Sender, answer: &RawRumorStart) {
         let (id, boot) = answer.request().origin();
-        let (Some(slot), Some(joined_at)) = (sender.slot, self.joined_at) else { return };
+        let (Some(_), Some(joined_at)) = (sender.slot, self.joined_at) else { return };
         let Some(origin) = cx.handles(id).then(|| self.origins.find(id, boot)).flatten() else { return };
-        // The request names a relative time. If it was delayed, the answer refers to a time after the join.
-        let delay = cx.now().since(joined_at).saturating_sub(answer.request().ago());
-        if delay > members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip) {
+        // If the request was delayed, the answer may refer to a time after the join.
+        if time_since_join(cx, joined_at) > answer.request().ago() + tolerated_delay(cx) {
             cx.counters.late_answers += 1;
             return;
         }

@@ -69,6 +69,12 @@ impl DeferredLosses {
         self.inquiries.iter().any(|inquiry| inquiry.origin == origin)
     }
 
+    /// Returns how often this node has asked about the origin at this slot since it deferred a report.
+    #[must_use]
+    pub fn questions(&self, origin: OriginSlot) -> u8 {
+        self.inquiries.iter().find(|inquiry| inquiry.origin == origin).map_or(0, |inquiry| inquiry.questions)
+    }
+
     /// Adds the rumors `from..=to` of an origin. Returns `false` if there is no room.
     #[must_use]
     pub fn add(&mut self, origin: OriginSlot, from: u64, to: u64) -> bool {

@@ -17,6 +17,8 @@ use crate::rumors::origins::{Origin, Start};
 /// How often a node asks whether lost rumors predate its join, once in each [`Members::settle_time`]. If no answer
 /// comes, it reports them as lost.
 const QUESTIONS_MAX: u8 = u8::MAX;
+/// After this many requests without an answer of the origin, other members are asked too.
+const QUESTIONS_TO_ORIGIN_ALONE: u8 = 8;
 /// Lost rumors that may predate the join are reported after this many successive failures to ask their origin.
 const ABSENCES_MAX: u8 = 8;
 /// The maximum number of origins that one call of [`Rumors::send_due_inquiries`] handles.
@@ -73,7 +75,8 @@ impl Rumors {
     }
 
     /// Asks again whether lost rumors predate this node's join, if a retry is due. Asks a random member in place of an
-    /// origin that cannot answer. Reports the losses once the retries are used up.
+    /// origin that cannot answer, and every other time in place of one that has long been silent. Reports the losses
+    /// once the retries are used up.
     pub(super) fn send_due_inquiries(&mut self, cx: &mut Context, members: &Members) {
         if self.next_inquiries.is_none_or(|due| cx.now() < due) {
             return;
@@ -87,10 +90,14 @@ impl Rumors {
                 self.report_deferred(cx, origin);
                 continue;
             }
-            let is_sent = slot.or_else(|| random_witness(cx, members)).is_some_and(|receiver| {
-                let request = StartRequest { origin, receiver, supplied_after: None };
-                cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()))
-            });
+            let is_turn_of_origin = inquiry.questions < QUESTIONS_TO_ORIGIN_ALONE || inquiry.questions % 2 == 0;
+            let is_sent =
+                slot.filter(|_| is_turn_of_origin).or_else(|| random_witness(cx, members)).or(slot).is_some_and(
+                    |receiver| {
+                        let request = StartRequest { origin, receiver, supplied_after: None };
+                        cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()))
+                    },
+                );
             if slot.is_some() {
                 (inquiry.questions, inquiry.absences) = (inquiry.questions + u8::from(is_sent), 0);
             } else {
