@@ -2,7 +2,7 @@
 //!
 //! 32 nodes run on loopback: half of them on threads of their own, some with several event loops, and the others on one
 //! shared loop. Meanwhile the nodes join,
-//! idle, lose a member, receive invalid datagrams, answer their handles, and publish, forward and deliver rumors of
+//! idle, lose a member, receive invalid datagrams, answer their handles, feed views, and publish, forward and deliver rumors of
 //! every class. One node does not read its rumors. Four nodes have data folders, and the disk of one of them fails.
 #![cfg(feature = "net")]
 
@@ -188,6 +188,10 @@ fn running_loops_never_allocate() {
                 let _ = node.try_publish(Topic::new("zero"), *class, &[7; 100]);
             }
         }
+        // If the machine is busy, the answers may come too late. That does not matter here.
+        let value = Some(heard.to_string());
+        let _ = (nodes[4].set_attributes([("a", value.clone()), ("b", value)]), nodes[5].insert("who", "x"));
+        assert!(nodes.iter().step_by(4).all(|node| node.view().me().id() == node.id()));
         nodes[4].set_tags([("heard", &*heard.to_string())]).expect("it is short");
         heard += std::iter::from_fn(|| nodes[3].try_next()).filter(|i| matches!(i, Incoming::Delivery(_))).count();
         for node in nodes[1..].iter().filter(|node| node.id() != nodes[3].id()) {
@@ -201,6 +205,11 @@ fn running_loops_never_allocate() {
 
     ask_and_answer(&nodes[..NODES - 4]);
 
+    while nodes[0].attribute("node-4", "b").is_none() || nodes[0].get("who").is_none() {
+        assert!(joined.elapsed() < PATIENCE, "views must show the keys");
+        let _ = (nodes[4].set_attribute("b", ""), nodes[5].insert("who", "x"));
+        std::thread::sleep(Duration::from_millis(20));
+    }
     let write = Write { key: b"kept", value: Some(b"v"), class: Class::Normal, durable: true, ttl: None };
     nodes[1].write(&write).expect("room");
     nodes[1].survey_stored(None).expect("it is a member");

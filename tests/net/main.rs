@@ -20,6 +20,7 @@ mod sharing;
 mod state;
 mod testing;
 mod turns;
+mod views;
 mod waiting;
 mod zones;
 

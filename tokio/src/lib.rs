@@ -84,6 +84,7 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// | wait for the next view, or for changes of some keys | [`views`](Self::views), [`follow`](Self::follow) |
 /// | tell the others about this node | [`set_attribute`](Self::set_attribute) |
 /// | write and read a key that all members share | [`set`](Self::set), [`get`](Self::get) |
+/// | ask other members, and answer them | [`ask`](Self::ask), [`answer`](Self::answer) |
 /// | choose which rumors to receive, and send one | [`subscribe`](Self::subscribe), [`publish`](Self::publish) |
 /// | receive rumors, events, and notices for the operator | [`next`](Self::next) |
 /// | stop getting work, then leave the cluster | [`announce_departure`](Self::announce_departure), [`shutdown`](Self::shutdown) |

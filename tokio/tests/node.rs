@@ -20,6 +20,8 @@ use tokio::task::coop::unconstrained;
 mod in_memory;
 #[path = "node/questions.rs"]
 mod questions;
+#[path = "node/views.rs"]
+mod views;
 
 /// The time limit for each condition.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -21,21 +21,20 @@ pub(crate) const MARKER_KEY: &[u8] = b"\0groups";
 pub(crate) const COMMIT_KEY: &[u8] = b"\0commit";
 
 impl States {
-    /// Writes the [commit](self), if this process has written a group and the commit is not its last write.
+    /// Writes the [commit](self), if this process has written a group, and has written anything since the last commit.
     pub(in crate::state) fn commit(&mut self, cx: &mut Context, members: &Members, class: Class) {
         if !self.writes_groups || !cx.is_member() {
             return;
         }
         let Ok(log) = self.own_log(cx, members) else { return };
-        let write_of = |states: &Self, key| {
-            let slot = states.store.find(cx.me.id, key);
-            slot.map(|slot| states.store.get(slot).write_id()).filter(|(its_log, _)| *its_log == log)
-        };
-        let has_marker = write_of(self, MARKER_KEY).is_some();
-        if write_of(self, COMMIT_KEY) == Some((log, self.store.log(log).complete)) {
+        let (sum, nature) = (self.store.plain_sum(log).to_le_bytes(), plain(class));
+        let store = &self.store;
+        let in_log = |key| store.find(cx.me.id, key).filter(|slot| store.get(*slot).log() == log);
+        // A new generation begins with copies of all entries, so its last write may be a commit with the former sum.
+        if in_log(COMMIT_KEY).is_some_and(|slot| store.next_in_log(slot).is_none() && store.value(slot) == sum) {
             return;
         }
-        let (sum, nature) = (self.store.plain_sum(log).to_le_bytes(), plain(class));
+        let has_marker = in_log(MARKER_KEY).is_some();
         // The marker is missing only after this node has lost its membership. Each commit takes the room of the last.
         let entries = [(MARKER_KEY, &[][..]), (COMMIT_KEY, &sum[..])];
         for entry in &entries[usize::from(has_marker)..] {

@@ -1,0 +1,198 @@
+//! Tests the short calls, and the readers of views.
+
+use std::time::Duration;
+
+use bruit::net::{CommandError, Handle, Loop, Options, ViewValue};
+use bruit::testing::{self, Network};
+use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
+
+use super::{attribute, cluster, ready, wait, with_keys};
+use crate::waiting::{PATIENCE, until};
+
+#[test]
+fn a_node_reads_its_own_writes() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    for n in 1..=100 {
+        a.set("color", n.to_string()).expect("room");
+        assert_eq!(a.get("color").and_then(|value| value.parse()), Some(n));
+        a.add("hits", 2).expect("room");
+        assert_eq!(a.get("hits").and_then(|value| value.parse()), Some(2 * n));
+        a.set_attribute("load", n.to_string()).expect("room");
+        assert_eq!(a.attribute("a", "load").and_then(|value| value.parse()), Some(n));
+        a.write(&Write { key: b"long", value: Some(&[n]), class: Class::Bulk, durable: true, ttl: None })
+            .expect("room");
+        assert_eq!(a.attribute("a", "long").expect("written").as_bytes(), [n]);
+    }
+    ["y", "x", "z"].iter().for_each(|element| a.insert("who", element).expect("room"));
+    for _ in 0..2 {
+        assert_eq!([a.discard("who", "y"), a.unset("color"), a.remove_attribute("load")], [Ok(()); 3]);
+    }
+    let view = a.view();
+    assert_eq!(view.keys("").map(|(_, value)| value.to_string()).collect::<Vec<_>>(), ["200", r#"{"x", "z"}"#]);
+    assert!(view.get("who").is_some_and(|who| who.contains("x") && !who.contains("y")));
+    assert_eq!(view.me().attributes().map(|(key, _)| key).collect::<Vec<_>>(), [b"long"]);
+    let reserved = Err(CommandError::Refused(Refusal::ReservedKey));
+    assert_eq!([a.set("bruit.x", ""), a.set_attribute("bruit.leaving", "")], [reserved; 2]);
+    assert_eq!(a.add("who", 1), Err(CommandError::Refused(Refusal::OtherRule { rule: MergeRule::Set })));
+}
+
+#[test]
+fn writes_get_the_wall_clock() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    let began = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as u64;
+    let (op, rule) = (SharedOp::Set(b"red"), Some(MergeRule::Latest));
+    a.write_shared(&SharedWrite { key: b"color", op, rule, class: Class::Urgent, wall_ms: 0 }).expect("room");
+    a.set("color", "blue").expect("any rule for values");
+    assert_eq!(a.get("color").expect("set"), "blue");
+    let color = a.shared(b"color").expect("it runs").expect("set");
+    assert!(color.rule == MergeRule::Latest && color.contributions[0].wall_ms >= began, "{color:?}");
+}
+
+#[test]
+fn all_members_read_the_same_value_of_a_conflict() {
+    let network = Network::new();
+    let [a, b] = cluster(&network, ["a", "b"]);
+    network.cut("a", "b");
+    assert_eq!([a.set("color", "red"), b.set("color", "blue")], [Ok(()); 2]);
+    network.heal();
+    for node in [&a, &b] {
+        let view = wait(node, "a conflict", |view| view.get("color").is_some_and(|it| it.conflict().is_some()));
+        let color = view.get("color").expect("set");
+        assert!(color == "red" && color.conflict().expect("both").eq([&b"blue"[..], b"red"]), "{color:?}");
+    }
+}
+
+#[test]
+fn attributes_wait_for_the_join() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    let builder = network.builder("b").attribute("http", "here").attribute("gone", "soon");
+    network.cut("a", "b");
+    let b = builder.start().expect("it starts");
+    assert_eq!(attribute(&b.view(), "b", "http"), Some("here"));
+    b.set_attributes([("ready", Some("true")), ("gone", None)]).expect("it is kept");
+    let too_long = b.set_attribute("long", [0; 2_000]);
+    assert!(matches!(too_long, Err(CommandError::Refused(Refusal::ValueTooLong { got: 2_000, .. }))));
+    assert_eq!(b.phase(), Phase::Joining);
+    let mut own = b.follow("");
+    network.heal();
+    let view = wait(&a, "b is ready", |view| attribute(view, "b", "ready").is_some());
+    assert_eq!([attribute(&view, "b", "http"), attribute(&view, "b", "gone")], [Some("here"), None]);
+    b.stop();
+    let seen: Vec<_> = own.by_ref().map(|change| change.to_string()).collect();
+    assert_eq!(seen, [r#"http of b is "here""#, r#"ready of b is "true""#], "the join changes nothing here");
+    assert!(own.has_ended());
+    let refused = network.builder("c").attribute("", "").start().expect_err("no key").to_string();
+    assert!(refused.starts_with("setting the attributes: "), "{refused}");
+}
+
+#[test]
+fn early_attributes_wait_for_room() {
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(16)));
+    (0..16).for_each(|n| a.set_attribute(n.to_string(), "").expect("room"));
+    let b = ready(network.builder("b").params(with_keys(16)).attribute("http", "here"));
+    assert_eq!(b.value(b.id(), b"http"), Ok(None));
+    a.remove_attribute("0").expect("it is there");
+    wait(&a, "b has found room", |view| attribute(view, "b", "http").is_some());
+}
+
+#[test]
+fn a_ready_node_shows_the_keys_of_its_cluster() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    a.set_attributes((0..1_000).map(|n| (format!("shard/{n}"), Some([7; 32])))).expect("room");
+    a.set("color", "red").expect("room");
+    // The set is larger than the first buffer of the thread that builds views.
+    (0..300).for_each(|n| a.insert("who", n.to_string()).expect("room"));
+    let view = ready(network.builder("b")).view();
+    assert_eq!(view.member("a").map(|a| a.attributes().count()), Some(1_000));
+    assert_eq!(view.get("color").and_then(ViewValue::as_str), Some("red"));
+    assert_eq!(view.get("who").map(|who| who.elements().count()), Some(300));
+}
+
+#[test]
+fn simultaneous_calls_wait_for_room() {
+    let network = Network::new();
+    let a = ready(network.builder("a").options(Options { commands: 1, publications: 1, ..Options::default() }));
+    let calls = |node: &Handle| {
+        node.subscribe(None, Order::Arrival)?;
+        node.publish(Topic::new("t"), Class::Bulk, b"x")?;
+        node.shared(b"hits")?;
+        node.add("hits", 1)
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..128 {
+            scope.spawn(|| (0..3).for_each(|_| assert_eq!(calls(&a), Ok(()))));
+        }
+    });
+    assert_eq!(a.get("hits").expect("added"), "384");
+}
+
+#[test]
+fn each_reader_follows_for_itself() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    assert_eq!([a.set("db/host", "x"), a.set_attribute("db/lag", "1"), a.set("other", "")], [Ok(()); 3]);
+    let mut readers: Vec<_> = (0..100).map(|_| a.follow("db/")).collect();
+    assert_eq!([a.set("db/host", "y"), a.set("db/host", "z"), a.remove_attribute("db/lag")], [Ok(()); 3]);
+    let mut views = a.views();
+    drop(a);
+    for reader in &mut readers {
+        assert!(!reader.is_at_view());
+        let seen: Vec<_> = reader.map(|change| change.to_string()).collect();
+        assert_eq!(
+            seen,
+            [r#"db/host is "x""#, r#"db/lag of a is "1""#, r#"db/host is "z""#, "db/lag of a has no value"]
+        );
+    }
+    assert!(views.by_ref().last().is_some_and(|view| view.get("other").is_some()) && views.has_ended());
+}
+
+#[test]
+fn views_do_not_need_the_event_loop() {
+    let network = Network::new();
+    let [a] = cluster(&network, ["a"]);
+    a.set("color", "red").expect("room");
+    network.pause("a");
+    assert_eq!(a.get("color").expect("the last view"), "red");
+    network.crash("a");
+    assert_eq!(a.get("color").expect("the last view"), "red");
+
+    let (name, addr, boot) = ("b".parse().expect("a name"), crate::address_of(47), bruit::BootId::random());
+    let identity = Identity { name, cluster: "views", addr, boot, zone: "", tags: &[("role", "db")] };
+    let (looped, b) = Loop::new(testing::params(), &identity, &[], &Options { bind: addr, ..crate::defaults() })
+        .expect("a free port");
+    let mut views = b.views();
+    let first = views.next_within(Duration::ZERO).expect("the loop has never run");
+    assert_eq!((first.members().len(), first.me().tag("role")), (1, Some("db")));
+    b.set_attribute("load", "1").expect_err("the loop does not answer");
+    let running = std::thread::spawn(move || looped.run());
+    until("the write is carried out", || b.attribute("b", "load").is_some());
+    assert!(views.next_within(PATIENCE).is_some());
+    b.stop();
+    running.join().expect("no panic").expect("the selector works");
+}
+
+#[test]
+fn a_fold_keeps_the_value() {
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(16)));
+    let views = a.views();
+    let sums = std::thread::spawn(|| views.map(|view| view.get("hits").and_then(ViewValue::parse::<u32>)).collect());
+    let mut added = 0;
+    while a.folding().expect("it runs").checkpoints == 0 {
+        assert!(added < 200, "the store is never folded");
+        let writer = ready(network.builder("b").params(with_keys(16)));
+        until("there is room", || writer.add("hits", 1).is_ok());
+        added += 1;
+        wait(&a, "the addition arrives", |view| view.get("hits").and_then(ViewValue::parse) == Some(added));
+        writer.shutdown(PATIENCE);
+    }
+    a.add("hits", 1).expect("room");
+    a.stop();
+    let sums: Vec<Option<u32>> = sums.join().expect("no panic");
+    assert!(sums.is_sorted() && sums.last() == Some(&Some(added + 1)), "{sums:?}");
+}
