@@ -279,7 +279,7 @@ impl Params {
     /// - A node introduces itself only after it has copied the members and the keys. So a refused one takes itself for
     ///   a member for some seconds. It then leaves, reports [`Notice::NotAdmitted`](crate::Notice::NotAdmitted) and
     ///   [`Event::JoinRefused`](crate::Event::JoinRefused), and keeps asking at long intervals. A node below protocol
-    ///   version 4 reports a full cluster instead, and may not notice the refusal in a cluster of more than a few members.
+    ///   version 4 reports a full cluster instead, and only if the cluster is small. Version 1 never notices the refusal.
     ///
     /// A rule guards against mistakes, such as a wrong version or environment. Only [keys](Params::with_sealing) keep
     /// attackers out.
