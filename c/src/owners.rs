@@ -2,10 +2,10 @@
 
 use std::ffi::{c_char, c_void};
 
-use engine::owners::{Among, Candidate, Owner, choose};
+use engine::owners::{Among, Owner};
 
 use crate::arguments::{bytes, optional_text, store, value};
-use crate::failure::{bruit_status, fail, not_done, status};
+use crate::failure::{bruit_status, fail, status};
 use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
 use bruit_status::BRUIT_INVALID;
@@ -79,18 +79,10 @@ pub unsafe extern "C" fn bruit_owners(
     status(|| {
         // SAFETY: the caller passes null or a node, null or `len` bytes, and null or a string.
         let (node, query) = unsafe { (value("the node", node)?, Query::new((key, len), tag, flags, room)?) };
-        let mut leaving = node.handle.values(b"bruit.leaving").map_err(not_done)?;
-        leaving.retain(|value| value.key == b"bruit.leaving" && !value.shared);
-        let mut members = node.handle.members();
-        members.retain(|member| {
-            member.state.is_up()
-                && !(query.skips_suspects && member.state == engine::wire::State::Suspect)
-                && (!member.is_self || node.handle.phase() == engine::Phase::Joined)
-                && query.tag.is_none_or(|wanted| member.tags.iter().any(|(k, v)| (&**k, &**v) == wanted))
-                && !leaving.iter().any(|value| value.owner == member.id)
-        });
-        let mut found = [Owner::default(); BRUIT_OWNERS_MAX];
-        let found = choose(query.key, members.iter().map(|it| Candidate::new(it.id, &it.zone)), &mut found[..room]);
+        let view = node.handle.view();
+        let among = query.tag.map_or_else(|| view.select(), |(key, value)| view.select().with_tag(key, value));
+        let among = if query.skips_suspects { among.without_suspects() } else { among };
+        let found = among.owners(query.key, room);
         // SAFETY: the caller passes null or an array of `room` ids, and a pointer that is null or valid for writes.
         unsafe { put(found.iter().map(|owner| owner.id().as_u64()), owners, count) }
     })

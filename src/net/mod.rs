@@ -72,6 +72,7 @@ pub use view::DEPARTURE_KEY;
 pub use view::json::Json;
 pub use view::member::ViewMember;
 pub use view::readers::{KeyChange, Views, Watch};
+pub use view::selection::Selection;
 pub use view::snapshot::{View, ViewId};
 pub use view::value::ViewValue;
 #[cfg(unix)]

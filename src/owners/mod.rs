@@ -27,4 +27,4 @@ pub use rendezvous::{Candidate, Owner, choose};
 pub use shards::{Moves, Shards};
 
 /// The attribute with which a member announces its departure. Its value does not matter for owners.
-pub(crate) const LEAVING: &[u8] = b"bruit.leaving";
+pub(crate) const LEAVING: &str = "bruit.leaving";

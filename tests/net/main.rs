@@ -11,6 +11,7 @@ mod joining;
 mod networks;
 #[path = "../common/not_run.rs"]
 mod not_run;
+mod owners;
 mod printing;
 mod questions;
 mod rounds;

@@ -19,6 +19,8 @@ use crate::wire::State;
 pub struct ViewMember {
     id: NodeId,
     is_self: bool,
+    /// False for the node itself until it joins.
+    has_joined: bool,
     state: State,
     profile: Arc<MemberProfile>,
     pub(super) shown: ShownAttributes,
@@ -66,12 +68,24 @@ impl ViewMember {
         let [name, zone] = [name, zone].map(|text| String::from_utf8_lossy(text).into());
         let profile =
             Arc::new(MemberProfile { boot: record.boot, addr: record.addr, name, zone, raw_tags: tags.into() });
-        Self { id: record.id, is_self, state: record.state, profile, shown: ShownAttributes::default() }
+        Self {
+            id: record.id,
+            is_self,
+            has_joined: !is_self || record.generation > 0,
+            state: record.state,
+            profile,
+            shown: ShownAttributes::default(),
+        }
     }
 
     /// Whether views have the member.
     pub(super) const fn is_usable(&self) -> bool {
         self.is_self || self.state.is_up()
+    }
+
+    /// Whether the member may own keys.
+    pub(super) const fn may_own(&self) -> bool {
+        self.has_joined && !self.is_leaving()
     }
 
     /// Returns the member's part of the [id of a view](crate::net::ViewId).

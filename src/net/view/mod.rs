@@ -15,6 +15,7 @@ pub(crate) mod member;
 mod mirror;
 mod published;
 pub(crate) mod readers;
+pub(crate) mod selection;
 pub(crate) mod snapshot;
 mod thread;
 pub(crate) mod value;
@@ -22,7 +23,7 @@ pub(crate) mod viewer;
 
 /// The attribute by which a member announces that it will leave. Any value counts.
 #[doc(hidden)]
-pub const DEPARTURE_KEY: &str = "bruit.leaving";
+pub const DEPARTURE_KEY: &str = crate::owners::LEAVING;
 
 /// Whether bruit uses a key for itself. Views do not show such keys.
 pub(crate) fn is_reserved(key: &[u8]) -> bool {

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::map::Map;
 use super::member::ViewMember;
 use super::value::ViewValue;
+use crate::owners::Candidate;
 
 /// The usable members with their tags and attributes, and the shared keys, as one node saw them at one moment.
 /// [`Handle::view`](crate::net::Handle::view) returns it.
@@ -41,11 +42,20 @@ pub(super) struct Roster {
     pub by_name: Map<ViewMember>,
     /// The same members in a list. The first reader that needs it makes it, so a change need not visit all members.
     list: OnceLock<Box<[ViewMember]>>,
+    candidates: OnceLock<Candidates>,
+}
+
+/// The members of a view in flat arrays, from which owners are chosen.
+pub(super) struct Candidates {
+    /// All members, in the order of [`View::members`].
+    pub all: Box<[Candidate]>,
+    /// The positions of those that may own keys.
+    pub eligible: Box<[u32]>,
 }
 
 impl Roster {
     pub(super) fn new(id: u64, me: ViewMember, by_name: Map<ViewMember>) -> Arc<Self> {
-        Arc::new(Self { id: ViewId(id), me, by_name, list: OnceLock::new() })
+        Arc::new(Self { id: ViewId(id), me, by_name, list: OnceLock::new(), candidates: OnceLock::new() })
     }
 }
 
@@ -55,6 +65,13 @@ impl View {
     pub fn members(&self) -> &[ViewMember] {
         let Roster { by_name, list, .. } = &*self.roster;
         list.get_or_init(|| by_name.with_prefix(b"").map(|(_, member)| member.clone()).collect())
+    }
+
+    pub(super) fn candidates(&self) -> &Candidates {
+        self.roster.candidates.get_or_init(|| Candidates {
+            all: self.members().iter().map(|member| Candidate::new(member.id(), member.zone())).collect(),
+            eligible: (0..).zip(self.members()).filter(|(_, member)| member.may_own()).map(|(at, _)| at).collect(),
+        })
     }
 
     /// Returns the member with this name, if it is usable.

@@ -37,7 +37,7 @@ impl Node {
                 && !(among.skips_suspects && member.state == State::Suspect)
                 && (!member.is_self || self.cx.phase() == Phase::Joined)
                 && among.tag.is_none_or(|wanted| member.tags().any(|tag| tag == wanted))
-                && self.state(self.cx.now(), member.id, LEAVING).is_none()
+                && self.state(self.cx.now(), member.id, LEAVING.as_bytes()).is_none()
         };
         self.members().filter(may_own).map(|member| Candidate::new(member.id, member.zone))
     }
