@@ -5,6 +5,7 @@
 //!
 //! - the name of a rule, such as `replicas` or `bad_route`: the first history that breaks this rule;
 //! - `all`: all histories that break a rule;
+//! - `asking`: like `all`, but only histories with questions are played;
 //! - `script`: the first history that breaks a rule, shortened and printed as a script.
 
 use std::error::Error;
@@ -28,16 +29,20 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let seeds = from.parse().map_err(|_| how)?..to.parse().map_err(|_| how)?;
     // The simulator reports a panic like any other broken rule, so do not print it here.
     std::panic::set_hook(Box::new(|_| ()));
-    let rule = wanted.as_deref().filter(|wanted| !["all", "script"].contains(wanted));
+    let rule = wanted.as_deref().filter(|wanted| !["all", "asking", "script"].contains(wanted));
     let is_found = AtomicBool::new(false);
     let first = first_seed(&seeds, |seed| {
-        let found = History::draw(seed, SIZE).play(None).found;
+        let history = History::draw(seed, SIZE);
+        if wanted.as_deref() == Some("asking") && !history.has_questions() {
+            return false;
+        }
+        let found = history.play(None).found;
         let Some(violation) = found.iter().find(|found| rule.is_none_or(|rule| found.rule() == rule)) else {
             return false;
         };
         println!("seed {seed} {violation}");
         is_found.store(true, Relaxed);
-        wanted.as_deref() != Some("all")
+        !matches!(wanted.as_deref(), Some("all" | "asking"))
     });
     if let Some(seed) = first.filter(|_| wanted.as_deref() == Some("script")) {
         let history = History::draw(seed, SIZE);

@@ -71,6 +71,9 @@ impl Interpreter {
                 return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
             }
             ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
+            ("traffic", ["questions", every, count]) => {
+                self.stage().add_traffic(host, Load::Questions, span(every)?, number(count)?);
+            }
             ("traffic", [kind, class, every, count]) => {
                 let load = match *kind {
                     "rumors" => Load::Rumors(class_named(class)?),

@@ -12,6 +12,7 @@
 //! install A [loops N] [protocol VERSION] [folder] (for its next start)
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
+//! traffic A questions EVERY COUNT
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
 //! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)
 //! ask-disks A (whether its last write is stored)   trust-disks A (the checks demand it from those that have said yes)

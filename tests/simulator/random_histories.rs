@@ -109,6 +109,7 @@ const FEATURES: [&str; 22] = [
 const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk \
                       checkpoints_installed rival_checkpoint store_full";
 const FOLDERS: &str = "opened snapshot_stored snapshot_failed file_torn change_dropped damaged restored cloned";
+const QUESTIONS: &str = "answered dead no_handler too_old silent calm disturbed";
 const NOTICES: &str = "write_dropped fold_waits store_failed store_recovered file_damaged";
 
 fn explained(report: &Report) -> String {
@@ -129,7 +130,7 @@ fn random_histories_break_no_rule() {
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
     let acts = acts.chain(FEATURES.map(|name| ("feature", name)));
     let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));
-    let lists = [("shared", SHARED), ("folder", FOLDERS), ("notice", NOTICES)];
+    let lists = [("shared", SHARED), ("folder", FOLDERS), ("notice", NOTICES), ("question", QUESTIONS)];
     let acts = acts.chain(lists.into_iter().flat_map(|(group, names)| names.split(' ').map(move |name| (group, name))));
     let drops = DropReason::ALL.iter().map(|reason| ("drop", reason.name()));
     // Random histories contain no averages, and only surveys of disks.

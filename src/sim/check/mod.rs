@@ -35,6 +35,7 @@ pub(crate) mod oracle;
 mod own_record;
 mod precedence;
 mod promises;
+pub(crate) mod questions;
 mod quiet;
 mod raised;
 mod replicas;

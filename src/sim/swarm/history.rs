@@ -9,6 +9,7 @@ use super::features::Features;
 use super::plan::{Plan, Size, Timed, one_of};
 use super::scenes::Scenes;
 use super::share::Share;
+use super::stage::Load;
 use super::step::Step;
 use crate::config::{Config, Limits, Profile};
 use crate::sim::{Latency, Link};
@@ -21,6 +22,8 @@ const SALT: u64 = 0x0068_6973_746f_7279;
 const SCENES_ONLY_ONE_IN: u64 = 3;
 /// One in this many histories has scenes about shared keys, unless it tests stricter rules.
 const KEY_SCENES_ONE_IN: u32 = 2;
+/// One in this many histories has questions.
+const QUESTIONS_ONE_IN: u32 = 4;
 /// The value of `limits.state_keys` with which a few restarts of writers fill most of a store.
 const CROWDED_KEYS: u32 = 48;
 
@@ -87,8 +90,30 @@ impl History {
         if history.setting.limits.state_keys == CROWDED_KEYS {
             history.leave_room_for_shared_keys();
         }
+        history.draw_questions(&mut Rng::from_seed(!seed ^ SALT));
         history.steps.sort_by_key(|(at, _)| *at);
         history
+    }
+
+    /// Sometimes lets a few nodes ask questions while the other steps happen, and for a while after them.
+    fn draw_questions(&mut self, rng: &mut Rng) {
+        if rng.below(QUESTIONS_ONE_IN) > 0 {
+            return;
+        }
+        let end_ms = self.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0) + 1;
+        for _ in 0..2 + rng.below(3) {
+            let begin_ms = rng.below(end_ms);
+            let every_ms = one_of(rng, &[100, 1_000, 1_000 + (end_ms - begin_ms) / 20]);
+            let traffic =
+                Step::Traffic(rng.below(self.setting.nodes), Load::Questions, Span::millis(every_ms.into()), 25);
+            self.steps.push((Span::millis(begin_ms.into()), traffic));
+        }
+    }
+
+    /// Returns whether nodes ask questions in this history.
+    #[must_use]
+    pub fn has_questions(&self) -> bool {
+        self.steps.iter().any(|(_, step)| matches!(step, Step::Traffic(_, Load::Questions, ..)))
     }
 
     /// Replaces the writes of shared keys by ones that the oracle can tell apart.

@@ -24,6 +24,7 @@ mod orderly;
 mod plan;
 mod play;
 mod publishers;
+mod quiz;
 mod replacements;
 mod scenes;
 mod script;

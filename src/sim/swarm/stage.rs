@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::quiz::{PATIENCE, Quiz};
 use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
@@ -23,6 +24,8 @@ pub enum Load {
     Rumors(Class),
     /// New values of one of its own keys, with this class.
     Writes(Class),
+    /// Random questions. From the first one on, most hosts answer.
+    Questions,
 }
 
 /// The background traffic of one host.
@@ -42,6 +45,8 @@ pub struct Stage {
     pub world: CheckedWorld,
     promises: Option<Promises>,
     streams: Vec<Stream>,
+    /// `None` until the first question.
+    quiz: Option<Quiz>,
     /// The version of the write that [`Stage::ask_disks`] has last asked about.
     asked_version: u64,
 }
@@ -51,7 +56,7 @@ impl Stage {
     #[must_use]
     pub fn new(seed: u64, checks: Checks) -> Self {
         let world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
-        Self { world, promises: None, streams: Vec::new(), asked_version: 0 }
+        Self { world, promises: None, streams: Vec::new(), quiz: None, asked_version: 0 }
     }
 
     /// Checks each [`Promise`] too. Call this before time passes.
@@ -180,15 +185,27 @@ impl Stage {
     /// Returns the time until all background traffic has been sent.
     pub(super) fn traffic_left(&self) -> Span {
         let left = |stream: &Stream| (stream.next_at + stream.every * stream.left).since(self.world.now());
-        self.streams.iter().map(left).max().unwrap_or(Span::ZERO)
+        let asks = self.quiz.is_some() || self.streams.iter().any(|stream| stream.load == Load::Questions);
+        self.streams.iter().map(left).max().unwrap_or(Span::ZERO) + if asks { PATIENCE } else { Span::ZERO }
     }
 
     /// Returns whether there is background traffic left, or keys of [`Stage::fill`] still have to spread.
     pub(super) fn is_busy(&self) -> bool {
-        !self.streams.is_empty() || self.promises.as_ref().is_some_and(Promises::are_keys_under_way)
+        !self.streams.is_empty()
+            || self.quiz.as_ref().is_some_and(Quiz::is_busy)
+            || self.promises.as_ref().is_some_and(Promises::are_keys_under_way)
     }
 
+    /// Lets time pass until `end`, and the programs that answer questions run.
     fn run_to(&mut self, end: Instant) {
+        while let Some(at) = self.quiz.as_ref().map(|quiz| quiz.next_at).filter(|at| *at <= end) {
+            self.run_nodes_to(at);
+            self.quiz.iter_mut().for_each(|quiz| quiz.look(&mut self.world));
+        }
+        self.run_nodes_to(end);
+    }
+
+    fn run_nodes_to(&mut self, end: Instant) {
         match &mut self.promises {
             Some(promises) => promises.run_to(&mut self.world, end),
             None => self.world.run_for(end.since(self.world.now())),
@@ -212,6 +229,7 @@ impl Stage {
                     }
                 }
             }
+            Load::Questions => self.quiz.get_or_insert_with(|| Quiz::new(&self.world)).ask(&mut self.world, host),
             Load::Writes(class) => {
                 let write = Write { key: b"busy", value: Some(&bytes), class, durable: false, ttl: None };
                 let _accepted = self.world.write(host, write);

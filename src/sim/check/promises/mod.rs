@@ -72,6 +72,9 @@ promises! {
     LonePublisher = "lone_publisher" as Capacity,
     /// No node reports the loss of a rumor that was published before its start.
     NoEarlyLoss = "no_early_loss" as ExactlyOnce,
+    /// A question is handled at most once by each member, and ends in time with a right answer or a true reason for each.
+    /// In a calm cluster, all handlers answer.
+    Questions = "questions" as ExactlyOnce,
 }
 
 impl Promise {

@@ -407,6 +407,10 @@ impl<'a> Player<'a> {
         let (kind, class) = match load {
             Load::Rumors(class) => ("rumors", class),
             Load::Writes(class) => ("writes", class),
+            Load::Questions => {
+                self.script.push_command(&format!("traffic n{number} questions {} {count}", time(every)));
+                return Some(());
+            }
         };
         let rate = match every.as_millis() {
             ..500 => "dense_traffic",

@@ -1,0 +1,241 @@
+//! Plays the programs that ask and answer questions in a random history, and has each outcome judged.
+
+use std::collections::BTreeMap;
+
+use crate::config::QUESTION_PAYLOAD_MAX;
+use crate::events::Event;
+use crate::node::Node;
+use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
+use crate::sim::HostId;
+use crate::sim::check::questions::{Facts, Inquiry, Target};
+use crate::sim::check::{CheckedWorld, Promise, disquiet};
+use crate::types::{BootId, Instant, Name, Rng, Span};
+use crate::wire::{QUESTIONS_VERSION, State};
+
+/// One topic of each lane.
+const TOPICS: [&str; 2] = ["quiz", "bruit.quiz"];
+/// The timeout within which all members of a calm cluster must answer.
+pub(super) const PATIENCE: Span = Span::secs(30);
+/// The times between two looks of the programs at their nodes: while a question is open, and otherwise.
+const PAUSES: (Span, Span) = (Span::millis(20), Span::millis(500));
+/// Every host with this index modulo 5 has no handler.
+const WITHOUT_HANDLER: usize = 3;
+
+/// A question whose asker waits.
+#[derive(Debug)]
+struct Open {
+    /// The index of its [`Inquiry`], with which its payload begins.
+    number: usize,
+    host: HostId,
+    asked_at: Instant,
+    /// The deadline by the asker's clock.
+    deadline: Instant,
+    /// The processes at the start, as long as the cluster has been calm since.
+    calm_with: Option<Vec<BootId>>,
+}
+
+/// A reply that a handler still has to give.
+#[derive(Debug)]
+struct Reply {
+    at: Instant,
+    process: (HostId, BootId),
+    id: QuestionId,
+    answer: Option<Vec<u8>>,
+}
+
+/// An owned [`QuestionEvent`].
+enum Taken {
+    Asked { id: QuestionId, payload: Vec<u8>, is_message: bool },
+    Answered { id: QuestionId, from: Name, answer: Result<Vec<u8>, Unanswered>, remaining: u32 },
+}
+
+/// The programs of all hosts.
+#[derive(Debug)]
+pub(super) struct Quiz {
+    rng: Rng,
+    /// The time at which the programs next look at their nodes.
+    pub next_at: Instant,
+    inquiries: Vec<Inquiry>,
+    open: BTreeMap<(BootId, QuestionId), Open>,
+    replies: Vec<Reply>,
+    /// The time from which each process has answered the topics.
+    answering_since: BTreeMap<BootId, Instant>,
+}
+
+/// Returns the running processes, unless the world has a fault.
+fn calm_processes(world: &CheckedWorld) -> Option<Vec<BootId>> {
+    let is_faulty = world.is_hindered() || world.network.is_cut() || world.network.worst_loss_permille() > 0;
+    (!is_faulty).then(|| world.running().map(|(_, node)| node.me().boot).collect())
+}
+
+fn take_events(node: &mut Node, now: Instant) -> Vec<Taken> {
+    let owned = |event: QuestionEvent<'_>| match event {
+        QuestionEvent::Asked { id, payload, is_message, .. } => {
+            Taken::Asked { id, payload: payload.to_vec(), is_message }
+        }
+        QuestionEvent::Answered { id, from, answer, remaining } => {
+            Taken::Answered { id, from, answer: answer.map(<[u8]>::to_vec), remaining }
+        }
+    };
+    core::iter::from_fn(|| node.poll_question(now).map(owned)).collect()
+}
+
+impl Quiz {
+    pub(super) fn new(world: &CheckedWorld) -> Self {
+        let (open, answering_since) = Default::default();
+        let rng = Rng::from_seed(world.seed().rotate_left(32));
+        Self { rng, next_at: world.now(), inquiries: Vec::new(), open, replies: Vec::new(), answering_since }
+    }
+
+    /// Whether an asker waits.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    /// Returns random bytes, usually few, behind `prefix`.
+    fn draw_payload(&mut self, prefix: &[u8]) -> Vec<u8> {
+        let len = match self.rng.below(16) {
+            0 => QUESTION_PAYLOAD_MAX,
+            1..4 => self.rng.below(5_000) as usize,
+            4..6 => 1_023 + self.rng.below(3) as usize,
+            _ => self.rng.below(20) as usize,
+        };
+        let salt = self.rng.next_u32() as usize;
+        prefix.iter().copied().chain((prefix.len()..len).map(|at| ((at + salt) % 251) as u8)).collect()
+    }
+
+    /// Lets a running host ask a random question.
+    pub(super) fn ask(&mut self, world: &mut CheckedWorld, host: HostId) {
+        self.look(world);
+        let (number, now) = (self.inquiries.len(), world.now());
+        let payload = self.draw_payload(&(number as u32).to_le_bytes());
+        let Some(node) = world.node(host) else { return };
+        let members: Vec<_> = node.members().collect();
+        let (some, boot) = (members[self.rng.below(members.len() as u32) as usize], node.me().boot);
+        let (topic, zone) = (TOPICS[self.rng.below(2) as usize], some.zone.to_owned());
+        let timeout = [Span::millis(50), Span::secs(2), PATIENCE, PATIENCE][self.rng.below(4) as usize];
+        let question = match self.rng.below(5) {
+            0 => Question::new(topic, &payload).to(some.name),
+            1 => Question::message(topic, &payload).to(some.name),
+            2 => Question::new(topic, &payload).in_zone(&zone),
+            _ => Question::new(topic, &payload),
+        };
+        let question = question.timeout(timeout.into());
+        let selected = members.iter().filter(|member| {
+            question.to.map_or(member.state != State::Left, |id| id == member.id)
+                && question.zone.is_none_or(|zone| zone == member.zone)
+        });
+        let target = |member: &crate::members::MemberView<'_>| {
+            Some((Name::accepted(member.name)?, Target { boot: member.boot, is_up: member.state.is_up() }))
+        };
+        let awaited = selected.filter_map(target).collect();
+        let Some((Ok(id), local)) = world.call(host, |node, local| (node.ask(local, &question), local)) else { return };
+        let calm_with = calm_processes(world).filter(|_| timeout == PATIENCE && disquiet(world).is_empty());
+        self.open.insert((boot, id), Open { number, host, asked_at: now, deadline: local + timeout, calm_with });
+        self.inquiries.push(Inquiry::new(payload.clone(), awaited));
+        self.next_at = now + PAUSES.0;
+    }
+
+    /// Lets each program take its events and give the replies that are due.
+    pub(super) fn look(&mut self, world: &mut CheckedWorld) {
+        let (now, processes) = (world.now(), calm_processes(world));
+        self.open.retain(|(boot, _), open| world.node(open.host).is_some_and(|node| node.me().boot == *boot));
+        self.open.values_mut().filter(|open| open.calm_with != processes).for_each(|open| open.calm_with = None);
+        for host in world.hosts() {
+            let Some((boot, is_answering, events, local)) = world.call(host, |node, local| {
+                let has_handler = host.index() % 5 != WITHOUT_HANDLER;
+                let is_answering = has_handler && TOPICS.iter().all(|topic| node.answer(topic).is_ok());
+                (node.me().boot, is_answering, take_events(node, local), local)
+            }) else {
+                continue;
+            };
+            self.answering_since.extend(is_answering.then_some((boot, now)));
+            events.into_iter().for_each(|event| self.on_event(world, (host, boot), event));
+            // A timer that is due now may not have run yet, so allow one pause more.
+            let is_late = |open: &Open| open.host == host && open.deadline + PAUSES.0 <= local;
+            for open in self.open.values().filter(|open| is_late(open)) {
+                report(world, host, open.number, self.inquiries[open.number].end());
+            }
+            self.open.retain(|_, open| !is_late(open));
+        }
+        self.replies.retain(|reply| reply.at > now || !reply.give(world));
+        self.next_at = now + if self.is_busy() { PAUSES.0 } else { PAUSES.1 };
+    }
+
+    fn on_event(&mut self, world: &mut CheckedWorld, (host, boot): (HostId, BootId), event: Taken) {
+        match event {
+            Taken::Asked { id, payload, is_message } => {
+                let drawn = (self.rng.below(10) > 0).then(|| self.draw_payload(&[]));
+                let answer = if is_message { Some(Vec::new()) } else { drawn };
+                let at =
+                    world.now() + Span::millis(if self.rng.below(5) == 0 { self.rng.below(3_000).into() } else { 0 });
+                self.replies.push(Reply { at, process: (host, boot), id, answer: answer.clone() });
+                let number = payload.first_chunk().map_or(usize::MAX, |bytes| u32::from_le_bytes(*bytes) as usize);
+                let inquiry = self.inquiries.get_mut(number).ok_or_else(|| "was never asked".to_owned());
+                report(world, host, number, inquiry.and_then(|inquiry| inquiry.handle(boot, &payload, answer)));
+            }
+            Taken::Answered { id, from, answer, remaining } => {
+                let Some(open) = self.open.get(&(boot, id)) else { return };
+                let (number, inquiry) = (open.number, &self.inquiries[open.number]);
+                // The node names a member by its id if it has forgotten it.
+                let is_meant = |name: &&Name| **name == from || name.id().to_string() == from.as_str();
+                let from = inquiry.awaited.keys().find(is_meant).copied().unwrap_or(from);
+                let facts = inquiry.awaited.get(&from).map(|target| self.facts(world, open, (from, target.boot)));
+                let (inquiry, facts) = (&mut self.inquiries[number], facts.unwrap_or_default());
+                let outcome = answer.as_deref().map_err(|reason| *reason);
+                world.observer.1.count("question", outcome.map_or_else(Unanswered::name, |_| "answered"));
+                world.observer.1.count("question", if facts.is_calm { "calm" } else { "disturbed" });
+                report(world, host, number, inquiry.judge(from, outcome, facts));
+                if remaining == 0 {
+                    report(world, host, number, inquiry.end());
+                    self.open.remove(&(boot, id));
+                }
+            }
+        }
+    }
+
+    /// Returns what is known about a member that an open question is for.
+    fn facts(&self, world: &CheckedWorld, open: &Open, (name, boot): (Name, BootId)) -> Facts {
+        let process = world.hosts().filter_map(|host| world.node(host)).find(|node| node.me().boot == boot);
+        let listed = world.node(open.host).and_then(|asker| asker.member(name.id()));
+        let has_failed = |(at, event): (Instant, Event)| {
+            at >= open.asked_at && matches!(event, Event::Failed(m) | Event::Left(m) | Event::Up(m) if m.name == name)
+        };
+        Facts {
+            was_gone: listed.is_none_or(|member| member.boot != boot || !member.state.is_up())
+                || world.events(open.host).any(has_failed),
+            has_handler: self.answering_since.get(&boot).is_some_and(|since| *since <= open.asked_at),
+            is_new: process.is_some_and(|node| node.params().newest_protocol >= QUESTIONS_VERSION),
+            was_never_busy: process.is_some_and(|node| node.refused().questions_busy == 0),
+            is_calm: open.calm_with.is_some(),
+        }
+    }
+}
+
+impl Reply {
+    /// Passes the reply to its node. Returns whether it is done with.
+    fn give(&self, world: &mut CheckedWorld) -> bool {
+        let (host, boot) = self.process;
+        if world.node(host).is_none_or(|node| node.me().boot != boot) {
+            return true;
+        }
+        let given = world.call(host, |node, now| match &self.answer {
+            Some(answer) => node.reply(now, self.id, answer) != Err(QuestionError::NoRoom),
+            None => {
+                node.decline(now, self.id);
+                true
+            }
+        });
+        given == Some(true)
+    }
+}
+
+/// Counts a verdict about a question, and records it if it is a violation.
+fn report(world: &mut CheckedWorld, host: HostId, number: usize, verdict: Result<(), String>) {
+    let now = world.now();
+    let (checks, coverage) = &mut world.observer;
+    coverage.count("promise", Promise::Questions.name());
+    if let Err(what) = verdict {
+        checks.add(Promise::Questions.broken(now, host, format!("question {number} {what}")));
+    }
+}
