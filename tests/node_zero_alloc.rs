@@ -96,7 +96,7 @@ fn questions_allocate_nothing() {
     let (mut long_answers, mut missing) = (0, 0);
     all.run_for(Span::secs(5));
     for round in 0..2_000 {
-        let (host, len) = (all.any_host(), [0, 10, 1_024, 3_000, payload.len()][round % 5]);
+        let (host, len) = (all.any_host(), [0, 10, 1_024, 3_000, payload.len()][all.dice.below(5) as usize]);
         let topic = ["a", "b", "bruit.c"][round % 3];
         if round % 20 < 3 {
             let asked = all.call(host, |node, now| node.ask(now, &Question::new(topic, &payload[..len])));
