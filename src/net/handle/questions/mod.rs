@@ -71,9 +71,10 @@ impl Handle {
     /// As [`Handle::ask`], or [`QuestionError::Unanswered`] if no receipt has come.
     pub fn send(&self, name: &str, topic: &str, payload: impl AsRef<[u8]>) -> Result<(), QuestionError> {
         let message = Question::message(topic, &payload).to(name);
-        match self.ask(message)?.next_within(Duration::from(message.timeout) + STALLED_AFTER) {
+        let mut receipts = self.ask(message)?;
+        match receipts.next_within(Duration::from(message.timeout) + STALLED_AFTER) {
             Some(receipt) => receipt.result.map(drop).map_err(QuestionError::Unanswered),
-            None if self.0.shared.has_stopped() || self.0.shared.is_stopping() => Err(QuestionError::Stopped),
+            None if receipts.has_ended() => Err(QuestionError::Stopped),
             None => Err(QuestionError::Stalled),
         }
     }
