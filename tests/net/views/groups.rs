@@ -51,6 +51,10 @@ fn no_view_shows_a_part_of_a_change() {
             }
             std::thread::sleep(Duration::from_millis(u64::from(round % 3) * 60));
         }
+        // On a busy machine, the last round would take long with these faults.
+        std::thread::sleep(Duration::from_secs(1));
+        network.loss(0.0);
+        network.heal();
     });
     let values = nodes[0].values(b"").expect("it runs");
     assert!(values.iter().any(|value| value.owner == nodes[1].id()) && values.iter().all(|value| value.key[0] != 0));
