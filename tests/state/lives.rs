@@ -33,6 +33,23 @@ fn only_durable_keys_outlive_their_owner() {
 }
 
 #[test]
+fn a_new_generation_wins_with_a_lower_version() {
+    let (mut world, hosts) = cluster(1, 3, &Config::default(), 0);
+    for _ in 0..20 {
+        write(&mut world, hosts[2], durable("config", "old")).expect("taken");
+    }
+    world.run_for(Span::secs(5));
+    world.crash(hosts[2], Death::Refusing);
+    world.restart(hosts[2], None, &[world.addr(hosts[0])]).expect("as before");
+    world.run_for(Span::secs(10));
+    write(&mut world, hosts[2], durable("config", "new")).expect("taken");
+    world.run_for(Span::secs(5));
+    for host in &hosts {
+        assert_eq!(value_at(&world, *host, hosts[2], "config").as_deref(), Some("new"));
+    }
+}
+
+#[test]
 fn falsely_dead_owners_regain_their_keys() {
     let (mut world, hosts) = cluster(2, 10, &Config::default(), 0);
     write(&mut world, hosts[4], own("load", "1")).expect("taken");
