@@ -1,31 +1,87 @@
-//! The program of `docs/guide.md`, which explains each part: `cargo run --example guide --features seal`. All nodes run
-//! in this process, while an application usually has only one.
+//! The program of `docs/guide.md`, which explains each part: `cargo run --example guide --features seal,testing`. All
+//! nodes run in this process, while an application usually has only one.
 
 use std::time::Duration;
 
-use bruit::net::{Builder, Change, Delivery, Incoming, Merged, Shutdown};
+use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown, View};
+use bruit::owners::Shards;
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{Class, Config, Event, Limits, Notice, Order, Params, Profile, SharedOp, SharedWrite, Topic, Write};
+use bruit::testing::Network;
+use bruit::{Class, Config, Event, Limits, Notice, Order, Params, Profile, Question, Topic, Unanswered};
 
 /// The limit of every wait. A call returns as soon as it has its result.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the first view of a node that meets a condition.
+fn view_with(node: &Handle, condition: impl Fn(&View) -> bool) -> View {
+    let mut views = node.views();
+    std::iter::from_fn(|| views.next_within(TIMEOUT)).find(condition).expect("the condition is met in time")
+}
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Start and join.
     let any_port = "127.0.0.1:0".parse()?;
     let a = Builder::new("a")?.bind(any_port).start()?;
-    let b = Builder::new("b")?.bind(any_port).seed(a.addr()).tag("role", "web").start()?;
+    let b = Builder::new("b")?.bind(any_port).seed(a.addr()).tag("role", "web").attribute("port", "8080").start()?;
     assert!(a.wait_ready(TIMEOUT) && b.wait_ready(TIMEOUT));
 
-    // Members and events.
-    let is_b_up = |incoming| matches!(incoming, Incoming::Event(Event::Up(member)) if member.id == b.id());
-    assert!(a.incoming_within(TIMEOUT).any(is_b_up));
+    // The view.
+    let view = view_with(&a, |view| view.member("b").is_some_and(|b| b.attribute("port").is_some()));
+    let member = view.member("b").ok_or("b is not up")?;
+    assert_eq!((member.addr(), member.tag("role")), (b.addr(), Some("web")));
+    assert!(!member.is_leaving());
+    assert_eq!(a.view().members().len(), 2);
 
-    let others: Vec<_> = a.members().into_iter().filter(|member| member.state.is_up() && !member.is_self).collect();
-    assert_eq!(others[0].addr, b.addr());
-    assert_eq!(others[0].tags, [("role".to_owned(), "web".to_owned())]);
+    // Attributes.
+    b.set_attribute("ready", "true")?;
+    b.set_attributes([("load", Some("0.75")), ("port", None)])?;
 
-    // A message.
+    view_with(&a, |view| view.member("b").is_some_and(|b| b.attribute("load").is_some()));
+    assert_eq!(a.attribute("b", "load").and_then(|load| load.parse()), Some(0.75));
+    assert_eq!(a.attribute("b", "port"), None);
+
+    // Shared keys.
+    a.set("config/color", "red")?;
+    a.add("hits", 2)?;
+    b.add("hits", 3)?;
+    b.insert("blocked", "10.0.0.9")?;
+
+    assert_eq!(b.wait_held(1.0, TIMEOUT)?.coverage.held, 2);
+    let view = view_with(&a, |view| view.get("blocked").is_some() && view.get("hits").is_some_and(|hits| hits == "5"));
+    assert!(view.get("blocked").is_some_and(|blocked| blocked.contains("10.0.0.9")));
+    assert_eq!(a.get("config/color").ok_or("no color")?, "red");
+
+    let mut config = b.follow("config/");
+    assert_eq!(config.next_within(TIMEOUT).and_then(|change| change.value).ok_or("no color")?, "red");
+    a.unset("config/color")?;
+    assert_eq!(config.next_within(TIMEOUT).ok_or("no change")?.value, None);
+
+    // Who owns a key.
+    let view = a.view();
+    assert_eq!(view.owners("user:42", 2).len(), 2);
+    let ready = view.select().with_tag("role", "web").with_attribute("ready", "true");
+    assert_eq!(ready.owners("user:42", 1)[0].name(), "b");
+
+    let mut shards = Shards::new(64);
+    assert_eq!(shards.update(&view.select()).gained.len(), 32);
+
+    // Questions and direct messages.
+    let questions = b.answer("greet")?;
+    std::thread::spawn(move || {
+        for asked in questions {
+            let greeting = format!("hello, {}", asked.from());
+            asked.reply(greeting).expect("the answer is short enough");
+        }
+    });
+
+    for answer in a.ask(Question::new("greet", "").timeout(TIMEOUT))? {
+        match answer.from.as_str() {
+            "b" => assert_eq!(answer.result, Ok(b"hello, a".to_vec())),
+            _ => assert_eq!(answer.result, Err(Unanswered::NoHandler)),
+        }
+    }
+
+    // Messages to all.
     let prices = Topic::new("prices");
     b.subscribe(Some(prices), Order::Arrival)?;
     a.publish(prices, Class::Urgent, b"EURUSD 1.0842")?;
@@ -36,20 +92,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     assert_eq!(payload.ok_or("no rumor")?, b"EURUSD 1.0842");
 
-    // An attribute.
-    a.watch_key(b"load")?;
-    b.write(&Write { key: b"load", value: Some(b"0.75"), class: Class::Normal, durable: false, ttl: None })?;
-
-    assert!(a.incoming_within(TIMEOUT).any(|incoming| matches!(incoming, Incoming::Change(Change::Changed(_)))));
-    assert_eq!(a.value(b.id(), b"load")?.ok_or("no value")?.value, b"0.75");
-
-    // A shared key.
-    let add = |n| SharedWrite { key: b"hits", op: SharedOp::Add(n), rule: None, class: Class::Normal, wall_ms: 0 };
-    a.write_shared(&add(2))?;
-    b.write_shared(&add(3))?;
-
-    assert_eq!(b.wait_held(1.0, TIMEOUT)?.coverage.held, 2);
-    assert_eq!(a.shared(b"hits")?.ok_or("no value")?.value, Merged::Number(5));
+    // Events and notices.
+    let is_b_up = |incoming| matches!(incoming, Incoming::Event(Event::Up(member)) if member.id == b.id());
+    assert!(a.incoming_within(TIMEOUT).any(is_b_up));
 
     // Encryption.
     let key: Key = "c0ffee0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d".parse()?;
@@ -68,13 +113,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let builder = Builder::new("e")?.bind(any_port).data_dir(&folder);
     let e = builder.start()?;
     assert!(e.wait_ready(TIMEOUT));
-    e.write_shared(&add(7))?;
+    e.add("hits", 7)?;
     assert_eq!(e.wait_stored(1.0, TIMEOUT)?.coverage.held, 1);
     drop(e);
 
     let e = builder.start()?;
     assert!(e.wait_ready(TIMEOUT));
-    assert_eq!(e.shared(b"hits")?.ok_or("no value")?.value, Merged::Number(7));
+    view_with(&e, |view| view.get("hits").is_some_and(|hits| hits == "7"));
     drop(e);
     std::fs::remove_dir_all(folder)?;
 
@@ -83,12 +128,28 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let limits = Limits { members: 4096, ..Limits::default() };
     let f = Builder::new("f")?.bind(any_port).params(Params::new(&config, &limits)?).seed(a.addr()).start()?;
     assert!(f.wait_ready(TIMEOUT));
-    assert_eq!(f.shared(b"hits")?.ok_or("no value")?.value, Merged::Number(5));
+    assert_eq!(f.get("hits").ok_or("no value")?, "5");
 
-    // Shutdown.
+    // Drain and shut down.
+    b.announce_departure()?;
+    view_with(&a, |view| view.member("b").is_some_and(|b| b.is_leaving()));
+
     assert!(matches!(b.shutdown(TIMEOUT), Shutdown::Left { .. }));
-    let has_b_left = |incoming| matches!(incoming, Incoming::Event(Event::Left(member)) if member.id == b.id());
-    assert!(a.incoming_within(TIMEOUT).any(has_b_left));
+    view_with(&a, |view| view.member("b").is_none());
+
+    // Test your program.
+    let network = Network::new();
+    let x = network.builder("x").start()?;
+    let y = network.builder("y").start()?;
+    let z = network.builder("z").start()?;
+    view_with(&x, |view| view.members().len() == 3);
+
+    network.crash("z");
+    network.isolate("y");
+    view_with(&x, |view| view.members().len() == 1);
+    network.heal();
+    view_with(&x, |view| view.member("y").is_some());
+    drop((y, z));
 
     println!("all parts of the guide have worked");
     Ok(())

@@ -79,7 +79,7 @@ fn broken_links_are_found() {
         ("#bruit", true),
         ("#no-heading", false),
         ("docs/guide.md", true),
-        ("docs/guide.md#shutdown", true),
+        ("docs/guide.md#drain-and-shut-down", true),
         ("docs/guide.md#bruit", false),
         ("docs/no-page.md", false),
     ];
