@@ -20,7 +20,7 @@
 //! ```
 //!
 //! The handle also publishes messages, writes keys and lists the members: see `net::Handle`. **Begin with
-//! `docs/guide.md`**, which teaches all this in ten minutes. For programs on tokio, there is the crate `bruit-tokio`.
+//! `docs/guide.md`**, which teaches all this. For programs on tokio, there is the crate `bruit-tokio`.
 //!
 //! # Your own event loop
 //! The protocol runs in a [`Node`], a state machine without I/O. It never blocks, reads no clock, draws no randomness
