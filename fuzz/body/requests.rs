@@ -7,6 +7,7 @@
 use std::io::BufReader;
 
 use bruit_agent::protocol::framing::{Line, next_line, parse, refusal};
+use bruit_agent::protocol::questions::check_topic;
 use bruit_agent::protocol::{self, NOT_A_REQUEST, REQUEST_MAX, Request};
 use bruit_terminal::failure::Failure;
 use serde_json::Value;
@@ -57,6 +58,10 @@ fn check_valid(request: &Request) {
         Request::Contribute(asked) => asked.key(),
         Request::Keys(asked) => asked.prefix(),
         Request::Watch(asked) => asked.prefix(),
+        Request::Owner(asked) => asked.key(),
+        Request::Ask(asked) => check_topic(&asked.topic).and_then(|()| asked.payload()),
+        Request::Answer(asked) => check_topic(&asked.topic).map(|()| Vec::new()),
+        Request::Reply(asked) => asked.payload(),
         _ => return,
     };
     match bytes {

@@ -6,6 +6,9 @@ use serde_json::Value;
 use super::state::spelling::{said, spelled};
 use super::view::Pairs;
 
+/// The event in the last line of a subscription, if the node has left the cluster.
+pub const ENDED: &str = "ended";
+
 /// How much attention an event or a notice deserves.
 pub use bruit::Severity as Level;
 

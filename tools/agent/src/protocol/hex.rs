@@ -1,5 +1,9 @@
 //! Hexadecimal digits, the form in which JSON carries bytes that are not text.
 
+use std::borrow::Cow;
+
+use bruit_terminal::failure::{Code, Failure};
+
 /// Returns bytes as pairs of hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -17,6 +21,22 @@ pub fn payload_fields(payload: Vec<u8>) -> (Option<String>, Option<String>) {
     match String::from_utf8(payload) {
         Ok(text) => (Some(text), None),
         Err(error) => (None, Some(to_hex(error.as_bytes()))),
+    }
+}
+
+/// Returns the bytes that a request has in `field` as text, or in `field_hex` as digits. Without both, there are none.
+///
+/// # Errors
+/// [`Code::Usage`] if both are present, or if the digits are not valid.
+pub fn text_or_hex<'a>(field: &str, text: Option<&'a str>, hex: Option<&str>) -> Result<Cow<'a, [u8]>, Failure> {
+    match (text, hex) {
+        (text, None) => Ok(Cow::Borrowed(text.unwrap_or_default().as_bytes())),
+        (None, Some(hex)) => from_hex(hex).map(Cow::Owned).ok_or_else(|| {
+            Failure::new(Code::Usage, format_args!("{field}_hex must consist of pairs of hexadecimal digits"))
+        }),
+        (Some(_), Some(_)) => {
+            Err(Failure::new(Code::Usage, format_args!("{field} or {field}_hex is expected, not both")))
+        }
     }
 }
 

@@ -9,8 +9,8 @@
 //! ```
 //! A request that fails is answered with `{"schema":1,"error":…,"advice":…,"code":…}`, where the code is the exit code
 //! of the command line. A connection may send any number of requests without waiting for the answers, which come in the
-//! same order. Several `publish` requests that are sent this way are handled together. After `events`, `subscribe` or
-//! `watch`, a connection takes no further requests.
+//! same order. Several `publish` requests that are sent this way are handled together. After a subscription has begun,
+//! a connection takes no further requests, except the replies to questions.
 
 mod client;
 pub mod event;
@@ -21,6 +21,8 @@ pub mod keyring;
 pub mod load;
 pub(crate) mod names;
 pub(crate) mod notice;
+pub mod owners;
+pub mod questions;
 mod request;
 pub mod rumor;
 pub mod sockets;

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::load::Publishing;
 use super::state::asked;
+use super::{owners, questions};
 
-/// The longest request, in bytes. A value of 64,000 bytes fits, even if JSON needs six characters for each byte.
+/// The longest request, in bytes. A value or a payload of 64 KiB fits, even if JSON needs six characters for each byte.
 pub const REQUEST_MAX: u64 = 512 << 10;
 
 /// The beginning of the error message with which an agent refuses a line that is not a valid request.
@@ -114,6 +115,8 @@ pub enum Request {
     },
     /// Write a key.
     Set(asked::Set),
+    /// Change several attributes of the agent at once.
+    SetAttributes(asked::SetAttributes),
     /// Return the value of a key.
     Get(asked::Named),
     /// Remove the value of a key.
@@ -141,6 +144,21 @@ pub enum Request {
     Views(asked::Views),
     /// Make all members rebuild their copy of the replicated state.
     ResetState(asked::Reset),
+    /// Return the usable members with their attributes, and the shared keys.
+    View(owners::View),
+    /// Return the members that own a key.
+    Owner(owners::Owner),
+    /// Ask members. The agent sends an [`Outcome`](questions::Outcome) for each, one per line, and then a last one.
+    Ask(questions::Ask),
+    /// Send every [`Question`](questions::Question) on a topic, one per line, until either side closes the connection.
+    Answer(questions::Answer),
+    /// Answer a question, on the connection that has received it.
+    Reply(questions::Reply),
+    /// Tell the asker of a question that no answer will come.
+    Decline {
+        /// The id of the question.
+        id: u64,
+    },
     /// Say which members have which encryption keys.
     Keyring {},
     /// Make all members encrypt with a key that all of them have.

@@ -1,5 +1,7 @@
 //! The fields of requests about replicated state.
 
+use std::collections::BTreeMap;
+
 use bruit::MergeRule;
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
@@ -146,6 +148,9 @@ write_request! {
         /// Whether the attribute outlives the agent.
         #[serde(default)]
         pub durable: bool,
+        /// Whether the attribute ends with the connection.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub bound: bool,
         /// The time to live of the value, in milliseconds.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub ttl_ms: Option<u64>,
@@ -168,6 +173,21 @@ write_request! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub of: Option<String>,
     }
+}
+
+/// A request to change several attributes of the agent, so that no view shows a part of the change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetAttributes {
+    /// The attributes to add or to change.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub set: BTreeMap<String, String>,
+    /// The keys of the attributes to remove.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unset: Vec<String>,
+    /// Whether the attributes in `set` end with the connection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bound: bool,
 }
 
 /// A request to wait until members hold all writes that the agent has made so far.

@@ -92,6 +92,19 @@ pub struct Writer {
     pub left_ms: Option<u64>,
 }
 
+/// The answer to a request that changes several attributes.
+#[derive(Debug, Serialize)]
+pub struct AttributesSet {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The keys that have been set.
+    pub set: Vec<String>,
+    /// The keys that have no value any more.
+    pub unset: Vec<String>,
+    /// Whether the values end with the connection.
+    pub bound: bool,
+}
+
 /// The answer to `bruit get`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Got {

@@ -10,10 +10,19 @@ use crate::protocol::sockets::Stream;
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a>(&'a Stream);
 
+/// Tells a connection from all others that are open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClientId(usize);
+
 impl<'a> Asker<'a> {
     /// Returns the client at the other end of `stream`.
     pub const fn new(stream: &'a Stream) -> Self {
         Self(stream)
+    }
+
+    /// Returns the id of the connection: the address of its stream, which stays in place while it is served.
+    pub fn id(&self) -> ClientId {
+        ClientId(std::ptr::from_ref(self.0).addr())
     }
 
     /// Whether the client has closed the connection. A client that has shut down only its sending side still reads its

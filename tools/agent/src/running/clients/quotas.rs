@@ -7,22 +7,27 @@ use std::time::Duration;
 use bruit::net::CommandError;
 use bruit_terminal::failure::{Code, Failure};
 
+use super::farewells::Farewells;
 use super::slots::{Pool, Slot, Slots};
 use super::unread::Unread;
 use crate::protocol::Request;
 use crate::protocol::event::Level;
 use crate::protocol::load::{REPLY_KEY, TOPIC};
+use crate::protocol::state::asked::{Set, SetAttributes};
 use crate::running::convert::refused;
 use crate::running::log::Log;
 
 /// The most connections at the same time. A further one displaces the one that has gone longest without a request.
 pub const CONNECTIONS_MAX: usize = 160;
-/// The slots for subscriptions, which last until the client disconnects.
-pub const READERS: Pool = Pool { name: "clients read `events`, `subscribe` or `watch`", max: 64 };
+/// The slots for subscriptions and bound attributes, which last until the client disconnects.
+pub const READERS: Pool =
+    Pool { name: "clients read `events`, `subscribe`, `watch`, views or questions, or have bound attributes", max: 64 };
 /// The slots of clients whose answer depends on other members.
 const WAITERS: Pool = Pool { name: "clients wait for other members", max: 32 };
 /// The slots that only `doctor`, `leave` and load tests can take.
 pub const RESERVE: Pool = Pool { name: "connections belong to load tests or `doctor`", max: 16 };
+/// The most members in an answer that needs no reservation.
+const SHORT_LIST: u32 = 256;
 /// How long a new connection cannot be displaced.
 const GRACE: Duration = Duration::from_millis(250);
 
@@ -34,11 +39,13 @@ pub struct Connections {
     pub slots: Arc<Slots>,
     /// The memory of answers about members. Listings of keys have their own, so they cannot use this up.
     pub answers: Unread,
+    /// The last lines of subscriptions.
+    pub farewells: Farewells,
 }
 
 impl Default for Connections {
     fn default() -> Self {
-        Self { slots: Slots::new(CONNECTIONS_MAX, GRACE), answers: Unread::default() }
+        Self { slots: Slots::new(CONNECTIONS_MAX, GRACE), answers: Unread::default(), farewells: Farewells::default() }
     }
 }
 
@@ -57,13 +64,15 @@ pub fn needs(request: &Request) -> Needs {
     let needs = |pool, is_load_test| Needs { pool, is_load_test, lists_members: false };
     let listing = |pool| Needs { pool, is_load_test: false, lists_members: true };
     match request {
-        Request::Events {} => needs(Some(READERS), false),
+        Request::Events {} | Request::Answer(_) => needs(Some(READERS), false),
+        Request::View(asked) => needs(asked.follow.then_some(READERS), false),
+        Request::Owner(asked) => Needs { lists_members: asked.count > Some(SHORT_LIST), ..needs(None, false) },
         Request::Subscribe { topic, .. } => needs(Some(READERS), topic.as_deref() == Some(TOPIC)),
         Request::Watch(asked) => needs(Some(READERS), asked.prefix == REPLY_KEY),
         Request::Load(_) => needs(Some(WAITERS), true),
         Request::Set(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::Unset(asked) => needs(asked.wait.map(|_| WAITERS), false),
-        Request::WaitHeld(_) | Request::ResetState(_) => needs(Some(WAITERS), false),
+        Request::WaitHeld(_) | Request::ResetState(_) | Request::Ask(_) => needs(Some(WAITERS), false),
         Request::Leave { .. } => needs(Some(RESERVE), false),
         Request::Examine { .. } => listing(Some(RESERVE)),
         Request::Trace(_) | Request::Views(_) => listing(Some(WAITERS)),
@@ -79,6 +88,9 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
         | Request::Tags { .. }
+        | Request::SetAttributes(_)
+        | Request::Reply(_)
+        | Request::Decline { .. }
         | Request::Get(_)
         | Request::Keys(_)
         | Request::Agg(_)
@@ -89,11 +101,20 @@ pub fn needs(request: &Request) -> Needs {
     }
 }
 
-/// Admits a request. A long one takes a slot in its pool until the request has been answered.
+/// Whether a request binds attributes to its connection.
+pub const fn binds(request: &Request) -> bool {
+    matches!(request, Request::Set(Set { bound: true, .. }) | Request::SetAttributes(SetAttributes { bound: true, .. }))
+}
+
+/// Admits a request. A long one takes a slot in its pool until the request has been answered, and one that binds
+/// attributes until the connection ends.
 ///
 /// # Errors
 /// If too many requests of this kind run already.
 pub fn admit(slot: &Slot, request: &Request) -> Result<(), Failure> {
+    if binds(request) && !slot.keep_until_closed(READERS) {
+        return Err(not_admitted(slot, READERS));
+    }
     let Needs { pool: Some(pool), is_load_test, .. } = needs(request) else { return Ok(()) };
     if pool == RESERVE {
         // These requests are never refused. They end by themselves, and a displaced connection still gets its answer.
@@ -103,11 +124,15 @@ pub fn admit(slot: &Slot, request: &Request) -> Result<(), Failure> {
     if slot.keep(pool) || is_load_test && slot.keep(RESERVE) {
         return Ok(());
     }
+    Err(not_admitted(slot, pool))
+}
+
+fn not_admitted(slot: &Slot, pool: Pool) -> Failure {
     if slot.is_displaced() {
-        return Err(displaced());
+        return displaced();
     }
-    Err(Failure::new(Code::Failed, format_args!("{} {} already, which is the limit", pool.max, pool.name))
-        .advise("end some of them, or try again later; `ss -xp` shows the processes that are connected"))
+    Failure::new(Code::Failed, format_args!("{} {} already, which is the limit", pool.max, pool.name))
+        .advise("end some of them, or try again later; `ss -xp` shows the processes that are connected")
 }
 
 /// Returns the reason why a connection is closed to make room for a new one.

@@ -125,6 +125,11 @@ impl RumorSubscriptions {
         self.tell_node(handle).map(|()| subscription)
     }
 
+    /// Ends the lines of all subscribers. Those that wait can still be read.
+    pub fn close(&self) {
+        locked(&self.all).list.iter_mut().for_each(|subscriber| subscriber.lines = None);
+    }
+
     /// Changes the node's subscriptions to match what all subscribers want together.
     fn tell_node(&self, handle: &Handle) -> Result<(), CommandError> {
         let mut subscribed = locked(&self.subscribed);

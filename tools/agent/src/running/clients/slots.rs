@@ -45,6 +45,8 @@ struct Entry {
     number: u64,
     opened: Instant,
     state: State,
+    /// The pool in which the connection has a slot until it ends.
+    home: Option<Pool>,
     /// Shuts the socket down, which wakes the thread of the connection.
     shut: Box<dyn Fn(Shutdown) + Send>,
 }
@@ -80,7 +82,7 @@ impl Table {
     /// Returns whether there is one.
     fn displace(&mut self, grace: Duration) -> bool {
         let candidates = self.list.iter_mut().filter_map(|entry| match entry.state {
-            State::Open(since) => (entry.opened.elapsed() >= grace).then_some((since, entry)),
+            State::Open(since) => (entry.home.is_none() && entry.opened.elapsed() >= grace).then_some((since, entry)),
             State::Kept(_) | State::Closing => None,
         });
         let Some((_, entry)) = candidates.min_by_key(|(since, _)| *since) else { return false };
@@ -124,14 +126,15 @@ impl Slots {
         while table.open() >= self.max {
             has_displaced = table.displace(self.grace);
             if !has_displaced {
-                let oldest = table.list.iter().find(|entry| matches!(entry.state, State::Open(_)))?;
+                let oldest =
+                    table.list.iter().find(|entry| entry.home.is_none() && matches!(entry.state, State::Open(_)))?;
                 let patience = self.grace.saturating_sub(oldest.opened.elapsed());
                 table = self.wait_while(table, patience, |table| table.open() >= self.max);
             }
         }
         table.numbered += 1;
         let (number, now) = (table.numbered, Instant::now());
-        table.list.push(Entry { number, opened: now, state: State::Open(now), shut: Box::new(shut) });
+        table.list.push(Entry { number, opened: now, state: State::Open(now), home: None, shut: Box::new(shut) });
         Some(Slot { slots: Arc::clone(self), number, has_displaced })
     }
 
@@ -159,7 +162,18 @@ impl Slot {
     /// full, or if the connection has been displaced already.
     pub fn keep(&self, pool: Pool) -> bool {
         let mut table = self.slots.table();
-        table.count(State::Kept(pool)) < pool.max && self.change(&mut table, State::Kept(pool))
+        let is_in_pool = |entry: &&Entry| entry.state == State::Kept(pool) || entry.home == Some(pool);
+        let others = table.list.iter().filter(is_in_pool).filter(|entry| entry.number != self.number).count();
+        others < pool.max && self.change(&mut table, State::Kept(pool))
+    }
+
+    /// Like [`Slot::keep`], but protects the connection until it ends. It can still enter another pool for a request.
+    pub fn keep_until_closed(&self, pool: Pool) -> bool {
+        let is_kept = self.keep(pool);
+        if let Some(entry) = self.slots.table().list.iter_mut().find(|entry| is_kept && entry.number == self.number) {
+            entry.home = Some(pool);
+        }
+        is_kept
     }
 
     /// Whether the connection has to end, to make room for another one.
@@ -191,6 +205,22 @@ mod tests {
 
     fn take(slots: &Arc<Slots>) -> Slot {
         slots.take(|_| {}).expect("a place")
+    }
+
+    #[test]
+    fn a_connection_can_keep_its_slot_between_requests() {
+        let slots = Slots::new(2, Duration::ZERO);
+        let [holder, other] = [(); 2].map(|()| take(&slots));
+        assert!(holder.keep_until_closed(POOL));
+        holder.touch();
+        other.touch();
+        assert!(!other.keep(POOL) && holder.keep(POOL), "it counts once");
+        holder.touch();
+        other.touch();
+        let newcomer = take(&slots);
+        assert!(other.is_displaced() && !holder.is_displaced());
+        drop(holder);
+        assert!(newcomer.keep(POOL));
     }
 
     #[test]

@@ -124,6 +124,7 @@ fn assemble(
         surveys: Arc::default(),
         watchers: Watchers::new(settings.limits.watches, own_prefixes, control_keys::is_own),
         unread: Unread::default(),
+        bindings: Default::default(),
         totaling: Mutex::default(),
     };
     Shared {

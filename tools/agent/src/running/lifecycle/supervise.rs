@@ -20,7 +20,7 @@ use super::reload;
 use crate::protocol::event::{self, Level};
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
-use crate::running::server::gate::Gate;
+use crate::running::server::{self, gate::Gate};
 use crate::running::state::storage;
 use crate::running::system::{signals, systemd};
 use crate::running::threads::no_thread;
@@ -98,6 +98,7 @@ impl Agent {
         // Do not wait longer: the process ends in any case, and the kernel then closes everything that is still open.
         let _ = self.shared.cx.handle.wait_stopped(Duration::from_millis(500));
         self.wait_for_last_snapshot();
+        server::end_subscriptions(&self.shared);
     }
 
     /// Waits until the stopped node has stored its last snapshot. A signal ends the wait.

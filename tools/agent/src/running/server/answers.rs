@@ -18,7 +18,7 @@ use crate::protocol::view::{
 };
 use crate::protocol::{Publish, Request, RumorOrder, event, hex};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
-use crate::running::clients::{lines, quotas, unread};
+use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, older_members, phase, refused, zone};
 use crate::running::membership::standing;
 use crate::running::network::seeds;
@@ -202,6 +202,15 @@ pub fn subscribed(shared: &Shared, to: Vec<(&str, Value)>) -> Pairs<Value> {
     event::headed("subscribed", fields.into_iter().chain(to))
 }
 
+/// Tells the clients of subscriptions that the node has left, if it has, and waits briefly until that is written.
+pub fn end_subscriptions(shared: &Shared) {
+    if farewells::has_left(&shared.cx.handle) {
+        shared.cx.subscribers.close();
+        shared.subscriptions.close();
+        shared.connections.farewells.wait(Duration::from_millis(500));
+    }
+}
+
 /// Joins the cluster through more seeds, which a client has named. If DNS is slow to resolve one of them, the agent
 /// joins through that seed later, when its address is known.
 pub fn join(shared: &Shared, names: &[String]) -> Result<Asked, Failure> {
@@ -244,16 +253,7 @@ struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     fn new(shared: &Shared, asked: &'a Publish) -> Result<Self, Failure> {
-        let payload =
-            match (asked.payload.as_deref(), asked.payload_hex.as_deref()) {
-                (text, None) => Cow::Borrowed(text.unwrap_or_default().as_bytes()),
-                (None, Some(hex)) => Cow::Owned(hex::from_hex(hex).ok_or_else(|| {
-                    Failure::new(Code::Usage, "payload_hex must consist of pairs of hexadecimal digits")
-                })?),
-                (Some(_), Some(_)) => {
-                    return Err(Failure::new(Code::Usage, "payload or payload_hex is expected, not both"));
-                }
-            };
+        let payload = hex::text_or_hex("payload", asked.payload.as_deref(), asked.payload_hex.as_deref())?;
         let named = shared.names.topic(named(&asked.topic)?);
         Ok(Self { topic: &asked.topic, named, class: asked.class.into(), payload })
     }

@@ -10,15 +10,17 @@ use bruit_terminal::output;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::answers;
 use super::gate::{Gate, Waiting};
+use super::holder::Holder;
+use super::{answering, answers, asking, views};
 use crate::protocol::framing::{self, Line, parse, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
 use crate::protocol::state::documents::Key;
 use crate::protocol::view::{Left, Pairs};
-use crate::protocol::{Publish, REQUEST_MAX, Request, RumorOrder};
+use crate::protocol::{Publish, REQUEST_MAX, Request, RumorOrder, questions};
 use crate::running::clients::asker::Asker;
+use crate::running::clients::farewells::Farewell;
 use crate::running::clients::quotas;
 use crate::running::clients::slots::Slot;
 use crate::running::clients::stream::{ASKS_WITHIN, is_readable, refuse, send, send_document};
@@ -50,7 +52,11 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
     // The next line, if it has been read already. After a request to publish a rumor, the agent reads on to find more
     // of them, and may find another kind of request.
     let mut ahead = None;
+    let mut holder: Option<Holder> = None;
     loop {
+        if let (Some(holder), None) = (&holder, &ahead) {
+            holder.wait_for_request(&reader);
+        }
         let line = ahead.take().or_else(|| next_line(&mut reader, || slot.is_displaced()));
         if slot.is_displaced() {
             return refuse(stream, &quotas::displaced(), ASKS_WITHIN);
@@ -75,11 +81,19 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
         let admitted = |request| {
             quotas::admit(slot, &request).inspect_err(|no| quotas::log_refusal(&shared.cx.log, no)).map(|()| request)
         };
+        let request = parse(&line).and_then(admitted);
+        if request.as_ref().is_ok_and(quotas::binds) {
+            holder.get_or_insert_with(|| Holder::new(shared, stream));
+        }
         // Each of these functions returns an error if the client has gone or does not read.
-        let goes_on = match parse(&line).and_then(admitted) {
+        let goes_on = match request {
             Ok(Request::Events {}) => events(stream, shared).map(|()| false),
             Ok(Request::Subscribe { topic, order }) => rumors(stream, shared, topic.as_deref(), order).map(|()| false),
             Ok(Request::Watch(asked)) => changes(stream, shared, &asked).map(|()| false),
+            Ok(Request::View(asked)) if asked.follow => follow_view(stream, shared, &asked.prefix).map(|()| false),
+            Ok(Request::View(asked)) => views::send(stream, &shared.cx.handle, &asked.prefix).map(|()| true),
+            Ok(Request::Ask(asked)) => asking::ask(stream, &shared.cx.handle, &asked).map(|()| true),
+            Ok(Request::Answer(asked)) => answer_topic(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Publish(first)) => {
                 let asked;
                 (asked, ahead) = publications(first, &mut reader);
@@ -191,6 +205,11 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::RemoveZone { zone } => document(removal::zone(&cx.handle, zone)),
         Request::Tags { set, unset } => document(tags::change(&shared.tags, set, unset)),
         Request::Set(asked) => document(state::set(replica, asker, asked)),
+        Request::SetAttributes(asked) => document(state::set_attributes(replica, asker, asked)),
+        Request::Owner(asked) => document(views::owners(&cx.handle, asked)),
+        Request::Reply(_) | Request::Decline { .. } => {
+            refusal(&Failure::new(Code::Usage, "only the connection that has received a question can reply to it"))
+        }
         Request::Get(asked) => document(state::get(replica, asked)),
         Request::Unset(asked) => document(state::unset(replica, asker, asked)),
         Request::WaitHeld(asked) => document(state::wait_held(replica, asker, *asked)),
@@ -210,6 +229,9 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         | Request::Conflicts {}
         | Request::Events {}
         | Request::Subscribe { .. }
+        | Request::View(_)
+        | Request::Ask(_)
+        | Request::Answer(_)
         | Request::Load(_)
         | Request::Watch(_)
         | Request::Leave { .. } => refusal(&Failure::new(Code::Usage, "this request does not have a single answer")),
@@ -263,7 +285,33 @@ fn write_keys(
 /// Sends each event of the node as a line, until the client closes the connection.
 fn events(stream: &Stream, shared: &Shared) -> std::io::Result<()> {
     let subscription = shared.cx.subscribers.add();
-    stream_lines(stream, &answers::subscribed(shared, Vec::new()), |patience| (subscription.next(patience), IDLE_MAX))
+    let (first, farewell) = (answers::subscribed(shared, Vec::new()), farewell(shared));
+    stream_lines(stream, &first, |patience| (subscription.next(patience), IDLE_MAX))?;
+    farewell.send(stream)
+}
+
+fn farewell(shared: &Shared) -> Farewell<'_> {
+    shared.connections.farewells.owe(&shared.cx.handle)
+}
+
+/// Sends the view, and each next one, until the client closes the connection.
+fn follow_view(mut stream: &Stream, shared: &Shared, prefix: &str) -> std::io::Result<()> {
+    let farewell = farewell(shared);
+    send_document(&mut stream, &answers::subscribed(shared, vec![("prefix", prefix.into())]))?;
+    stream.set_write_timeout(Some(IDLE_MAX))?;
+    views::follow(stream, &shared.cx.handle, prefix, farewell)
+}
+
+/// Lets the client answer the questions on a topic, until it closes the connection.
+fn answer_topic(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &questions::Answer) -> std::io::Result<()> {
+    let (mut stream, farewell) = (*reader.get_ref(), farewell(shared));
+    let begun = match answering::begin(&shared.cx.handle, asked) {
+        Ok(begun) => begun,
+        Err(no) => return send(&mut stream, &refusal(&no)),
+    };
+    send_document(&mut stream, &answers::subscribed(shared, vec![("topic", asked.topic.as_str().into())]))?;
+    stream.set_write_timeout(Some(IDLE_MAX))?;
+    answering::serve(reader, &shared.cx.handle, begun, farewell)
 }
 
 /// Sends each rumor of the topic as a line, until the client closes the connection.
@@ -273,7 +321,9 @@ fn rumors(stream: &Stream, shared: &Shared, topic: Option<&str>, order: RumorOrd
         Err(no) => return send(&mut &*stream, &refusal(&no)),
     };
     let what = vec![("topic", topic.into()), ("order", output::json(&order).trim_matches('"').into())];
-    stream_lines(stream, &answers::subscribed(shared, what), |patience| (subscription.lines.next(patience), IDLE_MAX))
+    let (first, farewell) = (answers::subscribed(shared, what), farewell(shared));
+    stream_lines(stream, &first, |patience| (subscription.lines.next(patience), IDLE_MAX))?;
+    farewell.send(stream)
 }
 
 /// Sends each key with the requested prefix as a line. Then sends each change of such a key, until the client closes

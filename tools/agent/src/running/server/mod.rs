@@ -1,8 +1,14 @@
 //! Serves the control socket and HTTP: accepts clients, and answers their requests.
 
 pub mod accept;
+mod answering;
 mod answers;
+mod asking;
 mod connection;
 pub mod gate;
+mod holder;
 pub mod http;
 pub mod socket;
+mod views;
+
+pub use answers::end_subscriptions;

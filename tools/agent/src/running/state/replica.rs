@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bruit::net::Handle;
 
+use super::bindings::Bindings;
 use super::surveys::Surveys;
 use super::watchers::Watchers;
 use crate::running::clients::unread::Unread;
@@ -20,6 +21,7 @@ pub struct Replica {
     pub watchers: Watchers,
     /// The memory of listings that clients have not read yet.
     pub unread: Unread,
+    pub bindings: Bindings,
     /// Held while a counter is set to a total, so that two clients do not both add the difference.
     pub totaling: Mutex<()>,
 }

@@ -13,7 +13,7 @@ use super::replica::Replica;
 use super::roster::Roster;
 use super::{folds, reading};
 use crate::protocol::hex;
-use crate::protocol::state::documents::{Unset, Written};
+use crate::protocol::state::documents::{AttributesSet, Unset, Written};
 use crate::protocol::state::{asked, spelling};
 use crate::running::clients::asker::Asker;
 use crate::running::convert;
@@ -47,8 +47,12 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
     if asked.ttl_ms == Some(0) {
         return Err(Failure::new(Code::Usage, "the time to live must be at least 1 ms"));
     }
+    if asked.bound && (!asked.mine || asked.durable) {
+        return Err(Failure::new(Code::Usage, "only an attribute that is not durable can be bound to a connection")
+            .advise("give mine, and leave out durable"));
+    }
     let waiting = asked.waits()?.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
-    let written = if asked.mine { set_own(replica, asked, op) } else { set_shared(replica, asked, op) }?;
+    let written = if asked.mine { set_own(replica, asker, asked, op) } else { set_shared(replica, asked, op) }?;
     Ok(Written { held: waiting.map(|waiting| waiting.finish(replica)).transpose()?, ..written })
 }
 
@@ -57,7 +61,7 @@ fn from_hex(field: &str, hex: Option<&str>) -> Result<Option<Vec<u8>>, Failure> 
     hex.map(|hex| hex::from_hex(hex).ok_or_else(no_pairs)).transpose()
 }
 
-fn set_own(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
+fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
     let (SharedOp::Set(value), None) = (op, asked.rule) else {
         return Err(Failure::new(
             Code::Usage,
@@ -66,13 +70,31 @@ fn set_own(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Wr
     };
     let (key, class) = (&asked.key()?[..], Class::from(asked.class));
     let ttl = asked.ttl_ms.map(Span::millis);
-    replica
-        .handle
-        .write(&Write { key, value: Some(value), class, durable: asked.durable, ttl })
-        .map_err(|error| refused(replica, error, false))?;
+    let write = || replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
+    let client = asked.bound.then(|| asker.id());
+    let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], write);
+    stored.map_err(|error| refused(replica, error, false))?;
     let value = replica.handle.value(replica.handle.id(), key).map_err(convert::refused)?;
     let (generation, version) = value.map_or((0, 0), |value| (value.life, value.version));
     Ok(Written { shared: false, rule: None, ..written(replica, key, generation, version) })
+}
+
+/// Changes several attributes at once. This works before the node has joined.
+pub fn set_attributes(
+    replica: &Replica,
+    asker: Asker<'_>,
+    asked: &asked::SetAttributes,
+) -> Result<AttributesSet, Failure> {
+    let asked::SetAttributes { set, unset, bound } = asked;
+    if let Some(key) = unset.iter().find(|key| set.contains_key(*key)) {
+        return Err(Failure::new(Code::Usage, format_args!("{key:?} is in both set and unset; name it once")));
+    }
+    let values = set.iter().map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
+    let changes: Vec<_> = values.chain(unset.iter().map(|key| (key.as_bytes(), None))).collect();
+    let write = || replica.handle.set_attributes(changes.iter().copied());
+    let stored = replica.bindings.write(&replica.handle, bound.then(|| asker.id()), &changes, write);
+    stored.map_err(|error| refused(replica, error, false))?;
+    Ok(AttributesSet { schema: 1, set: set.keys().cloned().collect(), unset: unset.clone(), bound: *bound })
 }
 
 fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
@@ -211,7 +233,8 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
     reading::get(replica, asked)?;
     if asked.mine {
         let write = Write { key: &key, value: None, class: Class::Normal, durable: false, ttl: None };
-        replica.handle.write(&write).map_err(|error| match error {
+        let removed = replica.bindings.write(&replica.handle, None, &[(&key, None)], || replica.handle.write(&write));
+        removed.map_err(|error| match error {
             CommandError::Refused(Refusal::NoSuchKey) => reading::missing(&roster, asked, &key),
             other => convert::refused(other),
         })?;

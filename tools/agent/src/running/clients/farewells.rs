@@ -1,0 +1,56 @@
+//! Tells the clients of subscriptions that the node has left, so that they can tell this from a crash.
+
+use std::io;
+use std::sync::{Condvar, Mutex};
+use std::time::Duration;
+
+use bruit::Phase;
+use bruit::net::Handle;
+
+use super::stream::send_document;
+use crate::protocol::event;
+use crate::protocol::sockets::Stream;
+use crate::running::threads::locked;
+
+/// Counts the subscriptions that have not sent their last line.
+#[derive(Debug, Default)]
+pub struct Farewells {
+    owed: Mutex<usize>,
+    sent: Condvar,
+}
+
+/// The last line of one subscription. The agent waits briefly for it before it ends.
+#[derive(Debug)]
+pub struct Farewell<'a>(&'a Farewells, &'a Handle);
+
+/// Whether a node that has ended has left the cluster first, or has tried to.
+pub fn has_left(handle: &Handle) -> bool {
+    matches!(handle.phase(), Phase::Leaving | Phase::Left)
+}
+
+impl Farewells {
+    /// Counts a subscription until the result is dropped.
+    pub fn owe<'a>(&'a self, handle: &'a Handle) -> Farewell<'a> {
+        *locked(&self.owed) += 1;
+        Farewell(self, handle)
+    }
+
+    /// Waits until all subscriptions have ended, but not longer than `patience`: a client may not be reading.
+    pub fn wait(&self, patience: Duration) {
+        drop(self.sent.wait_timeout_while(locked(&self.owed), patience, |owed| *owed > 0));
+    }
+}
+
+impl Farewell<'_> {
+    /// Sends the last line, if the node has left.
+    pub fn send(self, mut out: &Stream) -> io::Result<()> {
+        if has_left(self.1) { send_document(&mut out, &event::headed(event::ENDED, [])) } else { Ok(()) }
+    }
+}
+
+impl Drop for Farewell<'_> {
+    fn drop(&mut self) {
+        *locked(&self.0.owed) -= 1;
+        self.0.sent.notify_all();
+    }
+}
