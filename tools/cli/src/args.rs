@@ -5,9 +5,9 @@ use bruit_experiments::{plan, sim};
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    agg, completions, config_check, conflicts, decode, demo, doctor, events, export, get, import, info, join, keygen,
-    keyring, keys, leave, load, man, members, publish, remove, reset_state, set, stat, subscribe, tags, top, trace,
-    unset, views, wait, watch, zones,
+    agg, answer, ask, completions, config_check, conflicts, decode, demo, doctor, events, export, get, import, info,
+    join, keygen, keyring, keys, leave, load, man, members, owner, publish, remove, reset_state, set, stat, subscribe,
+    tags, top, trace, unset, views, wait, watch, zones,
 };
 use crate::deferred::Deferred;
 
@@ -45,6 +45,9 @@ pub enum Command {
     Wait(wait::Args),
     Publish(publish::Args),
     Subscribe(subscribe::Args),
+    Ask(ask::Args),
+    Answer(answer::Args),
+    Owner(owner::Args),
     Set(set::Args),
     Get(get::Args),
     Unset(unset::Args),

@@ -2,9 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use bruit_agent::protocol::{Client, Next};
+use bruit_agent::protocol::{Client, Next, event};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
+
+/// Whether this is the last line of an agent that has left the cluster.
+pub fn is_farewell(line: &str) -> bool {
+    #[derive(serde::Deserialize)]
+    struct Head<'a> {
+        event: &'a str,
+    }
+    line.contains(event::ENDED) && serde_json::from_str(line).is_ok_and(|head: Head<'_>| head.event == event::ENDED)
+}
 
 /// The options `--count` and `--timeout` of a command, with the time at which the timeout ends.
 pub struct Limits {
@@ -20,6 +29,7 @@ impl Limits {
     }
 
     /// Passes each line to `show`, which returns whether the line counts. Returns how many have counted.
+    /// It is no failure that the agent leaves the cluster, unless the count has not been reached.
     pub fn follow(&self, client: &mut Client, show: impl Fn(&str) -> Result<bool, Failure>) -> Result<u64, Failure> {
         let mut seen = 0;
         while self.count != Some(seen) {
@@ -28,6 +38,9 @@ impl Limits {
                 break;
             }
             match client.next_within(patience)? {
+                Next::Line(line) if is_farewell(&line) => {
+                    return if self.count.is_some() { Err(client.closed()) } else { Ok(seen) };
+                }
                 Next::Line(line) => seen += u64::from(show(&line)?),
                 Next::Closed => return Err(client.closed()),
                 Next::Nothing => break,

@@ -6,10 +6,11 @@ use clap::{CommandFactory, Error};
 use crate::args::Cli;
 
 /// The headings, each with its commands. clap adds `help` to the end.
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Everyday commands", &["agent", "members", "top", "doctor", "set", "get", "publish", "subscribe", "demo"]),
     ("Membership", &["join", "leave", "remove", "tags", "zones", "events", "wait"]),
     ("Replicated keys", &["keys", "watch", "unset", "conflicts", "agg", "export", "import"]),
+    ("Owners and questions", &["owner", "ask", "answer"]),
     ("Diagnosis and repair", &["info", "stat", "trace", "views", "decode", "reset-state"]),
     ("Configuration and encryption", &["config", "keygen", "keyring"]),
     ("Planning and measuring", &["plan", "load", "sim"]),

@@ -16,6 +16,8 @@ mod input;
 mod keys;
 mod load;
 mod member_state;
+mod pairs;
+mod program;
 mod watch;
 
 use std::io::Write;

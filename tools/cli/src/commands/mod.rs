@@ -2,6 +2,8 @@
 //! of one command, its request to the agent and the format of the answer.
 
 pub mod agg;
+pub mod answer;
+pub mod ask;
 pub mod completions;
 pub mod config_check;
 pub mod conflicts;
@@ -21,6 +23,7 @@ pub mod leave;
 pub mod load;
 pub mod man;
 pub mod members;
+pub mod owner;
 pub mod publish;
 pub mod remove;
 pub mod reset_state;
@@ -58,6 +61,9 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::Wait(args) => wait::run(&args),
         Command::Publish(args) => publish::run(args),
         Command::Subscribe(args) => subscribe::run(&args),
+        Command::Ask(args) => ask::run(args),
+        Command::Answer(args) => answer::run(args),
+        Command::Owner(args) => owner::run(args),
         Command::Set(args) => set::run(args),
         Command::Get(args) => get::run(&args),
         Command::Unset(args) => unset::run(args),

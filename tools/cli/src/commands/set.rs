@@ -44,6 +44,9 @@ pub struct Args {
     /// Keep the attribute after the agent has gone, until it is unset. Only data folders keep it if all agents restart
     #[arg(long, requires = "mine")]
     durable: bool,
+    /// Keep running, and let the attribute end with this command, even if it is killed
+    #[arg(long, requires = "mine", conflicts_with = "durable")]
+    bound: bool,
     /// The time after which the value expires at all members [default: never]
     #[arg(long, value_name = "TIME")]
     ttl: Option<humantime::Duration>,
@@ -77,6 +80,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
         remove: args.remove,
         mine: args.mine,
         durable: args.durable,
+        bound: args.bound,
         ttl_ms: args.ttl.map(|ttl| millis(*ttl).max(1)),
         class: args.class,
         rule: args.rule,
@@ -96,7 +100,14 @@ pub fn run(args: Args) -> Result<(), Failure> {
     }
     let of = if written.shared { String::new() } else { format!(" --of {}", written.owner) };
     let see = format!("bruit trace {}{of}", shown(&written.key, written.key_hex.as_deref()));
-    args.holding.judge(written.held.as_ref(), "the write", &see)
+    args.holding.judge(written.held.as_ref(), "the write", &see)?;
+    if args.bound { hold(&mut client) } else { Ok(()) }
+}
+
+/// Keeps the connection open. The agent sends nothing, so this returns only when the agent and the attribute are gone.
+fn hold(client: &mut Client) -> Result<(), Failure> {
+    client.next_within(None)?;
+    Err(client.closed())
 }
 
 /// Converts a duration to milliseconds, for a request.
