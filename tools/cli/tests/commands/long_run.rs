@@ -2,18 +2,16 @@
 //! descriptors run out, and its socket is deleted.
 
 use std::fs::{self, Permissions};
-use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
-use serde_json::Value;
 
-use crate::support::{Agent, PATIENCE, cluster, command, command_of, copy_binary, run, scratch, until};
+use crate::support::{Agent, Client, cluster, command, command_of, copy_binary, run, scratch, until};
 
 /// Opens a pseudo-terminal. Returns the side of the terminal emulator, and the side of the programs that run in the
 /// terminal.
@@ -38,35 +36,6 @@ fn agent_in(terminal: OwnedFd, dir: &Path, name: &str, starter: &[&str]) -> Agen
     command.args(["--log-format", "json", "--control", &control]);
     command.stderr(terminal.try_clone().expect("a descriptor")).stdin(terminal);
     Agent::run(command, control)
-}
-
-/// A client that speaks the protocol of the control socket directly.
-struct Client(BufReader<UnixStream>);
-
-impl Client {
-    fn new(agent: &Agent) -> Self {
-        let stream = UnixStream::connect(&agent.control).expect("the agent's socket");
-        stream.set_read_timeout(Some(PATIENCE)).expect("not zero");
-        Self(BufReader::new(stream))
-    }
-
-    fn send(&mut self, request: &str) {
-        if let Err(error) = self.0.get_mut().write_all(format!("{request}\n").as_bytes()) {
-            // An agent that refuses this client may have closed the connection already. Its answer still waits here.
-            assert_eq!(error.kind(), ErrorKind::BrokenPipe, "the agent reads");
-        }
-    }
-
-    fn line(&mut self) -> Value {
-        let mut line = String::new();
-        self.0.read_line(&mut line).expect("an answer");
-        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
-    }
-
-    fn ask(&mut self, request: &str) -> Value {
-        self.send(request);
-        self.line()
-    }
 }
 
 /// Returns the numbers of open descriptors and of threads of the agent's process.

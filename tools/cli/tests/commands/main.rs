@@ -27,6 +27,8 @@ mod long_run;
 mod permission;
 mod plan;
 mod power_cuts;
+mod programs;
+mod questions;
 mod readme;
 mod restarts;
 mod rumors;

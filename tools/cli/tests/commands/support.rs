@@ -1,6 +1,7 @@
 //! Runs commands and agents in tests. Each command has a time limit, and each process is ended by its own id.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc;
@@ -264,6 +265,35 @@ pub fn cluster<const N: usize>(dir: &Path) -> [Agent; N] {
     let n = N.to_string();
     agents.iter().for_each(|agent| agent.wait(&["--members", &n]));
     agents.try_into().unwrap_or_else(|_| panic!("as many as were started"))
+}
+
+/// A client that speaks the protocol of the control socket directly.
+pub struct Client(pub BufReader<UnixStream>);
+
+impl Client {
+    pub fn new(agent: &Agent) -> Self {
+        let stream = UnixStream::connect(&agent.control).expect("the agent's socket");
+        stream.set_read_timeout(Some(PATIENCE)).expect("not zero");
+        Self(BufReader::new(stream))
+    }
+
+    pub fn send(&mut self, request: &str) {
+        if let Err(error) = self.0.get_mut().write_all(format!("{request}\n").as_bytes()) {
+            // An agent that refuses this client may have closed the connection already. Its answer still waits here.
+            assert_eq!(error.kind(), ErrorKind::BrokenPipe, "the agent reads");
+        }
+    }
+
+    pub fn line(&mut self) -> Value {
+        let mut line = String::new();
+        self.0.read_line(&mut line).expect("an answer");
+        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
+    }
+
+    pub fn ask(&mut self, request: &str) -> Value {
+        self.send(request);
+        self.line()
+    }
 }
 
 /// A running `bruit subscribe --json` or `bruit watch --json` whose subscription has started.

@@ -1,0 +1,76 @@
+"""Tests examples/bruit_client.py. Usage: python_client.py SOCKET_OF_A SOCKET_OF_B, of two agents in one cluster."""
+
+import sys
+import threading
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "examples"))
+from bruit_client import Agent, Answer, Refused, Rumor
+
+a, b = Agent(sys.argv[1]), Agent(sys.argv[2])
+
+
+def until(condition):
+    """Follows the views of `b` until one meets the condition."""
+    with b.views() as views:
+        return next(view for view in views if condition(view))
+
+
+def attributes(view, name):
+    member = next(member for member in view["members"] if member["name"] == name)
+    return {entry["key"]: entry["value"] for entry in member["attributes"]}
+
+
+def views_and_keys():
+    assert [member["name"] for member in a.view()["members"]] == ["a", "b"]
+    a.set("colour", "grün")
+    a.set("raw", b"\xff\x00")
+    until(lambda view: len(view["keys"]) == 2)
+    assert (b.get("colour"), b.get("raw"), b.get("col")) == ("grün".encode(), b"\xff\x00", None)
+    a.unset("raw")
+    assert a.get("raw") is None
+
+
+def bound_attributes_and_owners():
+    with Agent(a.path) as service:
+        service.set_attributes({"ready": "true", "port": "80"}, bound=True)
+        assert attributes(until(lambda view: attributes(view, "a")), "a") == {"ready": "true", "port": "80"}
+        assert a.owners("k", count=2) == b.owners("k", count=2)
+        assert [owner["name"] for owner in b.owners(b"\xff", count=2, attributes={"ready": "true"})] == ["a"]
+    assert attributes(until(lambda view: "ready" not in attributes(view, "a")), "a") == {}
+
+
+def questions():
+    with b.answer("reverse") as asked:
+
+        def serve():
+            question = next(asked)
+            asked.reply(question, question.payload[::-1])
+            asked.decline(next(asked))
+
+        server = threading.Thread(target=serve, daemon=True)
+        server.start()
+        payload = bytes(range(256)) * 256
+        answers = sorted(a.ask("reverse", payload, timeout=250))
+        assert answers == [Answer("a", None, "no_handler"), Answer("b", payload[::-1], None)]
+        assert a.ask("reverse", to="b", timeout=250) == [Answer("b", None, "silent")]
+        server.join()
+    try:
+        a.answer("bruit.doctor")
+    except Refused as refused:
+        assert refused.code == 2
+    else:
+        raise AssertionError("a topic of bruit can be answered")
+
+
+def rumors_until_the_agent_leaves():
+    with b.subscribe("news") as rumors, b.views() as views:
+        a.publish("news", "hello")
+        assert next(rumors) == Rumor("a", "news", b"hello")
+        b.request("leave")
+        assert list(rumors) == [] and len(list(views)) >= 1
+
+
+for test in [views_and_keys, bound_attributes_and_owners, questions, rumors_until_the_agent_leaves]:
+    test()
+    print("passed:", test.__name__, flush=True)
