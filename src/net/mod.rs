@@ -58,7 +58,10 @@ pub use builder::Builder;
 pub use channels::storage::Storage;
 pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
-pub use handle::{Answers, Asked, Handle, Incoming, Questions, RumorReader, Shutdown, Waiter};
+pub use handle::{
+    Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
+    RumorReader, Shutdown, Waiter,
+};
 pub use options::{BATCH_MAX, Options};
 pub use system::address::{default_bind, reaches, source_towards};
 pub use values::answer::Answer;

@@ -8,6 +8,8 @@ mod handle;
 mod hosts;
 mod incoming;
 mod joining;
+#[cfg(feature = "seal")]
+mod keyring;
 mod networks;
 #[path = "../common/not_run.rs"]
 mod not_run;

@@ -30,6 +30,7 @@
 //!   it is complete, the command may still be carried out.
 
 mod helper;
+mod keyring;
 mod keys;
 #[cfg(unix)]
 mod pipe;
@@ -51,6 +52,7 @@ use tokio::task::{coop, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::helper::Helper;
+pub use crate::keyring::ClusterKeys;
 pub use crate::questions::{Answers, Questions};
 pub use crate::views::{Views, Watch};
 

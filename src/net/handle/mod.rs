@@ -5,6 +5,7 @@
 mod views;
 
 mod incoming;
+mod keyring;
 mod keys;
 mod lifecycle;
 mod members;
@@ -36,6 +37,8 @@ use crate::net::view::viewer::Viewer;
 use crate::types::{BootId, Name, NodeId};
 
 pub use self::incoming::Incoming;
+use self::keyring::OwnKeys;
+pub use self::keyring::{ClusterKeys, ClusterKeysError, KeyReport, KeyringChange, MemberKeys};
 pub use self::lifecycle::Shutdown;
 use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
@@ -79,6 +82,7 @@ pub use self::wait_any::Waiter;
 /// | members that have failed or left, round-trip times | [`members`](Self::members) |
 /// | items of one kind, without blocking, or without allocation | [`next_event`](Self::next_event), [`try_next`](Self::try_next), [`try_next_reusing`](Self::try_next_reusing) |
 /// | acting only in the majority | [`fence`](Self::fence) |
+/// | replacing the encryption key of the cluster | [`keyring`](Self::keyring) |
 /// | monitoring | [`info`](Self::info), [`stats`](Self::stats) |
 ///
 /// A handle is cheap to clone. When the last clone is dropped, the node ends, as by [`Handle::stop`]. A node that a
@@ -100,6 +104,8 @@ pub(crate) struct Inner {
     pub state: Client,
     desk: Arc<Desk>,
     pub viewer: Viewer,
+    /// The encryption keys, if the node has any.
+    pub keys: OnceLock<Arc<OwnKeys>>,
     /// The queue at which the next call of [`Handle::next`] looks first.
     pub turn: AtomicU8,
     /// Whether the node leaves the cluster when its last handle is dropped.
@@ -113,6 +119,8 @@ pub(crate) struct Inner {
 impl Inner {
     /// Adds the event loops that handle only rumors, and the reader of all event loops. Called once, before they run.
     pub(crate) fn add_loops(&self, loops: Vec<Handle>, mut all_rumors: Reader) {
+        // Nothing would replace these copies, so they would keep removed keys in memory.
+        loops.iter().filter_map(|other| other.0.keys.get()).for_each(|keys| keys.release());
         all_rumors.loop_spins = self.own_rumors.loop_spins;
         let is_first_call = self.rumor_loops.set(loops.into()).is_ok() && self.all_rumors.set(all_rumors).is_ok();
         debug_assert!(is_first_call, "the event loops of a node never change");
@@ -174,6 +182,7 @@ impl Handle {
             own_rumors,
             state,
             viewer,
+            keys: OnceLock::new(),
             turn: AtomicU8::new(0),
             leaves: AtomicBool::new(false),
             rumor_loops: OnceLock::new(),

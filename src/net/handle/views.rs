@@ -42,7 +42,7 @@ impl Handle {
     }
 
     /// Returns an iterator over the present attributes and shared keys that begin with `prefix`, and then over their
-    /// changes. A node can have any number of them.
+    /// changes. A node can have any number of them. bruit's own keys appear only if `prefix` begins with `bruit.`.
     #[must_use]
     pub fn follow(&self, prefix: impl AsRef<[u8]>) -> Watch {
         Watch::new(self.views(), prefix.as_ref())

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::map::{Key, Map};
 use super::value::ViewValue;
-use super::{DEPARTURE_KEY, is_reserved};
+use super::{DEPARTURE_KEY, is_control, is_reserved};
 use crate::members::Tags;
 use crate::net::channels::view_batch::MemberRecord;
 use crate::types::{BootId, NodeId};
@@ -43,6 +43,8 @@ pub(super) struct ShownAttributes {
     sum: u64,
     has_announced: bool,
     pub map: Map<ViewValue>,
+    /// The attributes that begin with `bruit.`.
+    pub control: Map<ViewValue>,
 }
 
 impl ShownAttributes {
@@ -52,6 +54,7 @@ impl ShownAttributes {
             self.has_announced = value.is_some();
         }
         if is_reserved(key) {
+            self.control.put(key, value.filter(|_| is_control(key)));
             return;
         }
         let hash = |value: &ViewValue| xxh3_64(&[&[key.len() as u8], &**key, value.as_bytes()].concat());
@@ -140,6 +143,11 @@ impl ViewMember {
     #[must_use]
     pub fn attribute(&self, key: impl AsRef<[u8]>) -> Option<&ViewValue> {
         self.shown.map.get(key.as_ref())
+    }
+
+    /// Returns the value of an attribute that begins with `bruit.`.
+    pub(crate) fn control_attribute(&self, key: &str) -> Option<&ViewValue> {
+        self.shown.control.get(key.as_bytes())
     }
 
     /// Returns all attributes, sorted by key.

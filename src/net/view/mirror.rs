@@ -3,11 +3,11 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::attributes::Attributes;
-use super::is_reserved;
 use super::map::{Key, Map};
 use super::member::ViewMember;
 use super::snapshot::{Roster, View};
 use super::value::ViewValue;
+use super::{is_control, is_reserved};
 use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_batch::{Batch, MemberRecord, Moment, Record, SharedRecord};
@@ -48,6 +48,7 @@ pub(super) struct Mirror {
     usable: Map<ViewMember>,
     id: u64,
     shared: Map<ViewValue>,
+    control: Map<ViewValue>,
     last: Option<View>,
 }
 
@@ -68,6 +69,7 @@ impl Mirror {
             usable: Map::default(),
             id: 0,
             shared: Map::default(),
+            control: Map::default(),
             last: None,
         };
         mirror.put_member(0, Some(me));
@@ -107,8 +109,7 @@ impl Mirror {
                         SharedRecord::Set => Some(ViewValue::of_parts(true, parts)),
                         SharedRecord::Conflict => Some(ViewValue::of_parts(false, parts)),
                     };
-                    let key = batch.text(key);
-                    self.shared.put(&key.into(), value.filter(|_| !is_reserved(key)));
+                    self.put_shared(&batch.text(key).into(), value);
                 }
             }
         }
@@ -132,10 +133,10 @@ impl Mirror {
             self.update_owner(id, moment);
         }
         let same = self.last.take().filter(|last| last.roster.by_name == self.usable);
-        let is_new = same.as_ref().is_none_or(|last| last.shared != self.shared);
+        let is_new = same.as_ref().is_none_or(|last| last.shared != self.shared || last.control != self.control);
         let roster =
             same.map_or_else(|| Roster::new(self.id, self.me.clone(), self.usable.clone()), |last| last.roster);
-        (self.last.insert(View { roster, shared: self.shared.clone() }).clone(), is_new)
+        (self.last.insert(View { roster, shared: self.shared.clone(), control: self.control.clone() }).clone(), is_new)
     }
 
     fn touch(&mut self, id: NodeId) -> &mut Owner {
@@ -156,6 +157,14 @@ impl Mirror {
         owner.attributes.set_instance(Some((record.boot, record.generation)));
     }
 
+    fn put_shared(&mut self, key: &Key, value: Option<ViewValue>) {
+        if is_control(key) {
+            self.control.put(key, value);
+        } else if !is_reserved(key) {
+            self.shared.put(key, value);
+        }
+    }
+
     fn put_contribution(&mut self, slot: EntrySlot, key: &[u8]) {
         if matches!(self.entry_slots.get(&slot.number()), Some(SlotKey::Contribution(held)) if **held == *key) {
             return;
@@ -174,7 +183,7 @@ impl Mirror {
                 Some(count) if *count > 1 => *count -= 1,
                 Some(_) | None => {
                     self.contributions.remove(&key);
-                    self.shared.put(&key, None);
+                    self.put_shared(&key, None);
                 }
             },
         }

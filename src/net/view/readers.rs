@@ -6,6 +6,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use super::is_control;
 use super::map::Map;
 use super::member::ViewMember;
 use super::published::Cursor;
@@ -140,16 +141,19 @@ impl Watch {
 
     /// Queues the differences between the last view and the next.
     fn advance(&mut self, next: View) {
+        let is_control = is_control(&self.prefix);
+        let shared_of = |view: &View| if is_control { view.control.clone() } else { view.shared.clone() };
+        let attributes_of = |it: &ViewMember| if is_control { it.shown.control.clone() } else { it.shown.map.clone() };
         let (members, shared) =
-            self.view.take().map(|view| (view.roster.by_name.clone(), view.shared)).unwrap_or_default();
+            self.view.take().map(|view| (view.roster.by_name.clone(), shared_of(&view))).unwrap_or_default();
         let mut compare = |member: Option<Name>, old: &Map<ViewValue>, new: &Map<ViewValue>| {
             old.diff(new, &self.prefix, &mut |key, _, value| {
                 self.changes.push_back(KeyChange { member, key: key.to_vec(), value: value.cloned() });
             });
         };
-        compare(None, &shared, &next.shared);
+        compare(None, &shared, &shared_of(&next));
         members.diff(&next.roster.by_name, b"", &mut |_, old, new| {
-            let attributes = |member: Option<&ViewMember>| member.map(|it| it.shown.map.clone()).unwrap_or_default();
+            let attributes = |member: Option<&ViewMember>| member.map(attributes_of).unwrap_or_default();
             if let Some(name) = old.or(new).and_then(|member| Name::accepted(member.name())) {
                 compare(Some(name), &attributes(old), &attributes(new));
             }

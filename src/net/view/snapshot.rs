@@ -33,6 +33,8 @@ use crate::owners::Candidate;
 pub struct View {
     pub(super) roster: Arc<Roster>,
     pub(super) shared: Map<ViewValue>,
+    /// The shared keys that begin with `bruit.`.
+    pub(super) control: Map<ViewValue>,
 }
 
 /// The members of a view. Views that differ only in shared keys have the same roster.
@@ -95,6 +97,11 @@ impl View {
     /// Returns the shared keys that begin with `prefix`, with their values, sorted by key.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> impl Iterator<Item = (&[u8], &ViewValue)> {
         self.shared.with_prefix(prefix.as_ref())
+    }
+
+    /// Like [`View::keys`], for the shared keys that begin with `bruit.`.
+    pub(crate) fn control_keys(&self, prefix: &str) -> impl Iterator<Item = (&[u8], &ViewValue)> {
+        self.control.with_prefix(prefix.as_bytes())
     }
 
     /// Returns the id by which two members can see that their views of the members differ.

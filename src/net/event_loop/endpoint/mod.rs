@@ -242,6 +242,7 @@ impl Endpoint {
         let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
         let mut members = member_snapshot::Writer::new();
         let (mut queues, handle) = queues(&shared, options, &limits, notices_max);
+        handle.note_first_keys(node.params());
         copy_members(&mut node, &mut members, &shared.snapshot, &mut queues.views);
         let endpoint = Self {
             node,

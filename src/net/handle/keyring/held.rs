@@ -1,0 +1,65 @@
+//! The ids of the keys that one member has, and their form in an answer:
+//!
+//! ```text
+//!  flags (bit 0: sends unsealed) | count | ids of the keys | count | ids of the stored keys | ignored
+//! ```
+
+use crate::seal::KeyId;
+use crate::types::Name;
+
+/// The keys of one member, by their ids.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberKeys {
+    /// The name of the member.
+    pub name: Name,
+    /// The keys that it accepts. It encrypts with the first one, unless it [sends unsealed](Self::sends_unsealed).
+    pub keys: Vec<KeyId>,
+    /// The keys with which it would start again, in their order: those in its key file, or that its program has stored.
+    pub stored: Vec<KeyId>,
+    /// Whether it does not encrypt yet.
+    pub sends_unsealed: bool,
+}
+
+impl MemberKeys {
+    /// Returns the key with which the member encrypts, if it does.
+    #[must_use]
+    pub fn in_use(&self) -> Option<KeyId> {
+        self.keys.first().copied().filter(|_| !self.sends_unsealed)
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut bytes = vec![u8::from(self.sends_unsealed)];
+        for ids in [&self.keys, &self.stored] {
+            bytes.push(ids.len() as u8);
+            bytes.extend(ids.iter().map(|id| id.get()));
+        }
+        bytes
+    }
+
+    pub(super) fn decode(name: Name, bytes: &[u8]) -> Option<Self> {
+        let (flags, mut rest) = bytes.split_first()?;
+        let mut ids = || {
+            let (count, after) = rest.split_first()?;
+            let ids;
+            (ids, rest) = after.split_at_checked(usize::from(*count))?;
+            ids.iter().map(|id| KeyId::new(*id)).collect::<Option<Vec<_>>>()
+        };
+        Some(Self { name, keys: ids()?, stored: ids()?, sends_unsealed: flags & 1 != 0 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_answers_are_read() {
+        let (name, bytes) = (Name::new("a").expect("a name"), [1, 2, 0x7a, 0x3f, 1, 0x3f]);
+        let held = MemberKeys::decode(name, &bytes).expect("it is whole");
+        assert_eq!((held.keys.len(), held.in_use(), held.encode()), (2, None, bytes.to_vec()));
+        assert!((0..bytes.len()).all(|len| MemberKeys::decode(name, &bytes[..len]).is_none()));
+        assert_eq!(MemberKeys::decode(name, &[0, 1, 0, 0]), None, "0 is no id");
+        assert_eq!(MemberKeys::decode(name, &[&bytes[..], &[9]].concat()), Some(held), "later versions may say more");
+    }
+}

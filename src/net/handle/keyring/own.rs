@@ -1,0 +1,225 @@
+//! The handles' copy of a node's keys. Each change passes through it, and the program is told of it here.
+
+use core::fmt;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::SeqCst;
+use core::time::Duration;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::task::Wake;
+
+use super::arrangement::{Arrangement, with_keys};
+use super::error::ClusterKeysError;
+use super::held::MemberKeys;
+use super::orders::Orders;
+use crate::net::channels::commands::Request;
+use crate::net::error::CommandError;
+use crate::net::handle::Handle;
+use crate::seal::{Key, KeyId, Keyring, Sealing};
+
+/// The keys of a node after a change. [`ClusterKeys::on_change`](crate::net::ClusterKeys::on_change) passes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyringChange {
+    /// The keys that the node has now, the one in use first. It should start with these next time.
+    pub keys: Vec<KeyId>,
+    /// The keys that the program has stored so far. Those that `keys` lacks have been removed.
+    pub stored: Vec<KeyId>,
+}
+
+/// The function that stores keys, and returns whether it has.
+pub(super) type Store = Box<dyn FnMut(&KeyringChange) -> bool + Send>;
+
+struct State {
+    /// `None` for an event loop that handles only rumors.
+    sealing: Option<Sealing>,
+    arrangement: Arrangement,
+}
+
+/// The program's side of changes.
+struct Listener {
+    store: Option<Store>,
+    /// The last change that the program knows of.
+    told: KeyringChange,
+}
+
+/// The keys of one node. Its locks are taken in the order of the fields.
+pub(crate) struct OwnKeys {
+    /// Held while the threads are started.
+    pub(super) starting: Mutex<()>,
+    /// Held from a change until it is stored, so that no answer shows the state between the two.
+    listener: Mutex<Listener>,
+    /// Held while keys are passed to the event loops, so that all get them in the same order.
+    state: Mutex<State>,
+    /// Whether the thread that follows orders has work.
+    is_woken: Mutex<bool>,
+    woken: Condvar,
+    is_following: AtomicBool,
+    /// How long to try to join with one key.
+    pub(super) join_patience: Duration,
+}
+
+impl fmt::Debug for OwnKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OwnKeys").finish_non_exhaustive()
+    }
+}
+
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn ids(sealing: &Sealing) -> Vec<KeyId> {
+    sealing.keys().ids().collect()
+}
+
+impl State {
+    fn ids(&self) -> Vec<KeyId> {
+        self.sealing.as_ref().map(ids).unwrap_or_default()
+    }
+
+    fn pass(&mut self, handle: &Handle, sealing: Sealing) -> Result<(), CommandError> {
+        handle.command_all(&Request::SetSealing(sealing.clone()))?;
+        self.sealing = Some(sealing);
+        Ok(())
+    }
+
+    /// Gives the node these keys, or else its present ones, as they are arranged. Does nothing if it has them that way.
+    fn apply(&mut self, handle: &Handle, keys: Option<&Sealing>) -> Result<(), CommandError> {
+        let arranged = keys.or(self.sealing.as_ref()).map(|keys| self.arrangement.arranged(keys));
+        arranged.filter(|new| self.sealing.as_ref() != Some(new)).map_or(Ok(()), |new| self.pass(handle, new))
+    }
+}
+
+impl Wake for OwnKeys {
+    fn wake(self: Arc<Self>) {
+        self.notify();
+    }
+}
+
+impl OwnKeys {
+    pub(super) fn new(sealing: &Sealing, join_patience: Duration) -> Self {
+        let mut arrangement = Arrangement::default();
+        arrangement.on_stored(ids(sealing));
+        let told = KeyringChange { keys: ids(sealing), stored: ids(sealing) };
+        Self {
+            starting: Mutex::default(),
+            listener: Mutex::new(Listener { store: None, told }),
+            state: Mutex::new(State { sealing: Some(sealing.clone()), arrangement }),
+            is_woken: Mutex::default(),
+            woken: Condvar::new(),
+            is_following: AtomicBool::new(false),
+            join_patience,
+        }
+    }
+
+    /// Drops the copy of the keys.
+    pub(in crate::net::handle) fn release(&self) {
+        locked(&self.state).sealing = None;
+    }
+
+    pub(super) fn sealing(&self) -> Option<Sealing> {
+        locked(&self.state).sealing.clone()
+    }
+
+    pub(super) fn is_following(&self) -> bool {
+        self.is_following.load(SeqCst)
+    }
+
+    pub(super) fn begin_following(&self) {
+        self.is_following.store(true, SeqCst);
+    }
+
+    fn notify(&self) {
+        *locked(&self.is_woken) = true;
+        self.woken.notify_one();
+    }
+
+    /// Waits until keys or orders may have changed, but not longer than `timeout`.
+    pub(super) fn wait(&self, timeout: Duration) {
+        let waited = self.woken.wait_timeout_while(locked(&self.is_woken), timeout, |is_woken| !*is_woken);
+        *waited.unwrap_or_else(PoisonError::into_inner).0 = false;
+    }
+
+    /// Sets the function that is told of changes; `None` drops it.
+    pub(super) fn set_store(&self, store: Option<Store>) {
+        let former = core::mem::replace(&mut locked(&self.listener).store, store);
+        drop(former);
+        self.notify();
+    }
+
+    /// Takes the keys that the program has stored. If the node follows orders, they apply to these keys.
+    pub(in crate::net::handle) fn replace(&self, handle: &Handle, sealing: &Sealing) -> Result<(), CommandError> {
+        let mut state = locked(&self.state);
+        state.arrangement.on_stored(ids(sealing));
+        self.notify();
+        if self.is_following() { state.apply(handle, Some(sealing)) } else { state.pass(handle, sealing.clone()) }
+    }
+
+    /// Adds a key that the program has stored.
+    pub(super) fn add(&self, handle: &Handle, key: Key) -> Result<(), ClusterKeysError> {
+        let (mut state, id) = (locked(&self.state), key.id());
+        let sealing = state.sealing.as_ref().ok_or(ClusterKeysError::NoKeys)?;
+        let present = sealing.keys().ids().filter_map(|id| sealing.keys().get(id).cloned());
+        let sealing = with_keys(sealing, Keyring::new(present.chain([key])).map_err(ClusterKeysError::Keyring)?);
+        state.arrangement.on_added(id);
+        self.notify();
+        state.apply(handle, Some(&sealing)).map_err(ClusterKeysError::Command)
+    }
+
+    /// Describes the keys for other members.
+    pub(super) fn describe(&self, handle: &Handle) -> MemberKeys {
+        let _stored = locked(&self.listener);
+        let (state, adopted) = (locked(&self.state), handle.adopted_key());
+        let mut keys = state.ids();
+        // A key that the node has adopted from other members takes precedence.
+        keys.sort_by_key(|id| Some(*id) != adopted);
+        let sends_unsealed = adopted.is_none() && state.sealing.as_ref().is_some_and(Sealing::sends_unsealed);
+        MemberKeys { name: handle.name(), keys, stored: state.arrangement.stored.clone(), sends_unsealed }
+    }
+
+    /// Encrypts with the next key, because the present one has not let the node join. Returns the number of attempts.
+    pub(super) fn try_next(&self, handle: &Handle) -> u32 {
+        let state = &mut *locked(&self.state);
+        let Some(sealing) = state.sealing.as_ref().filter(|sealing| sealing.keys().ids().count() > 1) else { return 0 };
+        state.arrangement.try_next(sealing);
+        // If the event loop is too busy, the next attempt uses the same key.
+        let _ = state.apply(handle, None);
+        state.arrangement.attempts
+    }
+
+    /// Whether a node that has just joined must ask the others which key to use.
+    pub(super) fn has_choice(&self, orders: &Orders) -> bool {
+        let state = locked(&self.state);
+        state.ids().len() > 1 && state.arrangement.newly_ordered(orders).is_none()
+    }
+
+    /// Chooses the key to use after a join. [`OwnKeys::follow`] applies it.
+    pub(super) fn choose(&self, members: &[MemberKeys], has_gaps: bool) {
+        locked(&self.state).arrangement.choose(members, has_gaps);
+    }
+
+    /// Applies the orders to the keys of a member, and tells the program of any change.
+    pub(super) fn follow(&self, handle: &Handle, orders: Orders) -> Result<(), CommandError> {
+        let (listener, mut state) = (&mut *locked(&self.listener), locked(&self.state));
+        // A new order overrules a key that the node has adopted, even if the order of the keys stays the same.
+        let ordered = state.arrangement.newly_ordered(&orders).filter(|_| handle.adopted_key().is_some());
+        if let Some(same) = state.sealing.clone().filter(|present| Some(present.keys().first().id()) == ordered) {
+            state.pass(handle, same)?;
+        }
+        state.arrangement.attempts = 0;
+        state.arrangement.heed(orders);
+        state.apply(handle, None)?;
+        let change = KeyringChange { keys: state.ids(), stored: state.arrangement.stored.clone() };
+        drop(state);
+        let Some(store) = listener.store.as_mut().filter(|_| listener.told != change) else { return Ok(()) };
+        let is_stored = store(&change);
+        listener.told = change;
+        // The program may have given the node other keys meanwhile. Then it is told again.
+        let stored = &mut locked(&self.state).arrangement.stored;
+        if is_stored && *stored == listener.told.stored {
+            stored.clone_from(&listener.told.keys);
+            listener.told.stored.clone_from(stored);
+        }
+        Ok(())
+    }
+}
