@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -218,6 +219,48 @@ def compare(released, present):
             until(route, lambda: present.answers(route))
 
 
+def run_tools(agents):
+    """The first two agents examine and load the cluster, for the command of each version."""
+    others = len(agents) - 1
+    for agent in agents[:2]:
+        for client in {other.program for other in agents}:
+
+            def has_examined_all():
+                command = [client, "doctor", "--json", "--control", agent.control]
+                said = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT, timeout=PATIENCE).stdout
+                return f"has reached {others} of {others} other" in said and "answered with" in said and "did not" not in said
+
+            def has_loaded_all():
+                # The last run may not have ended everywhere.
+                command = [client, "load", "--cluster", "--rate", "100", "--duration", "100ms", "--json"]
+                done = subprocess.run([*command, "--control", agent.control], capture_output=True, env=ENVIRONMENT, timeout=PATIENCE)
+                return done.returncode == 0 and json.loads(done.stdout)["delivered"] == 10 * others
+
+            until(f"doctor of {client} at {agent.name}", has_examined_all)
+            until(f"load of {client} at {agent.name}", has_loaded_all)
+
+
+def rotate(agents, leader, key_file):
+    """One agent replaces the key of all."""
+    def listed():
+        return json.loads(leader.ask("keyring", "list", "--json"))
+
+    until(f"all describe their keys to {leader.name}", lambda: not listed()["unknown"])
+    (old,) = (key["key"] for key in listed()["keys"])
+    for _ in range(20):
+        new_file = f"{key_file}.{time.monotonic_ns()}"
+        run(leader.program, "keygen", new_file, "--beside", key_file)
+        with open(new_file, encoding="utf-8") as file:
+            new = re.search(r"# key (\w\w)", file.read())[1]
+        if new not in listed()["removed"]:
+            break
+    for agent in agents:
+        agent.ask("keyring", "install", new_file)
+    leader.ask("keyring", "use", new, "--timeout", f"{PATIENCE}s")
+    leader.ask("keyring", "remove", old, "--timeout", f"{PATIENCE}s")
+    until("only the new key is left", lambda: [(key["key"], key["encrypting"]) for key in listed()["keys"]] == [(new, len(agents))])
+
+
 def settings(program):
     return {setting["key"] for setting in json.loads(run(program, "config", "check", "--json"))["keys"]}
 
@@ -243,6 +286,18 @@ with tempfile.TemporaryDirectory() as folder:
             upgrade(stack, folder, program, f"upgrade{nth}-")
     for nth, program in enumerate(program for program in RELEASED if "keygen" in USAGE[program]):
         with contextlib.ExitStack() as stack:
-            run(program, "keygen", f"{folder}/{nth}.key")
-            exchange(start_cluster(stack, folder, [program, PRESENT], f"sealed{nth}-", "--key-file", f"{folder}/{nth}.key"))
+            key_file = f"{folder}/{nth}.key"
+            run(program, "keygen", key_file)
+            agents = []
+            for own in (program, PRESENT, PRESENT):
+                name = f"sealed{nth}-{len(agents)}"
+                shutil.copy(key_file, f"{folder}/{name}.key")
+                seeds = ["--join", agents[0].address] if agents else []
+                agents.append(Agent(stack, folder, own, name, "--key-file", f"{folder}/{name}.key", *seeds))
+            for agent in agents:
+                agent.ask("wait", "--members", "3", "--timeout", f"{PATIENCE}s")
+            exchange(agents[:2])
+            run_tools(agents)
+            for leader in agents[:2]:
+                rotate(agents, leader, f"{folder}/{leader.name}.key")
 print(f"the agents, commands, settings, JSON keys and metrics of {len(RELEASED)} released commits work with the present ones")

@@ -1,39 +1,23 @@
 //! The keys with which the agents of a cluster encrypt, as the commands `bruit keyring` show and change them.
 //!
-//! Each agent writes an attribute that says which keys it has. Two kinds of shared keys carry the commands of
-//! operators: one names the encryption key that all agents shall use, and others name those that they shall forget.
-//! Only ids of encryption keys travel this way. The keys themselves are never sent: they come from a file on each host.
-//! The shared keys expire after a day ([`TTL`]). So an agent that starts later still follows them, and they do not
-//! contradict files that are changed by hand long after.
-
-use std::time::Duration;
+//! The members exchange only the ids of keys; [`bruit::net::ClusterKeys`] does that. The keys themselves come from a file
+//! on each host.
 
 use bruit::seal::KeyId;
 use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
-/// The attribute in which an agent describes its keys, as [`Held`].
-pub const HELD: &str = "bruit.keyring";
 /// The prefix of the shared keys that carry the commands of operators.
 pub const WANTED: &str = "bruit.keyring.";
-/// The shared key that names the encryption key to use. Its value is the id of that key, a space, and a number that is
-/// different for each request.
-pub const USE: &str = "bruit.keyring.use";
-/// The prefix of the shared keys that name encryption keys to forget. The id follows.
-pub const REMOVE: &str = "bruit.keyring.remove.";
-/// The time to live of a command. During this time, it also reaches agents that start later or were cut off.
-pub const TTL: Duration = Duration::from_secs(86_400);
 
-/// The keys of one agent, by their ids. The other agents receive this as JSON.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The keys of one agent, by their ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Held {
     /// The keys that the agent has. It encrypts with the first one.
     pub keys: Vec<String>,
     /// Whether the agent does not encrypt yet.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsealed: bool,
-    /// The keys in the agent's file, if they are others or have another order.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The keys in the agent's file. May be empty if they are the same.
     pub file: Vec<String>,
 }
 
@@ -51,7 +35,8 @@ pub struct Keyring {
     pub members: usize,
     /// All keys that a member or its file has, sorted by id.
     pub keys: Vec<Use>,
-    /// The members that do not say which keys they have, because they have no key file or an earlier version.
+    /// The members that do not say which keys they have, because they have no key file or an earlier version, or
+    /// have not answered.
     pub unknown: Vec<String>,
     /// The ids of keys that an operator has removed lately. A new key must have another id.
     pub removed: Vec<String>,
@@ -134,17 +119,6 @@ impl Keyring {
     }
 }
 
-impl Held {
-    /// Parses the attribute of another agent. Leaves out everything that is no id.
-    pub fn parse(json: &[u8]) -> Option<Self> {
-        let mut held: Self = serde_json::from_slice(json).ok()?;
-        for ids in [&mut held.keys, &mut held.file] {
-            ids.retain(|text| id(text).is_some());
-        }
-        Some(held)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,9 +127,6 @@ mod tests {
     fn ids_have_two_digits() {
         assert_eq!(id("7a").map(|id| id.to_string()), Some("7a".to_owned()));
         assert_eq!([id("00"), id("7"), id("07a"), id("+7"), id("é")], [None; 5]);
-        let held = Held::parse(br#"{"keys":["7a","\u001b[2J"],"more":1}"#).expect("it has keys");
-        assert_eq!(held, Held { keys: vec!["7a".to_owned()], ..Held::default() });
-        assert_eq!(Held::parse(b"7a"), None);
     }
 
     #[test]

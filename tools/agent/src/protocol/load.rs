@@ -1,35 +1,35 @@
 //! The load test of a whole cluster: the texts and figures that the command `bruit load --cluster` and the agents
 //! exchange.
 //!
-//! The command and the agents exchange attributes with a time to live, which reach every member and expire by
-//! themselves. The attribute of the publishing agent, the *run*, describes the load test and names the agents that
-//! shall reply now. Each of them writes its *reply* as an attribute of its own. The run names only a few agents at a
-//! time, so that the replies of a large cluster do not take much memory at once.
+//! One load test is a *run*. The command sends its agent a [`Step`] for each phase. That agent asks all others with the
+//! [`Run`] as payload, and passes on each [`Reply`].
 //!
 //! ```text
-//!  command                              run: phase, asked                     each other agent
-//!  ready?     ──  prepare, [b, c, ..]  ──────────────────────────────────>   subscribes to the topic, counts
-//!             <──────────────────────  reply: ready  ─────────────────────
-//!  publishes  ──  count                ──────────────────────────────────>   counts each rumor and its age
-//!  reports?   ──  report, [b, c, ..]   ──────────────────────────────────>   waits until all have come
-//!             <──────────────────────  reply: figures, ages  ─────────────
-//!  ends       ──  no run any more      ──────────────────────────────────>   unsubscribes, forgets all
+//!  command                       its agent                              each other agent
+//!  ready?     -- prepare -->     -- question -->                        subscribes to the topic, counts
+//!  publishes  -- count   -->     <-- still running? --                  asks only after 10 s without a rumor
+//!  reports?   -- report  -->     -- question -->                        answers when all have come, and forgets all
 //! ```
+//!
+//! Agents of protocol versions below 4 know no questions. For them, the command writes the run into the attribute
+//! [`RUN_KEY`], with a few of their ids at a time, and each writes its reply into [`REPLY_KEY`].
 
 use std::time::Duration;
 
 use bruit::{NodeId, Sketch};
 use bruit_config::RumorClass;
+use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 /// The topic of the rumors that a load test publishes.
 pub const TOPIC: &str = "load";
-/// The attribute that describes a run, which is one load test. It belongs to the agent that publishes the rumors.
+/// The topic of the questions about a run.
+pub const QUESTION_TOPIC: &str = "bruit.load";
+/// The attribute that describes a run to older agents. It belongs to the agent that publishes the rumors.
 pub const RUN_KEY: &str = "bruit.load.run";
-/// The attribute with which an agent replies to the command that runs a load test.
+/// The attribute with which an older agent replies to the command that runs a load test.
 pub const REPLY_KEY: &str = "bruit.load.reply";
-/// The time to live of the attributes [`RUN_KEY`] and [`REPLY_KEY`]. During a load test, the first is renewed long
-/// before it expires.
+/// The time after which a run ends unless its command renews it. Also the time to live of [`RUN_KEY`] and [`REPLY_KEY`].
 pub const TTL: Duration = Duration::from_secs(10);
 /// The length of the [`Stamp`] at the start of every payload, in bytes.
 pub const STAMP: usize = 2 * size_of::<u32>();
@@ -46,7 +46,7 @@ pub enum Phase {
     Report,
 }
 
-/// The description of a run, which is one load test. This is the value of [`RUN_KEY`], as JSON.
+/// The description of a run, which is one load test. As JSON, this is a question, and the value of [`RUN_KEY`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// A random number that identifies the load test. The payload of each of its rumors begins with it.
@@ -65,6 +65,42 @@ pub struct Run {
     pub patience_ms: u64,
     /// The agents that shall reply now: the upper halves of their ids, each as eight hexadecimal digits.
     pub asked: String,
+    /// Whether all but the older agents get questions, so that only these shall heed the attribute.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_older: bool,
+}
+
+/// A request to lead a run: to begin or renew it, and to ask all agents unless its phase is [`Phase::Count`]. The agent
+/// sends a [`Heard`] for each member, and a last one without a name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Step {
+    /// The run.
+    pub run: Run,
+    /// Whether to end the run instead.
+    #[serde(default)]
+    pub end: bool,
+}
+
+/// The outcome of a [`Step`] at one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heard {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The name of the member. Null in the last line.
+    pub name: Option<String>,
+    /// Its encoded [`Reply`], as hexadecimal digits. Null if it has not answered.
+    pub reply_hex: Option<String>,
+    /// Whether it knows no questions.
+    pub older: bool,
+}
+
+/// Returns the failure for a run that cannot begin because the member `leader` has another one.
+pub fn other_run(leader: &str, ends_within: Duration) -> Failure {
+    let cause = format!("another load test is running through `{leader}`, and a cluster runs only one at a time");
+    let left = ends_within.as_millis().div_ceil(1_000);
+    let advice = format!("wait for its end; if its command was killed, the cluster forgets it within {left} s");
+    Failure::new(Code::Failed, cause).advise(advice)
 }
 
 /// Returns the eight hexadecimal digits that stand for an agent in [`Run::asked`].
@@ -80,11 +116,11 @@ impl Run {
     }
 }
 
-/// An agent's reply during a load test. It is the first line of the value of [`REPLY_KEY`], as JSON. The rest of the
-/// value is an encoded [`Sketch`] of the ages of the rumors.
+/// An agent's reply during a load test. It is the first line of an answer, or of the value of [`REPLY_KEY`], as JSON.
+/// The rest is an encoded [`Sketch`] of the ages of the rumors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// The random number that identifies the load test.
+    /// The random number that identifies the load test. An agent that leads another one gives the number of that.
     pub run: u32,
     /// The reason why the agent cannot take part. Missing if it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -270,7 +306,16 @@ mod tests {
     fn runs_ask_agents_by_id() {
         let [a, b, c] = ["a", "b", "c"].map(NodeId::from_name);
         let asked = [a, b].map(tag).concat();
-        let run = Run { run: 1, phase: Phase::Count, after: 0, last: None, published: None, patience_ms: 0, asked };
+        let run = Run {
+            run: 1,
+            phase: Phase::Count,
+            after: 0,
+            last: None,
+            published: None,
+            patience_ms: 0,
+            asked,
+            for_older: false,
+        };
         assert_eq!([a, b, c].map(|id| run.asks(id)), [true, true, false]);
         assert!(!Run { asked: String::new(), ..run.clone() }.asks(a));
         let text = bruit_terminal::output::json(&run);

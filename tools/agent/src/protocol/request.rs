@@ -6,7 +6,7 @@ use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
-use super::load::Publishing;
+use super::load::{Publishing, Step};
 use super::state::asked;
 use super::{owners, questions};
 
@@ -80,6 +80,8 @@ pub enum Request {
     /// Publish rumors at a given rate for a load test. The agent reports its progress as
     /// [`Published`](crate::protocol::load::Published), one per line, until it has finished.
     Load(Publishing),
+    /// Lead a load test of the cluster. The agent sends [`Heard`](crate::protocol::load::Heard), one per line.
+    LoadStep(Step),
     /// Join the cluster through the nodes at these addresses as well.
     Join {
         /// The addresses, each as HOST:PORT.

@@ -15,6 +15,7 @@
 //! | `state` | requests about replicated keys |
 //! | `encryption` | the rotation of encryption keys |
 //! | `load`, `examine` | this agent's part in `bruit load --cluster` and `bruit doctor` |
+//! | `responder` | the thread that takes the questions of these two |
 //! | `shared` | all of the above in one struct |
 //! | `monitor` | status, metrics and health |
 //! | `server` | the control socket and HTTP |
@@ -35,6 +36,7 @@ mod log;
 mod membership;
 mod monitor;
 mod network;
+mod responder;
 pub mod server;
 mod shared;
 mod state;

@@ -146,6 +146,12 @@ fn install(args: &Install) -> Result<(), Failure> {
     };
     let mut client = Client::connect(&args.control)?;
     let doc: Keyring = client.ask(&Request::Keyring {})?;
+    if doc.file.is_empty() {
+        let cause = format!("{} is a program without a key file", doc.own);
+        return Err(
+            Failure::new(Code::Failed, cause).advise("give it the key in its own way, for `ClusterKeys::install`")
+        );
+    }
     if let Some(key) = new.iter().find(|key| doc.removed.contains(key)) {
         let cause = format!("a key with the id {key} was removed from the cluster less than a day ago");
         return Err(Failure::new(Code::Failed, cause).advise("make another key, which has another id"));
@@ -192,11 +198,9 @@ impl To {
     }
 }
 
-fn change(to: &To) -> Result<(), Failure> {
-    let (key, end) = (to.key()?, Instant::now() + *to.timeout);
-    let mut client = Client::connect(&to.control)?;
-    let progress = Line::new("keyring use");
-    while let Err(no) = client.ask::<Keyring>(&Request::UseKey { key: key.clone() }) {
+/// Repeats a request while members are missing, until `end`.
+fn order(client: &mut Client, request: &Request, (to, end): (&To, Instant), progress: &Line) -> Result<(), Failure> {
+    while let Err(no) = client.ask::<Keyring>(request) {
         if no.code != Code::NotMet {
             return Err(no);
         }
@@ -206,6 +210,14 @@ fn change(to: &To) -> Result<(), Failure> {
         progress.show_text(|| no.cause.clone());
         std::thread::sleep(ASK_EVERY);
     }
+    Ok(())
+}
+
+fn change(to: &To) -> Result<(), Failure> {
+    let (key, end) = (to.key()?, Instant::now() + *to.timeout);
+    let mut client = Client::connect(&to.control)?;
+    let progress = Line::new("keyring use");
+    order(&mut client, &Request::UseKey { key: key.clone() }, (to, end), &progress)?;
     let encrypting = |doc: &Keyring| doc.key(&key).map_or(0, |key| key.encrypting);
     let doc = until(&mut client, end, |doc| encrypting(doc) == doc.members)?;
     let (encrypting, all) = (encrypting(&doc), doc.members);
@@ -222,9 +234,14 @@ fn change(to: &To) -> Result<(), Failure> {
 fn remove(to: &To) -> Result<(), Failure> {
     let (key, end) = (to.key()?, Instant::now() + *to.timeout);
     let mut client = Client::connect(&to.control)?;
-    client.ask::<Keyring>(&Request::RemoveKey { key: key.clone() })?;
+    order(&mut client, &Request::RemoveKey { key: key.clone() }, (to, end), &Line::new("keyring remove"))?;
     let held = |doc: &Keyring| doc.key(&key).map_or(0, |key| key.held);
-    let doc = until(&mut client, end, |doc| held(doc) == 0)?;
+    let doc = until(&mut client, end, |doc| held(doc) == 0 && doc.unknown.is_empty())?;
+    if held(&doc) == 0 && !doc.unknown.is_empty() {
+        return Err(to
+            .too_late(&format!("no answer from {}, which may still have the key {key},", doc.unknown.join(", ")))
+            .advise("they follow when they are reachable; `bruit keyring list` shows the progress"));
+    }
     if held(&doc) > 0 {
         return Err(to
             .too_late(&format!("{} of {} members still have the key {key}", held(&doc), doc.members))

@@ -39,7 +39,7 @@ fn names(list: &Value) -> Vec<&str> {
 
 #[test]
 fn all_agents_count_and_report() {
-    let [_a, b, _c] = cluster(&scratch("load-cluster"));
+    let [a, b, _c] = cluster(&scratch("load-cluster"));
     let picture = scratch("load-cluster-svg").join("ages.svg");
     let load = ["load", "--cluster", "--rate", "400", "--duration", "500ms"];
     let svg = ["--json", "--svg", picture.to_str().expect("a path")];
@@ -57,6 +57,8 @@ fn all_agents_count_and_report() {
         assert_eq!(host["age_us"]["count"], json!(200), "{host}");
         assert!(["sent_bytes", "received_bytes"].iter().all(|key| host[key].as_u64() > Some(0)), "{host}");
     }
+    assert!(!counts(&a), "a run ends with its report");
+    assert_eq!(a.ask(&["keys", "bruit.", "--json"]).json()["keys"], json!([]), "questions need no keys");
     assert!(doc["overhead"]["bytes"].as_u64() > Some(0), "{doc}");
     assert!(std::fs::read_to_string(&picture).expect("the picture").contains("age, ms"));
 }
@@ -103,8 +105,8 @@ fn agents_without_a_report_are_named() {
     a.wait(&["--members", "5"]);
 
     let load = begin(&a, &c, &["--duration", "8s"]);
-    // Programs without an agent cost some seconds before the load begins.
-    until("the load has begun", || c.ask(&["get", "bruit.load.run", "--of", "a"]).stdout.contains("\"count\""));
+    let rumors = || c.ask(&["stat", "--json"]).json()["counters"]["rumors_new"].as_u64();
+    until("the load has begun", || rumors() > Some(10));
     let seeds = [a.addr.as_str()];
     drop(b);
     let _b = Agent::start(&dir, "b", &seeds);

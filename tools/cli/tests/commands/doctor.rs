@@ -68,7 +68,7 @@ fn doctor_names_settings_that_differ() {
         assert!(settings.contains(line), "{line}: {settings}");
     }
     assert!(out.code == 4 && !settings.contains("outbox"), "{settings}");
-    until("question and reply expire", || keys() == "[]");
+    assert_eq!(keys(), "[]", "questions need no keys");
 }
 
 /// Starts a node that joins the agent.
@@ -80,7 +80,7 @@ fn asker_at(agent: &Agent) -> Handle {
     asker
 }
 
-/// Asks the agents for their settings, as `bruit doctor` does. The settings in the question are not those of any agent.
+/// Asks the agents for their settings, as an older agent does. The settings in the question are not those of any agent.
 fn ask(asker: &Handle, nonce: u64, sample_max: u32) {
     let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":{sample_max},"turn_ms":300}}"#);
     let (key, value) = (b"bruit.doctor.question", Some(question.as_bytes()));
@@ -100,6 +100,9 @@ fn an_agent_outside_of_the_sample_replies_in_its_turn() {
         ask(&asker, nonce, 1_000_000);
     }
     until("the agent replies", || has_reply(&asker));
+    let listed = |prefix| a.ask(&["keys", prefix, "--json"]).json()["keys"].to_string();
+    assert!(listed("bruit.").contains("bruit.doctor.question"), "they are shown on request");
+    assert_eq!([listed(""), listed("b")], ["[]", "[]"]);
 }
 
 #[test]

@@ -4,10 +4,13 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use bruit::net::Builder;
+use bruit::seal::{Key, Keyring, Sealing};
+use bruit::{Config, Params, Profile};
 use serde_json::{Value, json};
 
 use crate::http;
-use crate::support::{Agent, Outcome, TIMEOUT, bruit, scratch, until};
+use crate::support::{Agent, Outcome, PATIENCE, TIMEOUT, bruit, scratch, until};
 
 /// Two keys for different ciphers, as lines of a key file.
 pub const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
@@ -137,6 +140,27 @@ fn agents_remember_the_key_if_they_cannot_write_it() {
     until("the old key is gone", || listed(&b)["keys"].as_array().is_some_and(|keys| keys.len() == 1));
     until("the file is changed", || fs::read_to_string(&file).is_ok_and(|text| text == NEW));
     assert_eq!(present_key(&a), id);
+}
+
+#[test]
+fn programs_and_agents_follow_each_other() {
+    let dir = scratch("keyring-program");
+    let [a]: [Agent; 1] = cluster(&dir, &format!("{OLD}{NEW}"));
+    let [old, new] = [OLD, NEW].map(|line| line.trim().parse::<Key>().expect("a key"));
+    let sealing = Sealing::new(Keyring::new([old.clone(), new.clone()]).expect("two keys"));
+    let params = Params::try_from(Config::new(Profile::Local)).and_then(|params| params.with_sealing(sealing));
+    let builder = Builder::new("program").expect("a name").cluster("test").params(params.expect("valid"));
+    let builder = builder.bind(([127, 0, 0, 1], 0).into()).seed(a.addr.parse().expect("an address"));
+    let keys = builder.start().expect("it starts").keyring().expect("it has keys");
+    a.wait(&["--members", "2"]);
+    check(&a.ask(&["keyring", "use", &new.id().to_string(), "--timeout", TIMEOUT]), 0, "all 2 members encrypt");
+    let report = keys.rotate(old, PATIENCE).expect("both have the key");
+    assert_eq!((report.members.len(), fs::read_to_string(dir.join("a.key")).ok().as_deref()), (2, Some(OLD)));
+
+    let listed = |prefix| a.ask(&["keys", prefix, "--json"]).json()["keys"].as_array().expect("a list").clone();
+    let orders: Vec<Value> = listed("bruit.").iter().map(|key| key["key"].clone()).collect();
+    assert_eq!(orders, [format!("bruit.keyring.remove.{}", new.id()), "bruit.keyring.use".to_owned()]);
+    assert!(listed("").is_empty(), "they are shown only on request");
 }
 
 #[test]

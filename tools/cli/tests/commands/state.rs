@@ -329,10 +329,10 @@ fn watchers_see_state_then_changes() {
         "it receives no other changes"
     );
     let watches = || json_of(&a, &["info"])["limits"]["watches"]["used"].clone();
-    // Three of them are the agent's own.
-    assert_eq!(watches(), 5);
+    // One of them is the agent's own.
+    assert_eq!(watches(), 3);
     drop((watcher, other));
-    until("the watches end", || watches() == 3);
+    until("the watches end", || watches() == 1);
 }
 
 #[test]

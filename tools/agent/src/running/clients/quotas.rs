@@ -69,7 +69,7 @@ pub fn needs(request: &Request) -> Needs {
         Request::Owner(asked) => Needs { lists_members: asked.count > Some(SHORT_LIST), ..needs(None, false) },
         Request::Subscribe { topic, .. } => needs(Some(READERS), topic.as_deref() == Some(TOPIC)),
         Request::Watch(asked) => needs(Some(READERS), asked.prefix == REPLY_KEY),
-        Request::Load(_) => needs(Some(WAITERS), true),
+        Request::Load(_) | Request::LoadStep(_) => needs(Some(WAITERS), true),
         Request::Set(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::Unset(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::WaitHeld(_) | Request::ResetState(_) | Request::Ask(_) => needs(Some(WAITERS), false),

@@ -59,9 +59,6 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
         } {
             departures::refresh(&shared.departures, cx);
         }
-        if matches!(event, Event::Joined { .. }) {
-            shared.following.wake(true);
-        }
         if matches!(event, Event::Failed(_) | Event::Left(_)) {
             shared.seeds.member_gone();
         }
@@ -90,9 +87,6 @@ pub fn notices(shared: &Shared, monitor: &Monitor) {
             cx.report(notice.severity(), notice.name(), fields, &sentence);
             monitor.note_notice(&notice, &cx.handle);
             shared.advertising.heed(&notice, cx);
-            if matches!(notice, Notice::KeyAdopted { .. }) {
-                shared.following.wake(false);
-            }
             if matches!(notice, Notice::ZoneUnreachable { .. } | Notice::ZoneReachable { .. } | Notice::TagsChanged) {
                 shared.standings.report(cx);
             }

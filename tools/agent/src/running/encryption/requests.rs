@@ -1,109 +1,127 @@
-//! Answers the requests of `bruit keyring` that change keys. A request for all members is checked, and then written as
-//! a shared key, which each agent follows.
+//! Answers the requests of `bruit keyring` through the library's [`ClusterKeys`], in the words of the command.
 
 use std::sync::mpsc::{Sender, sync_channel};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-use bruit::SharedOp;
-use bruit_config::RumorClass;
+use bruit::net::{ClusterKeys, ClusterKeysError, KeyReport, MemberKeys};
+use bruit::seal::KeyId;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
-use super::following::{Commands, Following, list};
-use crate::protocol::keyring::{self, REMOVE, TTL, USE};
-use crate::protocol::state::asked::Rule;
+use super::following::Following;
+use crate::protocol::keyring::{self, Held, Keyring};
 use crate::running::clients::asker::Asker;
 use crate::running::inbox::Message;
 use crate::running::state::replica::Replica;
 use crate::running::{convert, state};
 
-/// How long a command to all members waits until the agent is ready. The client waits longer for the answer.
-const READY_WITHIN: Duration = Duration::from_secs(4);
+/// How long a command to all members waits until the agent is ready. The client waits for that and for the members.
+const READY_WITHIN: Duration = Duration::from_millis(2_500);
+
+/// Says which members have which keys.
+pub fn list(following: &Following) -> Result<Keyring, Failure> {
+    Ok(document(following, &following.cluster_keys()?.list().map_err(failed)?))
+}
 
 /// Makes all members encrypt with a key, if all have it.
-pub fn use_key(
-    following: &Following,
-    replica: &Replica,
-    asker: Asker<'_>,
-    key: &str,
-) -> Result<keyring::Keyring, Failure> {
-    let doc = list_when_ready(following, asker)?;
-    let found = found(&doc, key)?;
-    if let Some(lacking) = lacking(&doc, &found.missing) {
-        let cause = format!("{} of {} members have the key {key}: {lacking}", found.held, doc.members);
-        return Err(Failure::new(Code::NotMet, cause).advise("`bruit keyring install FILE` adds a key on their hosts"));
+pub fn use_key(following: &Following, replica: &Replica, asker: Asker<'_>, key: &str) -> Result<Keyring, Failure> {
+    let (doc, found, ordered) = order(following, replica, asker, key, ClusterKeys::order_use)?;
+    match ordered {
+        Ok(()) => Ok(doc),
+        Err(ClusterKeysError::Missing(_) | ClusterKeysError::Unknown(_)) => {
+            let lacking = lacking(&doc, &found.missing);
+            let cause = format!("{} of {} members have the key {key}: {lacking}", found.held, doc.members);
+            Err(Failure::new(Code::NotMet, cause).advise("`bruit keyring install FILE` adds a key on their hosts"))
+        }
+        Err(error) => Err(failed(error)),
     }
-    // The time makes each value different, so that agents follow the same command a second time.
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    write(following, replica, USE, &format!("{key} {}", now.as_millis()))?;
-    Ok(doc)
 }
 
 /// Makes all members forget a key, if none encrypts with it.
-pub fn remove_key(
+pub fn remove_key(following: &Following, replica: &Replica, asker: Asker<'_>, key: &str) -> Result<Keyring, Failure> {
+    let (doc, found, ordered) = order(following, replica, asker, key, ClusterKeys::order_remove)?;
+    let in_use = |why: String| Failure::new(Code::Failed, format!("the key {key} is in use: {why}"));
+    match ordered {
+        Ok(()) => Ok(doc),
+        Err(ClusterKeysError::InUse(_)) if found.encrypting > 0 => {
+            Err(in_use(format!("{} encrypt with it", output::count(found.encrypting, "member")))
+                .advise("`bruit keyring use ID` makes all members encrypt with another key"))
+        }
+        Err(ClusterKeysError::InUse(_)) => Err(in_use("`bruit keyring use` has chosen it for all members".to_owned())
+            .advise("choose another key with `bruit keyring use ID` first")),
+        Err(ClusterKeysError::Unknown(_)) => {
+            Err(Failure::new(Code::NotMet, format!("the key {key} may be in use: {}", lacking(&doc, &[])))
+                .advise("upgrade these members, or start them with a key file; a program must call `Handle::keyring`"))
+        }
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// The result of giving an order.
+type Ordered = Result<(), ClusterKeysError>;
+
+/// Asks the members, and gives an order about `key`. Returns their keys before the order, and the use of that key.
+fn order(
     following: &Following,
     replica: &Replica,
     asker: Asker<'_>,
     key: &str,
-) -> Result<keyring::Keyring, Failure> {
-    let doc = list_when_ready(following, asker)?;
-    let found = found(&doc, key)?;
-    if found.encrypting > 0 {
-        let cause = format!("the key {key} is in use: {} encrypt with it", output::count(found.encrypting, "member"));
-        return Err(Failure::new(Code::Failed, cause)
-            .advise("`bruit keyring use ID` makes all members encrypt with another key"));
-    }
-    let commands = Commands::read(&following.cx.handle).map_err(convert::refused)?;
-    if commands.first.is_some_and(|(_, id)| id.to_string() == key) {
-        let cause = format!("the key {key} is in use: `bruit keyring use` has chosen it for all members");
-        return Err(Failure::new(Code::Failed, cause).advise("choose another key with `bruit keyring use ID` first"));
-    }
-    if let Some(lacking) = lacking(&doc, &[]) {
-        return Err(Failure::new(Code::NotMet, format!("the key {key} may be in use: {lacking}"))
-            .advise("upgrade these members, or start them with a key file"));
-    }
-    write(following, replica, &format!("{REMOVE}{key}"), "1")?;
-    Ok(doc)
-}
-
-/// Lists the keys for a command to all members. An agent that has just started may not know all of them yet.
-fn list_when_ready(following: &Following, asker: Asker<'_>) -> Result<keyring::Keyring, Failure> {
-    // An agent without a key file says so at once.
-    list(following)?;
-    state::require_ready(&following.cx.handle, asker, std::time::Instant::now() + READY_WITHIN)?;
-    list(following)
-}
-
-/// Looks up a key in the document. The error lists the ids that exist.
-fn found<'a>(doc: &'a keyring::Keyring, key: &str) -> Result<&'a keyring::Use, Failure> {
-    keyring::given_id(key)?;
-    doc.key(key).ok_or_else(|| {
+    give: fn(&ClusterKeys, KeyId, &KeyReport) -> Ordered,
+) -> Result<(Keyring, keyring::Use, Ordered), Failure> {
+    let (keys, id) = (following.cluster_keys()?, keyring::given_id(key)?);
+    // An agent that has just started may not know all members yet.
+    state::require_ready(&replica.handle, asker, Instant::now() + READY_WITHIN)?;
+    let report = keys.list().map_err(failed)?;
+    let doc = document(following, &report);
+    let found = doc.key(key).cloned().ok_or_else(|| {
         let ids: Vec<&str> = doc.keys.iter().map(|key| key.key.as_str()).collect();
         Failure::new(Code::Failed, format!("no member has a key with the id `{key}`"))
             .advise(format!("these keys exist: {}", ids.join(", ")))
-    })
+    })?;
+    replica.standings.permit_write(&replica.handle)?;
+    Ok((doc, found, give(&keys, id, &report)))
 }
 
-/// Names the members that do not have a key, and those that do not say which keys they have. Returns `None` if there are
-/// neither.
-fn lacking(doc: &keyring::Keyring, missing: &[String]) -> Option<String> {
+fn document(following: &Following, report: &KeyReport) -> Keyring {
+    let held = |member: &MemberKeys| {
+        let (keys, file) = (texts(&member.keys), texts(&member.stored));
+        (member.name.to_string(), Some(Held { keys, unsealed: member.sends_unsealed, file }))
+    };
+    let unknown = report.unknown.iter().map(|name| (name.to_string(), None));
+    let members: Vec<_> = report.members.iter().map(held).chain(unknown).collect();
+    let path = following.path().unwrap_or_default().display().to_string();
+    let mut doc = Keyring::new(following.cx.handle.name().to_string(), path, &members, texts(&report.removed));
+    doc.unreachable = texts(&report.unreachable);
+    let sealing = following.sealing();
+    for key in &mut doc.keys {
+        let own = keyring::id(&key.key).and_then(|id| sealing.as_ref()?.keys().get(id));
+        key.cipher = own.map(|key| key.cipher().name().to_owned());
+    }
+    doc
+}
+
+fn texts(items: &[impl ToString]) -> Vec<String> {
+    items.iter().map(ToString::to_string).collect()
+}
+
+fn failed(error: ClusterKeysError) -> Failure {
+    if let ClusterKeysError::Command(error) = error {
+        convert::refused(error)
+    } else {
+        Failure::new(Code::Failed, error)
+    }
+}
+
+/// Names the members that do not have a key, and those that do not say which keys they have.
+fn lacking(doc: &Keyring, missing: &[String]) -> String {
     let missing = (!missing.is_empty()).then(|| format!("it is missing at {}", missing.join(", ")));
     let unknown = (!doc.unknown.is_empty()).then(|| format!("no answer from {}", doc.unknown.join(", ")));
-    let all: Vec<String> = missing.into_iter().chain(unknown).collect();
-    (!all.is_empty()).then(|| all.join("; "))
-}
-
-/// Writes a command for all agents.
-fn write(following: &Following, replica: &Replica, key: &str, value: &str) -> Result<(), Failure> {
-    let (op, rule) = (SharedOp::Set(value.as_bytes()), (RumorClass::Urgent, Some(Rule::Latest)));
-    state::write_shared(replica, key.as_bytes(), op, rule, Some(TTL.into()))?;
-    following.wake(false);
-    Ok(())
+    missing.into_iter().chain(unknown).collect::<Vec<_>>().join("; ")
 }
 
 /// Makes the main thread read the key file again.
-pub fn reload(following: &Following, main: &Sender<Message>) -> Result<keyring::Keyring, Failure> {
-    list(following)?;
+pub fn reload(following: &Following, main: &Sender<Message>) -> Result<Keyring, Failure> {
+    following.cluster_keys()?;
     let (reply, outcome) = sync_channel(1);
     let ending = || Failure::new(Code::Unreachable, "the agent is ending");
     main.send(Message::ReloadKeys(reply)).map_err(|_| ending())?;

@@ -7,8 +7,9 @@ use bruit::Profile;
 use bruit::net::Handle;
 use bruit_config::{Compared, Settings};
 
-use super::exchange::{Reply, TURN};
-use super::turns::Replying;
+use super::older::exchange::TURN;
+use super::older::turns::Replying;
+use super::settings::Reply;
 use crate::running::state::surveys::Surveys;
 use crate::running::threads::locked;
 
@@ -36,7 +37,7 @@ pub struct Examiner {
     pub long_bytes: usize,
     pub patience: Duration,
     pub turn: Duration,
-    /// Held during an examination, because all of them use the same attribute.
+    /// Held during an examination, because all of them use the same attribute for older members.
     pub running: Mutex<()>,
     pub replying: Replying,
 }

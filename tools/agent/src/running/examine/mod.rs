@@ -1,31 +1,30 @@
 //! Examines the cluster for `bruit doctor`: compares the settings of the members, and tests the network to them.
 //!
-//! `exchange` defines the question and the replies, `asking` is the side of the agent that a client has asked, and
-//! `replying` the side of all others. `long_value` tests the network, and `routes` asks the kernel. Without a request,
-//! none of them sends anything.
+//! `questions` asks the members and answers them, `older` does both for agents that know no questions, and `routes` asks
+//! the kernel. Without a request, none of them sends anything.
 
-mod asking;
 pub mod examiner;
-mod exchange;
-mod long_value;
-mod replying;
+mod older;
+mod questions;
 mod routes;
-mod turns;
+mod settings;
 
 use std::sync::TryLockError;
 use std::time::Duration;
 
 use bruit::Phase;
+use bruit::net::Member;
 use bruit_terminal::failure::{Code, Failure};
 
-use crate::protocol::examination::Examination;
+use crate::protocol::examination::{Comparison, Examination, LongValue};
 use crate::running::clients::asker::Asker;
-use asking::Asking;
 use examiner::Examiner;
-pub use exchange::QUESTION_KEY;
-pub use replying::on_question;
+use older::asking::Asking;
+pub use older::exchange::QUESTION_KEY;
+pub use older::replying::on_attribute;
+pub use questions::{TOPIC, on_question};
 
-/// The longest time for which each step waits. The question and the long value must not expire meanwhile.
+/// The longest time for which each step waits. The attributes for older members must not expire meanwhile.
 const PATIENCE_MAX: Duration = Duration::from_secs(6);
 
 /// Answers the request `examine`. With `local`, sends nothing to the members.
@@ -53,14 +52,20 @@ pub fn examine(examiner: &Examiner, asker: Asker<'_>, local: bool, timeout_ms: O
     };
     found.skipped = match reason {
         Some(reason) => Some(reason.to_owned()),
-        None => ask(examiner, Asking::new(examiner, asker, &others, patience), &mut found).err().map(|no| no.cause),
+        None => ask(examiner, asker, others, patience, &mut found).err().map(|no| no.cause),
     };
     found.failed = reason.is_none() && found.skipped.is_some();
     found
 }
 
 /// Asks the members, and adds the results to `found`.
-fn ask(examiner: &Examiner, asking: Asking<'_>, found: &mut Examination) -> Result<(), Failure> {
+fn ask(
+    examiner: &Examiner,
+    asker: Asker<'_>,
+    others: Vec<Member>,
+    patience: Duration,
+    found: &mut Examination,
+) -> Result<(), Failure> {
     let _running = match examiner.running.try_lock() {
         Ok(guard) => guard,
         // The mutex protects no data, so a panic cannot have left it inconsistent.
@@ -69,10 +74,47 @@ fn ask(examiner: &Examiner, asking: Asking<'_>, found: &mut Examination) -> Resu
             return Err(Failure::new(Code::NotMet, "another `bruit doctor` is asking through this agent now"));
         }
     };
-    // Declared after the guard, so that the question is withdrawn before the next examination can begin.
-    let mut asking = asking;
-    let (comparison, reached) = asking.compare()?;
-    found.settings = Some(comparison);
-    found.long_value = Some(asking.send_long_value(&reached)?);
+    let names = examiner.handle.older_members();
+    let (older, present): (Vec<_>, Vec<_>) = others.into_iter().partition(|member| names.contains(&member.name));
+    let present = present.iter().map(|member| member.name).collect();
+    let (comparison, long) = questions::examine(examiner, &present, patience)?;
+    let (comparison, long) = (found.settings.insert(comparison), found.long_value.insert(long));
+    if !older.is_empty() {
+        // Declared after the guard, so that the question is withdrawn before the next examination can begin.
+        let mut asking = Asking::new(examiner, asker, &older, patience);
+        let (theirs, reached) = asking.compare()?;
+        add_comparison(comparison, theirs);
+        add_long_value(long, asking.send_long_value(&reached)?);
+    }
+    comparison.groups.sort_by(|a, b| a.members.cmp(&b.members));
     Ok(())
+}
+
+/// Adds the comparison with other members.
+fn add_comparison(all: &mut Comparison, more: Comparison) {
+    all.asked += more.asked;
+    all.same += more.same;
+    all.more_may_differ |= more.more_may_differ;
+    add_names(&mut all.silent, more.silent);
+    add_names(&mut all.unreached, more.unreached);
+    for group in more.groups {
+        let alike =
+            all.groups.iter_mut().find(|it| it.complete && group.complete && it.differences == group.differences);
+        match alike {
+            Some(alike) => add_names(&mut alike.members, group.members),
+            None => all.groups.push(group),
+        }
+    }
+}
+
+/// Adds the result of the long value at other members.
+fn add_long_value(all: &mut LongValue, more: LongValue) {
+    all.arrived += more.arrived;
+    add_names(&mut all.lost, more.lost);
+    add_names(&mut all.behind, more.behind);
+}
+
+fn add_names(all: &mut Vec<String>, more: Vec<String>) {
+    all.extend(more);
+    all.sort();
 }

@@ -9,6 +9,7 @@ use super::args::Args;
 use super::listening::Listening;
 use crate::running::inbox::Message;
 use crate::running::log::Log;
+use crate::running::responder::Responder;
 use crate::running::shared::Shared;
 use crate::running::system::event_program::EventProgram;
 
@@ -19,6 +20,7 @@ pub struct Agent {
     pub shared: Arc<Shared>,
     pub log: Log,
     pub inbox: Receiver<Message>,
+    pub _responder: Responder,
     // The program may ask the agent until it has ended, so this field is dropped before the next one.
     pub _program: Option<EventProgram>,
     pub _listening: Listening,

@@ -9,14 +9,12 @@ use std::sync::{Arc, Mutex};
 use bruit::Params;
 use bruit::net::seeds::{Found, Resolver, Seeds};
 use bruit::net::{self, Options, StartError};
-use bruit::seal::Sealing;
 use bruit_config::{Origin, Resolved, Settings};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::count;
 
 use super::agent::Agent;
 use super::args::Args;
-use super::first_lookup::join_patience;
 use super::listening::Listening;
 use super::node_settings::{self, identity, params};
 use super::runner;
@@ -43,6 +41,7 @@ use crate::running::network::advertising::{self, Advertising};
 use crate::running::network::families::Families;
 use crate::running::network::interfaces::Interfaces;
 use crate::running::network::seeds;
+use crate::running::responder;
 use crate::running::shared::Shared;
 use crate::running::state::replica::Replica;
 use crate::running::state::watchers::Watchers;
@@ -68,11 +67,10 @@ impl Agent {
         let advertised = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &found.addrs);
         let addrs = seeds::usable(&found.addrs, &settings, advertised.addr, &log);
         let params = params(&with_own_needs(&settings))?;
-        let sealing = params.sealing().cloned();
         let cx = start_node(&settings, params, (advertised.addr, &addrs), &main, &log)?;
         let (seeds, orders) = Seeds::new(resolver, seeds::of(&settings));
         let advertising = Advertising::new(&settings, &advertised, &found.addrs);
-        let shared = Arc::new(assemble(cx, &settings, sealing, (seeds, advertising), &listening, main));
+        let shared = Arc::new(assemble(cx, &settings, (seeds, advertising), &listening, main));
         log_start(&log, &shared, &settings);
         if settings.key_file.is_none() && !settings.bind.ip().is_loopback() {
             log.say(Level::Warn, &unsealed(settings.bind));
@@ -83,14 +81,15 @@ impl Agent {
 
         let start = |command| EventProgram::start(command, &shared, Arc::clone(&listening.children));
         let program = settings.on_event.clone().map(start).transpose().map_err(no_thread)?;
+        following::start(&shared.following)?;
+        let responder = responder::start(&shared.examiner, Some(&shared.loads)).map_err(no_thread)?;
         listening.gate.open(Arc::clone(&shared));
         start_dispatch(&shared, &listening.gate.monitor).map_err(no_thread)?;
-        following::start(&shared.following, join_patience(&settings)).map_err(no_thread)?;
         seeds::keep_resolving(&settings, (found, &addrs), orders, (&shared.seeds, &shared.advertising), &shared.cx)?;
         advertising::follow(&shared.advertising, &shared.cx).map_err(no_thread)?;
         // A reload compares with the configured address, not with the chosen one.
         settings.bind = resolved.settings.bind;
-        Ok(Self { args, settings, shared, log, inbox, _program: program, _listening: listening })
+        Ok(Self { args, settings, shared, log, inbox, _responder: responder, _program: program, _listening: listening })
     }
 }
 
@@ -109,14 +108,13 @@ fn with_own_needs(settings: &Settings) -> Settings {
 fn assemble(
     cx: Context,
     settings: &Settings,
-    sealing: Option<Sealing>,
     (seeds, advertising): (Seeds, Advertising),
     listening: &Listening,
     main: Sender<Message>,
 ) -> Shared {
     let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics));
     let standings = Arc::new(Standings::new(settings));
-    let own_prefixes = control_keys::prefixes(sealing.is_some());
+    let own_prefixes = control_keys::prefixes();
     let replica = Replica {
         handle: cx.handle.clone(),
         log: cx.log.clone(),
@@ -144,7 +142,7 @@ fn assemble(
         partitions: Partitions::default(),
         departures: Departures::default(),
         tags: tags::Editor::new(&cx.handle),
-        following: Arc::new(Following::new(&cx, settings.key_file.as_deref(), sealing)),
+        following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
         loads: Arc::new(Loads::new(&cx.handle, &subscriptions)),
         examiner: Arc::new(Examiner::new(&cx.handle, &replica.surveys, settings)),
         subscriptions,

@@ -53,6 +53,11 @@ impl Count {
         self.before = before;
     }
 
+    /// Returns the time at which the latest rumor of the load test arrived.
+    pub fn last_arrival(&self) -> Option<Instant> {
+        self.arrived.map(|(_, last)| last)
+    }
+
     /// Counts a rumor of the load test that the node delivers, or a loss that it reports.
     pub fn take(&mut self, delivery: &Delivery) {
         match delivery {
@@ -161,8 +166,16 @@ mod tests {
     fn unread_rumors_of_others_do_not_complete_a_run() {
         let publisher = NodeId::from_u64(1);
         let asked = String::new();
-        let run =
-            Run { run: 1, phase: Phase::Report, after: 0, last: Some(9), published: Some(9), patience_ms: 0, asked };
+        let run = Run {
+            run: 1,
+            phase: Phase::Report,
+            after: 0,
+            last: Some(9),
+            published: Some(9),
+            patience_ms: 0,
+            asked,
+            for_older: false,
+        };
         let mut count = Count::new(Figures::default(), publisher, &run);
         count.learn(&run);
         let begin = Instant::now();

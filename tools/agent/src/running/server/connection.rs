@@ -24,7 +24,7 @@ use crate::running::clients::farewells::Farewell;
 use crate::running::clients::quotas;
 use crate::running::clients::slots::Slot;
 use crate::running::clients::stream::{ASKS_WITHIN, is_readable, refuse, send, send_document};
-use crate::running::encryption::{following, requests};
+use crate::running::encryption::requests;
 use crate::running::inbox::Message;
 use crate::running::membership::{removal, tags};
 use crate::running::monitor::history::Monitor;
@@ -101,6 +101,7 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
                 send_all(&mut out, answers.into_iter().map(document)).map(|()| true)
             }
             Ok(Request::Load(asked)) => load::publish(stream, &shared.cx.handle, &asked).map(|()| true),
+            Ok(Request::LoadStep(step)) => load::lead(stream, &shared.loads, &step).map(|()| true),
             Ok(Request::Leave { timeout_ms, delay_ms }) => {
                 let [timeout, delay] = [timeout_ms, delay_ms].map(|ms| ms.map(Duration::from_millis));
                 leave(&mut out, shared, timeout, delay).map(|()| false)
@@ -220,7 +221,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::Trace(asked) => document(state::trace(replica, asker, asked)),
         Request::Views(asked) => document(state::views(replica, asker, asked)),
         Request::ResetState(asked) => document(state::reset(replica, asker, asked)),
-        Request::Keyring {} => document(following::list(following)),
+        Request::Keyring {} => document(requests::list(following)),
         Request::UseKey { key } => document(requests::use_key(following, replica, asker, key)),
         Request::RemoveKey { key } => document(requests::remove_key(following, replica, asker, key)),
         Request::ReloadKeys {} => document(requests::reload(following, &shared.main)),
@@ -233,6 +234,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         | Request::Ask(_)
         | Request::Answer(_)
         | Request::Load(_)
+        | Request::LoadStep(_)
         | Request::Watch(_)
         | Request::Leave { .. } => refusal(&Failure::new(Code::Usage, "this request does not have a single answer")),
     }

@@ -11,9 +11,9 @@ use bruit_terminal::failure::{Code, Failure};
 
 use super::replica::Replica;
 use super::roster::Roster;
-use crate::protocol::state::asked;
 use crate::protocol::state::documents::{Got, Key, Said, Writer};
 use crate::protocol::state::spelling::{self, spelled};
+use crate::protocol::state::{asked, is_hidden};
 use crate::running::clients::unread::Reservation;
 use crate::running::convert;
 
@@ -88,6 +88,7 @@ impl<'a> Listing<'a> {
     pub fn new(replica: &'a Replica, prefix: &[u8], wanted: impl FnMut(&Value) -> bool) -> Result<Self, Failure> {
         let mut reservation = replica.unread.reserve(size_at_most(&replica.handle))?;
         let mut values = replica.handle.values(prefix).map_err(convert::refused)?;
+        values.retain(|value| !is_hidden(prefix, &value.key));
         values.retain(wanted);
         reservation.resize(values.iter().map(size).sum());
         let (handle, roster) = (&replica.handle, Roster::now(&replica.handle));

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use bruit::net::{CommandError, Handle};
 use bruit::{Event, NodeId, Refusal, StateRef};
 
+use crate::protocol::state::is_hidden;
 use crate::running::clients::lines::{Waiting, Writer};
 use crate::running::threads::locked;
 
@@ -109,7 +110,10 @@ impl Watchers {
     /// Queues an update for the watchers that it concerns.
     pub fn tell(&self, update: Update) {
         let concerns = |watched: &Watched| match update {
-            Update::Changed(changed) => changed.key.as_bytes().starts_with(&watched.prefix),
+            Update::Changed(changed) => {
+                let key = changed.key.as_bytes();
+                key.starts_with(&watched.prefix) && !is_hidden(&watched.prefix, key)
+            }
             Update::Gone(_) | Update::Came(_) | Update::Lost(_) => true,
         };
         for watched in locked(&self.all).list.iter().filter(|watched| concerns(watched)) {

@@ -23,6 +23,7 @@ use super::roster::Roster;
 use super::watchers::Update;
 use crate::protocol::event::{self, timestamp};
 use crate::protocol::state::documents::Key;
+use crate::protocol::state::is_hidden;
 use crate::running::clients::lines::{Reader, Taken, queue};
 use crate::running::clients::quotas;
 use crate::running::clients::unread::Reservation;
@@ -268,6 +269,7 @@ impl<'a> Watcher<'a> {
         let roster = Roster::now(handle);
         let mut values = handle.values(&self.prefix).map_err(convert::refused)?;
         values.retain(|value| value.owner == owner && !value.durable && !value.shared);
+        values.retain(|value| !is_hidden(&self.prefix, &value.key));
         self.told.extend(values.iter().map(|value| (value.owner, value.life, value.version)));
         Ok(values.into_iter().map(|value| key_line("changed", &reading::attribute(&roster, value))).collect())
     }

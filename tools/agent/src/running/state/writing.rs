@@ -154,7 +154,7 @@ fn bring_to(replica: &Replica, key: &[u8], total: i64, asked: &asked::Set) -> Re
 }
 
 /// Writes a shared key, unless the agent refuses such writes in a minority.
-pub fn write_shared(
+fn write_shared(
     replica: &Replica,
     key: &[u8],
     op: SharedOp<'_>,

@@ -7,7 +7,7 @@ use bruit_agent::protocol::view::{Distribution, Stat};
 use bruit_terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
-use super::inquiry::{Answer, Silent};
+use super::member::{Answer, Silent};
 use super::own_figures;
 use crate::load::ages::Ages;
 
@@ -31,8 +31,7 @@ pub struct Hosts {
 #[derive(Debug, Serialize)]
 pub struct Overhead {
     /// The bytes that the publisher sent and received while it asked the agents and collected their reports. This
-    /// includes the traffic that the cluster has anyway. Every other host sends and receives about as many bytes,
-    /// because every member receives every reply.
+    /// includes the traffic that the cluster has anyway. Every other host exchanges only its own part of it.
     pub bytes: u64,
     /// How long it took to ask the agents and to collect their reports.
     pub took_ms: f64,

@@ -6,6 +6,8 @@
 
 mod hosts;
 mod inquiry;
+mod member;
+mod older;
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +24,8 @@ use super::publisher::Published;
 use super::reader::Arrivals;
 use super::report::{Measured, Outcome};
 use super::{Load, Show};
-use inquiry::{Answer, Inquiry, Silent};
+use inquiry::Inquiry;
+use member::{Answer, Replies, Silent};
 
 pub use hosts::{Hosts, Overhead};
 
@@ -54,7 +57,7 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<(), Failure> 
     let (before, start) = (inquiry.stat()?, Instant::now());
     let told = publish(&mut inquiry, control, publishing)?;
     let (settled, reports) = (inquiry.settle()?, Instant::now());
-    let (answers, late) = inquiry.report(ready, &told)?;
+    let Replies { answers, silent: late } = inquiry.report(ready, &told)?;
     let (after, end) = (inquiry.stat()?, Instant::now());
     silent.extend(late);
     if answers.is_empty() {
@@ -94,7 +97,7 @@ fn nobody(silent: &[Silent]) -> Failure {
 }
 
 /// Makes the agent that `control` names publish all rumors. Shows the progress.
-fn publish(inquiry: &mut Inquiry, control: &Control, publishing: Publishing) -> Result<Told, Failure> {
+fn publish(inquiry: &mut Inquiry<'_>, control: &Control, publishing: Publishing) -> Result<Told, Failure> {
     let mut client = Client::connect(control)?;
     client.sender()?.send(bruit_agent::protocol::line(&Request::Load(publishing)).as_bytes())?;
     let line = Line::new("load");

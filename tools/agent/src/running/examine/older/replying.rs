@@ -1,31 +1,32 @@
-//! Replies when another agent asks for the settings of this one.
+//! Replies when an older agent asks for the settings of this one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bruit::NodeId;
-use bruit::net::Handle;
+use bruit::net::{Handle, KeyChange};
 use bruit_terminal::output;
 
-use super::examiner::Examiner;
-use super::exchange::{QUESTION_KEY, Question, REPLY_KEY, Reply};
+use super::exchange::{QUESTION_KEY, Question, REPLY_KEY};
 use super::turns::WAIT_MAX;
 use crate::protocol::load::TTL;
+use crate::running::examine::examiner::Examiner;
+use crate::running::examine::settings::Reply;
 use crate::running::load;
 use crate::running::threads::{locked, thread};
 
 /// The agent writes its reply at most this often. The reply is still there for a question that comes sooner.
 const REPLY_EVERY: Duration = Duration::from_secs(1);
 
-/// Handles a change of the question of the member `owner`.
-pub fn on_question(examiner: &Arc<Examiner>, owner: NodeId) {
+/// Handles a change of an attribute that may have a question.
+pub fn on_attribute(examiner: &Arc<Examiner>, change: &KeyChange) {
     let handle = &examiner.handle;
-    if owner == handle.id() {
+    let (Some(owner), Some(value)) = (change.member.map(|name| name.id()), &change.value) else { return };
+    let Ok(question) = serde_json::from_slice::<Question>(value.as_bytes()) else { return };
+    if owner == handle.id() || question.for_older || change.key != QUESTION_KEY.as_bytes() {
         return;
     }
-    let Ok(Some(value)) = handle.value(owner, QUESTION_KEY.as_bytes()) else { return };
-    let Ok(question) = serde_json::from_slice::<Question>(&value.value) else { return };
     let mut members = 0;
     handle.visit_members(|_| members += 1);
     let question = question.limited(members);

@@ -1,6 +1,6 @@
 //! The question with which an agent asks for the settings of the others, and their replies.
 //!
-//! Both are attributes with a time to live, as in a load test. Every member receives every reply, so the number of
+//! Both are attributes with a time to live. Every member receives every reply, so the number of
 //! replies must not grow with the cluster. Each agent draws a number from the question and its own id, which decides
 //! about its *turn*:
 //!
@@ -10,16 +10,14 @@
 
 use std::time::Duration;
 
-use bruit::{NodeId, Profile};
-use bruit_config::{Compared, compared_defaults};
-use bruit_terminal::output;
+use bruit::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::examination::{Difference, Group};
+use crate::running::examine::settings::hash;
 
 /// The attribute with the [`Question`].
 pub const QUESTION_KEY: &str = "bruit.doctor.question";
-/// The attribute with a [`Reply`].
+/// The attribute with the settings of an agent that replies.
 pub const REPLY_KEY: &str = "bruit.doctor.reply";
 /// Agents reply in groups, called turns. These are the shortest and the longest delay between two groups.
 pub const TURN: (Duration, Duration) = (Duration::from_millis(300), Duration::from_secs(1));
@@ -38,12 +36,15 @@ const DIFFERING_MAX: usize = 48;
 pub struct Question {
     /// A random number, so that each question has another sample.
     pub nonce: u64,
-    /// The [`fingerprint`] of the asker's settings.
+    /// The fingerprint of the asker's settings.
     pub settings: u64,
     /// The highest number with which an agent has turn 0.
     pub sample_max: u32,
     /// The time between two turns.
     pub turn_ms: u32,
+    /// Whether the asker reaches all but the older agents by a question, so that only these shall reply.
+    #[serde(default)]
+    pub for_older: bool,
 }
 
 impl Question {
@@ -52,7 +53,7 @@ impl Question {
         let mut numbers: Vec<u32> = others.map(|id| number(nonce, id)).collect();
         numbers.sort_unstable();
         let sample_max = if numbers.len() > SAMPLE { numbers[SAMPLE - 1] } else { u32::MAX };
-        Self { nonce, settings, sample_max, turn_ms }
+        Self { nonce, settings, sample_max, turn_ms, for_older: true }
     }
 
     /// Limits the sample to a size that suits a cluster of `members` members. The asker may know far fewer, for example
@@ -89,73 +90,6 @@ impl Question {
 /// Returns the number that an agent draws for a question.
 fn number(nonce: u64, id: NodeId) -> u32 {
     hash(&format!("{nonce} {id}")) as u32
-}
-
-/// Returns a hash that is the same in all builds and on all systems, as the ids of nodes are.
-fn hash(text: &str) -> u64 {
-    NodeId::from_name(text).as_u64()
-}
-
-/// Returns a hash of the compared settings.
-pub fn fingerprint(settings: &Compared) -> u64 {
-    hash(&output::json(settings))
-}
-
-/// The settings of an agent. A reply does not depend on the question, so one serves all askers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply {
-    /// The [`fingerprint`] of all compared settings.
-    pub settings: u64,
-    profile: String,
-    /// The settings that do not have the values of the profile.
-    #[serde(default, skip_serializing_if = "Compared::is_empty")]
-    changed: Compared,
-    /// Whether `changed` lacks settings, because the reply would have been too long.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    cut: bool,
-}
-
-impl Reply {
-    /// Describes settings in at most `room` bytes of JSON, if the fingerprint and the profile fit.
-    pub fn new(settings: &Compared, profile: Profile, room: usize) -> Self {
-        let defaults = compared_defaults(profile);
-        let mut changed = settings.clone();
-        changed.retain(|key, value| defaults.get(key) != Some(value));
-        let mut reply = Self { settings: fingerprint(settings), profile: profile.name().into(), changed, cut: false };
-        while output::json(&reply).len() > room {
-            // Drop keys such as `protocol.*` first. Top-level keys such as `voters` matter most.
-            let least = reply.changed.iter().max_by_key(|(key, value)| (key.contains('.'), key.len() + value.len()));
-            let Some(key) = least.map(|(key, _)| key.clone()) else { break };
-            reply.changed.remove(&key);
-            reply.cut = true;
-        }
-        reply
-    }
-
-    /// Returns how the settings in this reply differ from `own`, which are based on `own_profile`.
-    pub fn compare(&self, members: Vec<String>, own: &Compared, own_profile: Profile) -> Group {
-        let own_defaults = compared_defaults(own_profile);
-        // A reply that was cut does not show which settings have their default values.
-        let profile = Profile::from_name(&self.profile).filter(|_| !self.cut);
-        let mut theirs = profile.map(compared_defaults).unwrap_or_default();
-        theirs.insert("profile".to_owned(), self.profile.clone());
-        theirs.extend(self.changed.clone());
-        let mut differences = Vec::new();
-        for (key, here) in own {
-            if let Some(there) = theirs.get(key).filter(|there| *there != here) {
-                let is_default = own_defaults.get(key) == Some(here) && !self.changed.contains_key(key);
-                let from_profile = is_default && key != "profile";
-                differences.push(Difference {
-                    key: key.clone(),
-                    here: here.clone(),
-                    there: there.clone(),
-                    from_profile,
-                });
-            }
-        }
-        let complete = fingerprint(&theirs) == self.settings && theirs.len() == own.len();
-        Group { members, differences, complete }
-    }
 }
 
 #[cfg(test)]
@@ -205,24 +139,5 @@ mod tests {
             assert!(replies(nonce, |n| if n == 7 { 2 } else { 0 }).contains(&2));
             assert!(replies(nonce, |n| if n == 7 { 2 } else { 1 }).contains(&2), "many others do not hide it");
         }
-    }
-
-    #[test]
-    fn replies_show_both_values() {
-        let own = compared_defaults(Profile::Lan);
-        let mut theirs = compared_defaults(Profile::Wan);
-        theirs.extend([("voters".to_owned(), "5".to_owned()), ("zones.links".to_owned(), "x".repeat(300))]);
-        let compare = |room| Reply::new(&theirs, Profile::Wan, room).compare(Vec::new(), &own, Profile::Lan);
-        let find = |group: &Group, key: &str| {
-            let found = group.differences.iter().find(|difference| difference.key == key)?;
-            Some((format!("{}/{}", found.here, found.there), found.from_profile))
-        };
-        let whole = compare(1_000);
-        assert!(whole.complete);
-        assert_eq!(find(&whole, "voters"), Some(("/5".to_owned(), false)));
-        assert_eq!(find(&whole, "profile"), Some(("lan/wan".to_owned(), false)));
-        assert_eq!(find(&whole, "protocol.probe_interval"), Some(("1s/5s".to_owned(), true)));
-        let cut = compare(200);
-        assert!(!cut.complete && find(&cut, "voters").is_some() && find(&cut, "zones.links").is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! Asks the members for their settings, and tests whether a long value reaches them.
+//! Asks the older members for their settings, and tests whether a long value reaches them.
 //!
 //! The agent writes three values in turn into one attribute: the short question, the long value, and an empty value that
 //! expires. Surveys show which members hold them.
@@ -11,13 +11,14 @@ use bruit::net::{Member, fresh_boot};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
-use super::examiner::Examiner;
-use super::exchange::{QUESTION_KEY, Question, Reply};
+use super::exchange::{QUESTION_KEY, Question};
 use super::long_value::{self, Attribute, EMPTY_TTL};
 use super::replying::replies;
 use crate::protocol::examination::{Comparison, LongValue};
 use crate::protocol::load::TTL;
 use crate::running::clients::asker::Asker;
+use crate::running::examine::examiner::Examiner;
+use crate::running::examine::settings::Reply;
 use crate::running::state::surveys::Holders;
 use crate::running::{convert, load};
 
@@ -28,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 pub struct Asking<'a> {
     examiner: &'a Examiner,
     asker: Asker<'a>,
-    /// The other members that are up, in the order of their names.
+    /// The older members that are up, in the order of their names.
     others: &'a [Member],
     /// How long each step waits for the members.
     patience: Duration,

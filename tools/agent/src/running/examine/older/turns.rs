@@ -80,7 +80,7 @@ mod tests {
 
     /// Lets a question wait whose turn is at `due`. Returns whether a thread was started for it.
     fn ask_at(replying: &Replying, asker: u64, nonce: u64, due: Instant) -> bool {
-        let question = Question { nonce, settings: 0, sample_max: 0, turn_ms: 300 };
+        let question = Question { nonce, settings: 0, sample_max: 0, turn_ms: 300, for_older: false };
         let mut has_started = false;
         replying.enqueue(NodeId::from_u64(asker), question, due, || {
             has_started = true;
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn no_question_waits_without_a_thread() {
         let replying = Replying::default();
-        let question = Question { nonce: 1, settings: 0, sample_max: 0, turn_ms: 300 };
+        let question = Question { nonce: 1, settings: 0, sample_max: 0, turn_ms: 300, for_older: false };
         replying.enqueue(NodeId::from_u64(1), question, Instant::now(), || false);
         assert!(ask(&replying, 2, 2), "the next question tries again");
         assert_eq!(turns(&replying), [2]);

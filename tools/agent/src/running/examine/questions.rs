@@ -1,0 +1,93 @@
+//! Examines the members by questions, and answers those of others.
+//!
+//! A question begins with the fingerprint of the asker's settings, as 8 bytes in little endian. An agent with the same
+//! settings answers with nothing, and any other with its [`Reply`] as JSON. A question of another length tests the
+//! network, and always gets an empty answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bruit::net::{Answers, Asked};
+use bruit::{Name, Question, Unanswered};
+use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output;
+
+use super::examiner::Examiner;
+use super::settings::Reply;
+use crate::protocol::examination::{Comparison, LongValue};
+
+/// The topic of the questions.
+pub const TOPIC: &str = "bruit.doctor";
+/// The most members that get the long question a second time. A node has room for 16 questions of its tools.
+const REPEATED_MAX: usize = 8;
+
+/// Answers a question.
+pub fn on_question(examiner: &Examiner, asked: Asked) {
+    let own = examiner.own();
+    let differs = asked.payload().try_into().is_ok_and(|bytes| u64::from_le_bytes(bytes) != own.reply.settings);
+    // This fails only if the node has ended.
+    let _ = asked.reply(if differs { output::json(&own.reply) } else { String::new() });
+}
+
+/// Compares the settings of `members`, and tests whether a long payload reaches those that answer.
+pub fn examine(
+    examiner: &Examiner,
+    members: &BTreeSet<Name>,
+    patience: Duration,
+) -> Result<(Comparison, LongValue), Failure> {
+    let own = examiner.own();
+    let answers = collect(ask(examiner, Question::new(TOPIC, &own.reply.settings.to_le_bytes()), patience)?, members);
+    let mut comparison = Comparison { asked: members.len() as u32, ..Comparison::default() };
+    let (mut alike, mut answered) = (BTreeMap::<u64, (Reply, Vec<String>)>::new(), BTreeSet::new());
+    for name in members {
+        let answer = answers.get(name).unwrap_or(&Err(Unanswered::Dead));
+        match answer.as_ref().map(|answer| (answer.is_empty(), serde_json::from_slice::<Reply>(answer))) {
+            Ok((true, _)) => comparison.same += 1,
+            Ok((_, Ok(reply))) => alike.entry(reply.settings).or_insert((reply, Vec::new())).1.push(name.to_string()),
+            Ok((_, Err(_))) | Err(Unanswered::NoHandler) => comparison.silent.push(name.to_string()),
+            Err(_) => {
+                comparison.silent.push(name.to_string());
+                comparison.unreached.push(name.to_string());
+            }
+        }
+        answered.extend(answer.is_ok().then_some(*name));
+    }
+    let compare = |(reply, members): (Reply, _)| reply.compare(members, &own.compared, examiner.profile);
+    comparison.groups = alike.into_values().map(compare).collect();
+    Ok((comparison, send_long(examiner, &answered, patience)?))
+}
+
+/// Sends a long question. It is lost for a member that does not answer it, but answers short ones before and after.
+fn send_long(examiner: &Examiner, members: &BTreeSet<Name>, patience: Duration) -> Result<LongValue, Failure> {
+    let long = vec![b'.'; examiner.long_bytes];
+    let answering = |question: Question<'_>, awaited: &BTreeSet<Name>, patience| {
+        let answers =
+            if awaited.is_empty() { BTreeMap::new() } else { collect(ask(examiner, question, patience)?, awaited) };
+        Ok::<BTreeSet<Name>, Failure>(
+            answers.into_iter().filter_map(|(name, answer)| answer.ok().map(|_| name)).collect(),
+        )
+    };
+    let mut arrived = answering(Question::new(TOPIC, &long), members, patience)?;
+    let mut missing: BTreeSet<Name> = members - &arrived;
+    // In a large cluster, the time may not have sufficed for all. So a few get the question again, with nothing beside.
+    let repeated: BTreeSet<Name> = missing.iter().take(REPEATED_MAX).copied().collect();
+    let again = repeated.iter().map(|name| ask(examiner, Question::new(TOPIC, &long).to(name.as_str()), patience));
+    let again: Vec<Answers> = again.flatten().collect();
+    arrived.extend(again.into_iter().flatten().filter(|answer| answer.result.is_ok()).map(|answer| answer.from));
+    if !repeated.is_disjoint(&arrived) {
+        missing = &repeated - &arrived;
+    }
+    let lost = answering(Question::new(TOPIC, ""), &missing, patience / 2)?;
+    let lost = lost.iter().map(ToString::to_string).collect();
+    Ok(LongValue { bytes: long.len() as u32, arrived: arrived.len() as u32, lost, behind: Vec::new() })
+}
+
+fn ask(examiner: &Examiner, question: Question<'_>, patience: Duration) -> Result<Answers, Failure> {
+    examiner.handle.ask(question.timeout(patience)).map_err(|error| Failure::new(Code::Failed, error))
+}
+
+/// Returns the outcomes at the members `awaited`, without waiting for others.
+fn collect(answers: Answers, awaited: &BTreeSet<Name>) -> BTreeMap<Name, Result<Vec<u8>, Unanswered>> {
+    let theirs = answers.filter(|answer| awaited.contains(&answer.from)).take(awaited.len());
+    theirs.map(|answer| (answer.from, answer.result)).collect()
+}
