@@ -2,7 +2,7 @@
 //!
 //! 32 nodes run on loopback: half of them on threads of their own, some with several event loops, and the others on one
 //! shared loop. Meanwhile the nodes join,
-//! idle, lose a member, receive invalid datagrams, answer their handles, feed views, and publish, forward and deliver rumors of
+//! idle, lose a member, receive invalid datagrams, answer their handles, feed views and a tap, and publish, forward and deliver rumors of
 //! every class. One node does not read its rumors. Four nodes have data folders, and the disk of one of them fails.
 #![cfg(feature = "net")]
 
@@ -166,6 +166,10 @@ fn running_loops_never_allocate() {
     // One node has a reader that sleeps in a call, and one a reader that would sleep on a file descriptor.
     let (sleeps, polls) = (nodes[2].clone(), nodes[3].readiness().expect("a pipe"));
     let sleeper = std::thread::spawn(move || sleeps.incoming().count());
+    let tap = net::Tap::open(&nodes[4]).expect("the first");
+    while tap.set_watched(b"", true).is_err() {
+        assert!(began.elapsed() < PATIENCE, "the node must take the watch");
+    }
     let stranger = UdpSocket::bind(loopback()).expect("a free port");
     let victim = nodes.pop().expect("there are 32");
     let (joined, mut garbage, mut heard) = (Instant::now(), 0, 0);
@@ -243,6 +247,8 @@ fn running_loops_never_allocate() {
     while !is_valid(&nodes[0]) {
         assert!(joined.elapsed() < PATIENCE, "most voters are up, so the fence must be valid");
     }
+    assert!(tap.next_event(PATIENCE).is_some() && tap.next_change(PATIENCE).is_some(), "the tap must get copies");
+    drop(tap);
     assert_eq!((until_joined, ALLOCATIONS.load(Relaxed)), (0, 0), "allocations until all had joined, and in total");
     for node in &nodes {
         node.stop();

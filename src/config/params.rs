@@ -87,6 +87,9 @@ pub struct Params {
     /// Whether the event loop leaves the node idle at its start, because no seed has an address yet.
     #[cfg(feature = "net")]
     pub(crate) starts_idle: bool,
+    /// The configuration from which these parameters were made, for tools that describe a running node.
+    #[cfg(feature = "net")]
+    pub(crate) config: Config,
     /// The newest protocol version that the node speaks. Only the simulator lowers it, to play older members.
     pub(crate) newest_protocol: u8,
 }
@@ -205,6 +208,8 @@ impl Params {
             admit: None,
             #[cfg(feature = "net")]
             starts_idle: false,
+            #[cfg(feature = "net")]
+            config: c.clone(),
             newest_protocol: NEWEST_PROTOCOL,
         })
     }

@@ -103,6 +103,12 @@ impl ZoneLinks {
         self.down_after
     }
 
+    /// Returns the pairs of zones that have settings of their own.
+    #[cfg(feature = "net")]
+    pub(crate) fn pairs(&self) -> &[(Name, Name, ZoneLink)] {
+        &self.pairs
+    }
+
     /// Returns the number of bytes that the list of zone pairs with their own settings takes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.pairs.capacity() * size_of::<(Name, Name, ZoneLink)>()

@@ -58,6 +58,8 @@ pub use builder::Builder;
 pub use channels::storage::Storage;
 pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
+#[doc(hidden)]
+pub use handle::Tap;
 pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
     RumorReader, Shutdown, Waiter,
@@ -68,6 +70,8 @@ pub use values::answer::Answer;
 pub use values::delivery::{Delivery, Rumor};
 pub use values::fence::Fence;
 pub use values::keys::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
+#[doc(hidden)]
+pub use values::setup::Setup;
 pub use values::stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
 #[doc(hidden)]
 pub use view::DEPARTURE_KEY;

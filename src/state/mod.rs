@@ -32,6 +32,8 @@ mod surveys;
 
 pub use checkpoints::Folding;
 pub use keys::read::StateView;
+#[cfg(feature = "net")]
+pub(crate) use keys::tapped::TappedKeys;
 pub use keys::write::Write;
 pub use shared::values::{SharedContribution, SharedValue};
 pub use shared::{SharedOp, SharedWrite};
@@ -117,6 +119,9 @@ pub(crate) struct States {
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
+    /// The watches of a second reader, once the driver has provided their memory.
+    #[cfg(feature = "net")]
+    pub(crate) tapped: Option<Box<TappedKeys>>,
     /// Whether this process has written a [group](keys::groups) of attributes.
     writes_groups: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
@@ -166,6 +171,8 @@ impl States {
         Self {
             store: Store::new(limits),
             watches: Watches::new(limits.watches as usize),
+            #[cfg(feature = "net")]
+            tapped: None,
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip_queue: TransmitQueue::new(Store::log_slots(limits), LOGS_IN_A_DATAGRAM),
             writes_groups: false,

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use arrayvec::{ArrayString, ArrayVec};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 
+use super::tap::TapRequest;
 use crate::config::{Voters, VotersError};
 use crate::events::Notice;
 use crate::members::TagsError;
@@ -37,6 +38,7 @@ pub(crate) enum Request {
     SetTags(Arc<NewTags>),
     SetVoters(Arc<NewVoters>),
     ForgetSilentSeeds,
+    Tap(TapRequest),
     /// Pass a notice of another thread on to the program.
     Notify(Notice),
     ForgetSeeds(ArrayVec<SocketAddr, SEEDS_PER_COMMAND>),

@@ -5,6 +5,7 @@
 //! | handle to event loop | `commands`, `publications`, `state`, `questions` | `departure` |
 //! | event loop to handle | `deliveries`, `state`, `questions` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
 //! | event loop to the thread that builds views | `view_feed`, `view_batch` | |
+//! | event loop to a second reader, which allocates the queues | `tap` | |
 //! | between the event loops of a node | `loop_group` | `counter_lead` |
 //!
 //! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are
@@ -24,6 +25,7 @@ pub(crate) mod reports;
 pub(crate) mod shared;
 pub(crate) mod state;
 pub(crate) mod storage;
+pub(crate) mod tap;
 pub(crate) mod view_batch;
 pub(crate) mod view_feed;
 pub(crate) mod vitals;

@@ -15,11 +15,13 @@ use super::departure::Departure;
 use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
+use super::tap::TapQueues;
 use super::vitals::Vitals;
 use crate::net::error::CommandError;
 use crate::net::system::address::is_own;
 use crate::net::system::clock::Clock;
 use crate::net::values::fence::Fence;
+use crate::net::values::setup::Setup;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::reader_backoff::poll_until;
 use crate::net::wakeups::readiness::Signal;
@@ -33,6 +35,8 @@ pub(crate) struct Fixed {
     pub boot: BootId,
     /// The label of the cluster. Only handles take the lock.
     pub cluster: Mutex<String>,
+    /// The settings. Only handles take the lock.
+    pub setup: Mutex<Setup>,
     pub zone: Box<str>,
     pub local_addr: SocketAddr,
     pub recv_buffer: usize,
@@ -68,6 +72,10 @@ pub(crate) struct Shared {
     pub departure: Departure,
     /// The state of the data folder, if the node has one.
     pub folder: OnceLock<Arc<StorageStatus>>,
+    /// The queues to a second reader, once there has been one.
+    pub tap: OnceLock<TapQueues>,
+    /// The time at which the program last used the node's survey. Only handles take the lock.
+    pub surveyed_at: Mutex<Option<Instant>>,
     stop: AtomicBool,
     stopped: Mutex<bool>,
     ended: Condvar,
@@ -94,6 +102,8 @@ impl Shared {
             signal: Arc::default(),
             departure: Departure::default(),
             folder: OnceLock::new(),
+            tap: OnceLock::new(),
+            surveyed_at: Mutex::new(None),
             stop: AtomicBool::new(false),
             stopped: Mutex::new(false),
             ended: Condvar::new(),
@@ -108,6 +118,11 @@ impl Shared {
     /// Returns the node's fence: the deadline until which it is known to belong to the majority.
     pub(crate) fn fence(&self) -> Fence {
         Fence::new(self.clock.since_boot(self.vitals.fence_deadline()))
+    }
+
+    /// Returns the queues to the second reader, while there is one.
+    pub(crate) fn open_tap(&self) -> Option<&TapQueues> {
+        self.tap.get().filter(|tap| tap.is_open())
     }
 
     /// Returns the time since the node was created.
@@ -165,6 +180,9 @@ impl Shared {
         self.signal.raise();
         drop(stopped);
         self.ended.notify_all();
+        if let Some(tap) = self.tap.get() {
+            tap.wake_readers();
+        }
     }
 
     /// Waits until the node has ended, but not longer than `timeout`. Returns whether the node has ended.

@@ -114,7 +114,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
     pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.update(Update::Survey(of), &[])
+        self.with_survey(|| self.update(Update::Survey(of), &[]))
     }
 
     /// Like [`Handle::survey`], but a member counts only when it has the write in its
@@ -123,7 +123,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
     pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.update(Update::SurveyStored(of), &[])
+        self.with_survey(|| self.update(Update::SurveyStored(of), &[]))
     }
 
     /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
@@ -140,7 +140,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn end_survey(&self) -> Result<(), CommandError> {
-        self.update(Update::EndSurvey, &[])
+        self.with_survey(|| self.update(Update::EndSurvey, &[]))
     }
 
     /// Returns the answers that the last [`Handle::survey`] has brought so far, or `None` when there was no survey.
@@ -148,7 +148,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
-        Ok(Decoder(&self.query(Query::Surveyed, &[])?).surveyed())
+        Ok(Decoder(&self.with_survey(|| self.query(Query::Surveyed, &[]))?).surveyed())
     }
 
     /// Waits until the given share of the members that are up holds this node's last write, or until `timeout`. A

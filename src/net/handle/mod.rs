@@ -14,11 +14,12 @@ mod rumor_reader;
 mod rumors;
 mod settings;
 mod stats;
+mod tap;
 mod wait_any;
 
 use core::fmt;
 use core::net::SocketAddr;
-use core::sync::atomic::{AtomicBool, AtomicU8};
+use core::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender};
@@ -43,6 +44,7 @@ pub use self::lifecycle::Shutdown;
 use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumor_reader::RumorReader;
+pub use self::tap::Tap;
 pub use self::wait_any::Waiter;
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
@@ -91,7 +93,10 @@ pub use self::wait_any::Waiter;
 /// No call here can disturb the event loop, and any number of threads may call at once. A call waits for room in its
 /// queue, and gives up if the loop hangs.
 #[derive(Clone)]
-pub struct Handle(pub(crate) Arc<Inner>);
+pub struct Handle(pub(crate) Arc<Inner>, Option<Arc<Owner>>);
+
+/// Ends the node when it is dropped. The handles of the program share it, and [guests](Handle::guest) lack it.
+struct Owner(Arc<Inner>);
 
 pub(crate) struct Inner {
     pub shared: Arc<Shared>,
@@ -137,16 +142,17 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+impl Drop for Owner {
     fn drop(&mut self) {
+        let shared = &self.0.shared;
         // After `Handle::stop`, the node ends without a farewell to the other members.
-        let leaves = *self.leaves.get_mut() && !self.shared.is_stopping();
+        let leaves = self.0.leaves.load(Ordering::Relaxed) && !shared.is_stopping();
         if leaves {
-            lifecycle::say_farewell(&self.shared)
+            lifecycle::say_farewell(shared)
         } else {
-            ending::stop(&self.shared)
+            ending::stop(shared)
         }
-        ending::wait_for_last_snapshot(&self.shared);
+        ending::wait_for_last_snapshot(shared);
     }
 }
 
@@ -172,7 +178,7 @@ impl Handle {
         (state, viewer): (Client, Viewer),
         questions: HandleEnds,
     ) -> Self {
-        Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             desk: Arc::new(Desk::new(Arc::clone(&shared), questions)),
             shared,
             commands,
@@ -187,7 +193,13 @@ impl Handle {
             leaves: AtomicBool::new(false),
             rumor_loops: OnceLock::new(),
             all_rumors: OnceLock::new(),
-        }))
+        });
+        Self(Arc::clone(&inner), Some(Arc::new(Owner(inner))))
+    }
+
+    /// Returns a handle that does not keep the node alive.
+    pub(crate) const fn guest(inner: Arc<Inner>) -> Self {
+        Self(inner, None)
     }
 
     /// The node's name.

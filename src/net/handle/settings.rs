@@ -1,13 +1,14 @@
 //! The calls that change the settings of a running node: tags, label, address, keys and voters.
 
 use core::net::SocketAddr;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
 
 use super::Handle;
 use crate::config::{SeenVoters, Voters};
 use crate::net::channels::advertised;
 use crate::net::channels::commands::{NewTags, NewVoters, Request};
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
+use crate::net::values::setup::Setup;
 use crate::seal::{KeyId, Sealing};
 use crate::types::ClusterKey;
 
@@ -122,6 +123,21 @@ impl Handle {
     pub fn set_voters(&self, voters: Voters) -> Result<(), SetVotersError> {
         let new = Arc::new(NewVoters { voters, refused: OnceLock::new() });
         self.command(Request::SetVoters(Arc::clone(&new))).map_err(SetVotersError::Command)?;
-        new.refused.get().map_or(Ok(()), |error| Err(SetVotersError::Voters(*error)))
+        if let Some(error) = new.refused.get() {
+            return Err(SetVotersError::Voters(*error));
+        }
+        self.locked_setup().voters = Some(new.voters.clone());
+        Ok(())
+    }
+
+    /// Returns the present settings of the node. This is for the crate `bruit-agent`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn setup(&self) -> Setup {
+        Setup { loops: 1 + self.0.rumor_loops().len(), ..self.locked_setup().clone() }
+    }
+
+    fn locked_setup(&self) -> MutexGuard<'_, Setup> {
+        self.0.shared.fixed.setup.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -98,7 +98,7 @@ impl Host for Program {
     const LOOKS_EVERY: Option<Duration> = Some(Duration::from_secs(1));
 
     fn handle(&self) -> Option<Handle> {
-        self.node.upgrade().map(Handle).filter(|handle| !handle.0.shared.has_stopped())
+        self.node.upgrade().map(Handle::guest).filter(|handle| !handle.0.shared.has_stopped())
     }
 
     fn others(&self, handle: &Handle, addrs: &[SocketAddr]) -> Vec<SocketAddr> {

@@ -5,5 +5,6 @@ pub(crate) mod answer;
 pub(crate) mod delivery;
 pub(crate) mod fence;
 pub(crate) mod keys;
+pub(crate) mod setup;
 pub(crate) mod stats;
 mod text;

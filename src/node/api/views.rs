@@ -3,7 +3,7 @@
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::state::{AttributeChange, SlotContent};
+use crate::state::{AttributeChange, SlotContent, TappedKeys};
 use crate::types::{Instant, Refusal, Span};
 
 impl Node {
@@ -19,6 +19,11 @@ impl Node {
         let done = self.states.on_write_all(&mut self.cx, &self.members, changes, is_group);
         self.report_changes();
         done
+    }
+
+    /// Returns the watches of a second reader. They are `None` until the driver provides them.
+    pub(crate) const fn tapped_keys(&mut self) -> &mut Option<Box<TappedKeys>> {
+        &mut self.states.tapped
     }
 
     /// Begins to mark the slots of the store that change in `marks`. At first, all are marked.

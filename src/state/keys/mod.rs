@@ -4,6 +4,8 @@
 pub(super) mod changed;
 pub(super) mod groups;
 pub(crate) mod read;
+#[cfg(feature = "net")]
+pub(super) mod tapped;
 pub(crate) mod watch;
 pub(crate) mod write;
 #[cfg(feature = "net")]

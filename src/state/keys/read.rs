@@ -93,6 +93,13 @@ impl States {
         if self.is_watched(slot) {
             cx.emit(Event::Changed(self.state_ref(slot, removed)));
         }
+        #[cfg(feature = "net")]
+        if let Some(mut tapped) = self.tapped.take() {
+            if tapped.watches.matches(self.store.key(slot)) && self.is_shown(slot) {
+                tapped.note(self.state_ref(slot, removed));
+            }
+            self.tapped = Some(tapped);
+        }
     }
 
     fn is_watched(&self, slot: EntrySlot) -> bool {

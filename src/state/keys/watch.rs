@@ -73,6 +73,12 @@ impl Watches {
         self.take_out(Watch::new(key, true));
     }
 
+    /// Removes all keys and prefixes.
+    #[cfg(feature = "net")]
+    pub const fn clear(&mut self) {
+        self.len = 0;
+    }
+
     fn put(&mut self, watch: Watch) -> bool {
         if self.list[..self.len].contains(&watch) {
             return true;

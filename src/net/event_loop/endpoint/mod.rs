@@ -30,6 +30,7 @@ use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
 use crate::net::channels::state::calls::{self, LoopSide};
+use crate::net::channels::tap::TapWriter;
 use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
@@ -43,6 +44,7 @@ use crate::net::system::address::reaches;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
+use crate::net::values::setup::Setup;
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::node::Node;
@@ -67,6 +69,7 @@ pub(crate) struct Endpoint {
     pub state: LoopSide,
     pub questions: LoopEnds,
     pub views: FeedWriter,
+    pub tap: TapWriter,
     pub rereading: Reread,
     pub pending: PendingWork,
     /// The datagrams that the kernel had no room for.
@@ -138,7 +141,7 @@ pub(crate) struct EndpointSetup<'a> {
 }
 
 /// Returns the constant properties of a node, for its handles.
-fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_keys: bool) -> Fixed {
+fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, (params, options): (&Params, &Options)) -> Fixed {
     Fixed {
         name: identity.name,
         id: identity.name.id(),
@@ -149,7 +152,8 @@ fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, has_k
         recv_buffer: port.recv_buffer,
         send_buffer: port.send_buffer,
         memory_bytes,
-        has_keys,
+        has_keys: params.sealing().is_some(),
+        setup: Setup::new(params, options).into(),
         is_in_memory: port.socket.memory().is_some(),
     }
 }
@@ -237,7 +241,7 @@ impl Endpoint {
         let reports = Reports::new(&node);
         let other_bytes = memory_bytes(options, &limits, max_datagram, notices_max);
         let memory_bytes = node_bytes + reports.memory_bytes() + buffers_bytes + other_bytes;
-        let fixed = fixed(identity, &port, memory_bytes, node.sealing().is_some());
+        let fixed = fixed(identity, &port, memory_bytes, (node.params(), options));
         let members = Snapshot::new(&limits);
         let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
         let mut members = member_snapshot::Writer::new();
@@ -260,6 +264,7 @@ impl Endpoint {
             state: queues.state,
             questions: queues.questions,
             views: queues.views,
+            tap: TapWriter::default(),
             rereading: Reread::new(&limits),
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),

@@ -25,6 +25,7 @@ impl Endpoint {
             self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);
         }
+        self.take_tapped_changes();
         let Some(first) = self.node.poll_event() else { return };
         // Update the handles' copy of the member table and the phase before queueing the event. The reader of an event
         // must find the member in that copy, and the reader of `Joined` may publish at once.
@@ -36,12 +37,27 @@ impl Endpoint {
         }
     }
 
+    /// Passes on the changes of the keys that a second reader watches.
+    fn take_tapped_changes(&mut self) {
+        if self.node.tapped_keys().as_ref().is_none_or(|keys| keys.changes.is_empty()) {
+            return;
+        }
+        // The reader of a change must find its owner in the handles' copy of the member table.
+        self.publish_members();
+        if let (Some(tap), Some(keys)) = (self.shared.tap.get(), self.node.tapped_keys()) {
+            self.tap.take_changes(tap, keys);
+        }
+    }
+
     /// Reports a notice to the program, and to subscribers of `tracing`.
     pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
         self.traces.report_notice(now, &notice);
         // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their cause
         // lasts.
         let _ = self.notices.try_send(notice);
+        if let Some(tap) = self.shared.open_tap() {
+            tap.copy_notice(notice);
+        }
     }
 
     /// Returns the next notice of the node. Notices about dropped writes stay in the node while the queue to the reader
@@ -78,6 +94,9 @@ impl Endpoint {
                 return;
             }
             Event::Conflict(conflict) => {
+                if let Some(tap) = self.shared.open_tap() {
+                    self.tap.copy_change(tap, Change::Conflict(conflict));
+                }
                 self.io.changes_unread += self.state.queue_change(Change::Conflict(conflict));
                 return;
             }
@@ -110,6 +129,9 @@ impl Endpoint {
     /// marker with the number of lost events comes before the next event.
     fn deliver(&mut self, event: Event) {
         self.shared.departure.note(&event);
+        if let Some(tap) = self.shared.open_tap() {
+            self.tap.copy_event(tap, event);
+        }
         let lost = if let Event::Resync { lost } = event { lost } else { 1 };
         // A disconnected queue has no reader left, so nothing counts as lost.
         if !self.report_lost_items() || self.events.try_send(event).is_err_and(|error| error.is_full()) {

@@ -62,6 +62,10 @@ impl Endpoint {
                 self.node.forget_silent_seeds(now);
                 return Ok(());
             }
+            Request::Tap(request) => {
+                let tap = self.shared.tap.get().ok_or(CommandError::Stopped)?;
+                return tap.carry_out(request, self.node.tapped_keys());
+            }
             Request::Notify(notice) => {
                 self.node.notify(*notice);
                 return Ok(());

@@ -156,6 +156,9 @@ impl Endpoint {
         self.report_lost_items();
         self.deliveries.report_lost_items();
         self.state.report_lost_items();
+        if let Some(tap) = self.shared.open_tap() {
+            self.tap.report_lost_items(tap);
+        }
         self.publish_members();
         self.views.send(&self.shared, &mut self.node);
         let now = self.shared.now();

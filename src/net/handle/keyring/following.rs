@@ -53,7 +53,7 @@ struct Follower {
 
 impl Follower {
     fn handle(&self) -> Option<Handle> {
-        self.node.upgrade().map(Handle)
+        self.node.upgrade().map(Handle::guest)
     }
 
     fn answer(&self, questions: Questions) {

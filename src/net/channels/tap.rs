@@ -1,0 +1,169 @@
+//! The queues through which a second reader gets copies of events and notices, and the changes of the keys that it
+//! watches. That reader allocates them when it first comes.
+
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Acquire;
+use core::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+
+use crate::events::{Event, Notice};
+use crate::net::error::CommandError;
+use crate::net::values::keys::Change;
+use crate::state::TappedKeys;
+use crate::types::Refusal;
+use crate::wire::KEY_MAX;
+
+/// The capacities of the queues.
+const EVENTS_MAX: usize = 1_024;
+const NOTICES_MAX: usize = 256;
+const CHANGES_MAX: usize = 512;
+/// The most prefixes that the reader can watch.
+const WATCHES_MAX: u32 = 64;
+
+/// A bounded queue. `None` in it only wakes the reader.
+#[derive(Debug)]
+pub(crate) struct TapQueue<T>(Sender<Option<T>>, Receiver<Option<T>>);
+
+impl<T> TapQueue<T> {
+    fn new(capacity: usize) -> Self {
+        let (sender, receiver) = bounded(capacity);
+        Self(sender, receiver)
+    }
+
+    /// Returns whether the queue had room.
+    fn put(&self, item: Option<T>) -> bool {
+        self.0.try_send(item).is_ok()
+    }
+
+    /// Puts an item behind the marker for the `lost` items before it. Without room, it counts as `several` lost ones.
+    fn put_after_loss(&self, item: T, several: u64, lost: &mut u64, marker: impl Fn(u64) -> T) {
+        if !self.report_loss(lost, marker) || !self.put(Some(item)) {
+            *lost += several;
+        }
+    }
+
+    /// Puts the marker for the `lost` items, if there are any. Returns `false` if it has no room yet.
+    fn report_loss(&self, lost: &mut u64, marker: impl Fn(u64) -> T) -> bool {
+        if *lost > 0 && self.put(Some(marker(*lost))) {
+            *lost = 0;
+        }
+        *lost == 0
+    }
+
+    pub(crate) fn take(&self, timeout: Duration) -> Option<T> {
+        self.1.recv_timeout(timeout).ok().flatten()
+    }
+
+    fn clear(&self) {
+        self.1.try_iter().for_each(drop);
+    }
+}
+
+/// The memory that the event loop shares with the second reader.
+#[derive(Debug)]
+pub(crate) struct TapQueues {
+    /// Whether there is a reader.
+    pub is_open: AtomicBool,
+    pub events: TapQueue<Event>,
+    pub notices: TapQueue<Notice>,
+    pub changes: TapQueue<Change>,
+    /// The memory for the reader's watches, until the node has taken it.
+    keys: TapQueue<Box<TappedKeys>>,
+}
+
+/// A change of the second reader's watches.
+#[derive(Clone, Debug)]
+pub(crate) enum TapRequest {
+    Watch(arrayvec::ArrayVec<u8, KEY_MAX>),
+    Unwatch(arrayvec::ArrayVec<u8, KEY_MAX>),
+    UnwatchAll,
+}
+
+impl TapQueues {
+    pub(crate) fn new() -> Self {
+        let keys = TapQueue::new(1);
+        keys.put(Some(TappedKeys::new(WATCHES_MAX as usize)));
+        Self {
+            is_open: AtomicBool::new(false),
+            events: TapQueue::new(EVENTS_MAX),
+            notices: TapQueue::new(NOTICES_MAX),
+            changes: TapQueue::new(CHANGES_MAX),
+            keys,
+        }
+    }
+
+    /// Makes the threads that wait at the queues return. No thread waits at a full queue.
+    pub(crate) fn wake_readers(&self) {
+        self.events.put(None);
+        self.notices.put(None);
+        self.changes.put(None);
+    }
+
+    /// Drops the items that an earlier reader has left.
+    pub(crate) fn clear(&self) {
+        self.events.clear();
+        self.notices.clear();
+        self.changes.clear();
+    }
+
+    /// Carries out a request in the event loop. `keys` are the node's.
+    pub(crate) fn carry_out(
+        &self,
+        request: &TapRequest,
+        keys: &mut Option<Box<TappedKeys>>,
+    ) -> Result<(), CommandError> {
+        if keys.is_none() {
+            *keys = self.keys.1.try_recv().ok().flatten();
+        }
+        let watches = &mut keys.as_mut().ok_or(CommandError::Stopped)?.watches;
+        match request {
+            TapRequest::Watch(prefix) if watches.add(prefix) => {}
+            TapRequest::Watch(_) => return Err(CommandError::Refused(Refusal::TooManyWatches { max: WATCHES_MAX })),
+            TapRequest::Unwatch(prefix) => watches.remove(prefix),
+            TapRequest::UnwatchAll => watches.clear(),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open.load(Acquire)
+    }
+
+    /// Copies a notice. If the queue is full, the copy is lost, as with the program's queue.
+    pub(crate) fn copy_notice(&self, notice: Notice) {
+        self.notices.put(Some(notice));
+    }
+}
+
+/// The event loop's side of the queues: the numbers of lost items that the reader has not been told of yet.
+#[derive(Debug, Default)]
+pub(crate) struct TapWriter {
+    events_lost: u64,
+    changes_lost: u64,
+}
+
+impl TapWriter {
+    /// Copies an event of the membership.
+    pub(crate) fn copy_event(&mut self, tap: &TapQueues, event: Event) {
+        let several = if let Event::Resync { lost } = event { lost } else { 1 };
+        tap.events.put_after_loss(event, several, &mut self.events_lost, |lost| Event::Resync { lost });
+    }
+
+    /// Copies a change or a conflict.
+    pub(crate) fn copy_change(&mut self, tap: &TapQueues, change: Change) {
+        tap.changes.put_after_loss(change, 1, &mut self.changes_lost, |lost| Change::Resync { lost });
+    }
+
+    /// Moves the changes of the reader's keys from the node into the queue.
+    pub(crate) fn take_changes(&mut self, tap: &TapQueues, keys: &mut TappedKeys) {
+        keys.changes.drain(..).for_each(|changed| self.copy_change(tap, Change::Changed(changed)));
+        self.changes_lost += core::mem::take(&mut keys.lost);
+    }
+
+    /// Queues the markers for lost items, where there is room.
+    pub(crate) fn report_lost_items(&mut self, tap: &TapQueues) {
+        tap.events.report_loss(&mut self.events_lost, |lost| Event::Resync { lost });
+        tap.changes.report_loss(&mut self.changes_lost, |lost| Change::Resync { lost });
+    }
+}

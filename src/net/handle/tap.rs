@@ -1,0 +1,141 @@
+//! Lets tools observe the node of a program without taking anything from that program.
+
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::SeqCst;
+use core::time::Duration;
+use std::sync::{Arc, PoisonError};
+
+use super::Handle;
+use crate::events::{Event, Notice};
+use crate::net::channels::commands::Request;
+use crate::net::channels::tap::{TapQueue, TapQueues, TapRequest};
+use crate::net::error::CommandError;
+use crate::net::values::keys::Change;
+use crate::types::{Refusal, Span};
+use crate::wire::KEY_MAX;
+
+/// The survey belongs to the program for this time after each of its calls about it.
+const SURVEY_KEPT: Span = Span::secs(2);
+
+/// A second reader of a node. It gets copies of all events, notices and conflicts, and has watches of its own. If it
+/// reads too slowly, it loses items as a program does. One thread can read each kind.
+///
+/// This is for the crate `bruit-agent`, and no stable part of the library.
+#[derive(Debug)]
+pub struct Tap {
+    handle: Handle,
+    is_interrupted: AtomicBool,
+    is_closed: AtomicBool,
+}
+
+impl Tap {
+    /// Begins to read. Returns `None` if the node has another tap.
+    #[must_use]
+    pub fn open(node: &Handle) -> Option<Self> {
+        let queues = node.0.shared.tap.get_or_init(TapQueues::new);
+        if queues.is_open.swap(true, SeqCst) {
+            return None;
+        }
+        queues.clear();
+        let handle = Handle::guest(Arc::clone(&node.0));
+        Some(Self { handle, is_interrupted: AtomicBool::new(false), is_closed: AtomicBool::new(false) })
+    }
+
+    /// Returns a handle that does not keep the node alive. While the program uses the node's survey, the calls of this
+    /// handle about surveys fail with [`CommandError::QueueFull`].
+    #[must_use]
+    pub const fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// Like [`Handle::next_event`], but may return `None` early.
+    #[must_use]
+    pub fn next_event(&self, timeout: Duration) -> Option<Event> {
+        self.take(&self.queues().events, timeout)
+    }
+
+    /// Like [`Handle::next_notice`], but may return `None` early.
+    #[must_use]
+    pub fn next_notice(&self, timeout: Duration) -> Option<Notice> {
+        self.take(&self.queues().notices, timeout)
+    }
+
+    /// Like [`Handle::next_change`], but may return `None` early. Omits the keys that only follow their owner.
+    #[must_use]
+    pub fn next_change(&self, timeout: Duration) -> Option<Change> {
+        self.take(&self.queues().changes, timeout)
+    }
+
+    /// Begins or ends to watch a prefix.
+    ///
+    /// # Errors
+    /// As [`Handle::watch_prefix`], and when the tap [has ended](Tap::has_ended).
+    pub fn set_watched(&self, prefix: &[u8], is_watched: bool) -> Result<(), CommandError> {
+        if self.has_ended() {
+            return Err(CommandError::Stopped);
+        }
+        let too_long = CommandError::Refused(Refusal::KeyLength { got: prefix.len(), max: KEY_MAX });
+        let prefix = prefix.try_into().map_err(|_| too_long)?;
+        self.handle.command(Request::Tap(if is_watched {
+            TapRequest::Watch(prefix)
+        } else {
+            TapRequest::Unwatch(prefix)
+        }))
+    }
+
+    /// Whether the node has ended, or [`Tap::interrupt`] was called. No call waits from then on.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.is_interrupted.load(SeqCst) || self.handle.0.shared.has_stopped()
+    }
+
+    /// Makes the threads that wait for an item return.
+    pub fn interrupt(&self) {
+        if !self.is_interrupted.swap(true, SeqCst) {
+            self.queues().wake_readers();
+        }
+    }
+
+    /// Ends the copies and the watches, so that the node can get another tap. Dropping the tap does this too.
+    pub fn close(&self) {
+        self.interrupt();
+        if !self.is_closed.swap(true, SeqCst) {
+            // Ignore an error: the node has ended, or its loop hangs and gets the request later.
+            let _ = self.handle.command(Request::Tap(TapRequest::UnwatchAll));
+            self.queues().is_open.store(false, SeqCst);
+        }
+    }
+
+    fn queues(&self) -> &TapQueues {
+        self.handle.0.shared.tap.get().expect("`open` has created them")
+    }
+
+    fn take<T>(&self, queue: &TapQueue<T>, timeout: Duration) -> Option<T> {
+        if self.is_interrupted.load(SeqCst) {
+            return None;
+        }
+        queue.take(if self.has_ended() { Duration::ZERO } else { timeout })
+    }
+}
+
+impl Drop for Tap {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Handle {
+    /// Makes a call about the survey. A node has only one, and the program takes precedence over a tap.
+    pub(super) fn with_survey<T>(&self, call: impl FnOnce() -> Result<T, CommandError>) -> Result<T, CommandError> {
+        let shared = &*self.0.shared;
+        let mut surveyed_at = shared.surveyed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.1.is_some() {
+            *surveyed_at = Some(shared.now());
+            drop(surveyed_at);
+        } else if surveyed_at.is_some_and(|at| shared.now().since(at) < SURVEY_KEPT) {
+            return Err(CommandError::QueueFull);
+        }
+        // A tap holds the lock during its call, so that the call cannot overtake one of the program.
+        call()
+    }
+}
