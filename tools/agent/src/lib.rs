@@ -2,6 +2,9 @@
 //! so that a running agent does not keep their code in memory.
 //!
 //! [`protocol`] has what agents and clients share. `running` is the agent itself, and [`command`] starts it.
+//!
+//! A program that runs a node of its own gets the control socket, the page and the metrics with [`attach`] or
+//! [`Attach`]. The command `bruit` then works on that program as on an agent; see `examples/attach.rs`.
 #![forbid(unsafe_code)]
 
 pub mod allocations;
@@ -13,4 +16,8 @@ mod running;
 // The fuzz target that the tests of this module include finds it at the root of its crate.
 #[cfg(test)]
 use keys::key_text;
+/// The version of the crate that [`Metrics`] is a collector for.
+pub use prometheus_client;
+pub use running::Metrics;
+pub use running::lifecycle::attach::{Attach, AttachError, Attached, attach};
 pub use running::server::http::{request as http_request, response as http_response};

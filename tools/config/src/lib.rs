@@ -16,6 +16,7 @@ mod file;
 mod keys;
 mod layers;
 mod named;
+mod of_node;
 mod parameter;
 mod settings;
 mod values;

@@ -141,7 +141,12 @@ pub(crate) struct EndpointSetup<'a> {
 }
 
 /// Returns the constant properties of a node, for its handles.
-fn fixed(identity: &Identity<'_>, port: &BoundSocket, memory_bytes: usize, (params, options): (&Params, &Options)) -> Fixed {
+fn fixed(
+    identity: &Identity<'_>,
+    port: &BoundSocket,
+    memory_bytes: usize,
+    (params, options): (&Params, &Options),
+) -> Fixed {
     Fixed {
         name: identity.name,
         id: identity.name.id(),

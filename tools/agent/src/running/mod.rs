@@ -15,13 +15,13 @@
 //! | `state` | requests about replicated keys |
 //! | `encryption` | the rotation of encryption keys |
 //! | `load`, `examine` | this agent's part in `bruit load --cluster` and `bruit doctor` |
-//! | `responder` | the thread that takes the questions of these two |
+//! | `responder` | the thread that takes the questions of these two, and reports departures |
 //! | `shared` | all of the above in one struct |
 //! | `monitor` | status, metrics and health |
 //! | `server` | the control socket and HTTP |
 //! | `system` | signals, systemd, child processes |
 //! | `dispatch` | the threads that read the node's queues |
-//! | `lifecycle` | the main thread: start, reload, leave |
+//! | `lifecycle` | the main thread: start, reload, leave; attaching to the node of a program |
 
 mod clients;
 mod context;
@@ -42,3 +42,5 @@ mod shared;
 mod state;
 mod system;
 mod threads;
+
+pub use monitor::Metrics;

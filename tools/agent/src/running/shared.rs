@@ -16,7 +16,6 @@ use crate::running::encryption::following::Following;
 use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
 use crate::running::load::Loads;
-use crate::running::membership::departures::Departures;
 use crate::running::membership::partitions::Partitions;
 use crate::running::membership::standing::Standings;
 use crate::running::membership::tags;
@@ -51,7 +50,6 @@ pub struct Shared {
     pub families: Families,
     pub standings: Arc<Standings>,
     pub partitions: Partitions,
-    pub departures: Departures,
     pub tags: tags::Editor,
     pub replica: Replica,
     pub following: Arc<Following>,

@@ -2,6 +2,7 @@
 //! they run at the same time: most of them only wait for their agents.
 
 mod agent;
+mod attached;
 #[path = "../../../../tests/common/not_run.rs"]
 mod not_run;
 // These two take longest. By these names, they begin among the first.

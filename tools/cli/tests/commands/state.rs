@@ -329,10 +329,9 @@ fn watchers_see_state_then_changes() {
         "it receives no other changes"
     );
     let watches = || json_of(&a, &["info"])["limits"]["watches"]["used"].clone();
-    // One of them is the agent's own.
-    assert_eq!(watches(), 3);
+    assert_eq!(watches(), 2);
     drop((watcher, other));
-    until("the watches end", || watches() == 1);
+    until("the watches end", || watches() == 0);
 }
 
 #[test]

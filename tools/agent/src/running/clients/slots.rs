@@ -138,6 +138,16 @@ impl Slots {
         Some(Slot { slots: Arc::clone(self), number, has_displaced })
     }
 
+    /// Closes all connections, and waits briefly until their threads have freed the slots.
+    pub fn close_all(&self) {
+        let mut table = self.table();
+        for entry in &mut table.list {
+            entry.state = State::Closing;
+            (entry.shut)(Shutdown::Both);
+        }
+        drop(self.wait_while(table, CLOSED_WITHIN, |table| !table.list.is_empty()));
+    }
+
     fn wait_while<'a>(
         &self,
         table: MutexGuard<'a, Table>,

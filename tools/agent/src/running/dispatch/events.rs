@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::protocol::{event, notice};
 use crate::running::inbox::Message;
-use crate::running::membership::{departures, tags};
+use crate::running::membership::tags;
 use crate::running::monitor::history::Monitor;
 use crate::running::shared::Shared;
 use crate::running::state;
@@ -19,7 +19,7 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
     loop {
         let due = count_at.into_iter().chain(shared.partitions.due()).min();
         let patience = due.map_or(Duration::from_secs(60), |at| at.saturating_duration_since(Instant::now()));
-        let event = cx.handle.next_event(patience);
+        let event = cx.next_event(patience);
         report_partition(shared);
         if count_at.is_some_and(|at| at <= Instant::now()) {
             shared.standings.report(cx);
@@ -49,22 +49,11 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
         if let Event::Up(member) = &event {
             shared.families.note_up(member.addr, &cx.handle, &cx.log);
         }
-        // The set of members that have announced their departure can change without a reported change of a key: when
-        // this node joins and copies all keys, and when a member that has made an announcement is gone.
-        let has_announced = |id| shared.departures.announced().contains(id);
-        if match &event {
-            Event::Joined { .. } => true,
-            Event::Up(member) | Event::Left(member) | Event::Failed(member) => has_announced(&member.id),
-            _ => false,
-        } {
-            departures::refresh(&shared.departures, cx);
-        }
         if matches!(event, Event::Failed(_) | Event::Left(_)) {
             shared.seeds.member_gone();
         }
-        if shared.main.send(Message::Event(event)).is_err() {
-            return;
-        }
+        // Ignore an error: the main thread has ended, or the node belongs to a program and there is none.
+        let _ = shared.main.send(Message::Event(event));
     }
 }
 
@@ -74,7 +63,7 @@ pub fn notices(shared: &Shared, monitor: &Monitor) {
     let cx = &shared.cx;
     while !cx.has_ended() {
         let due = shared.partitions.due().map(|at| at.saturating_duration_since(Instant::now()));
-        let notice = cx.handle.next_notice(due.unwrap_or(Duration::from_secs(60)));
+        let notice = cx.next_notice(due.unwrap_or(Duration::from_secs(60)));
         report_partition(shared);
         if let Some(notice) = notice {
             let (mut fields, mut sentence) = (notice::fields(&notice), notice::sentence(&notice));

@@ -2,6 +2,5 @@
 //! parts of the agent that need it.
 
 pub mod changes;
-pub mod control_keys;
 pub mod events;
 pub mod rumors;

@@ -1,48 +1,78 @@
-//! Opens the control sockets and the HTTP port, and starts the threads that accept clients.
+//! Starts and stops the threads that accept clients at the control sockets and the HTTP port.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
 
-use bruit_config::Resolved;
-use bruit_terminal::failure::Failure;
+use bruit_config::Settings;
 
 use crate::protocol::sockets;
 use crate::running::log::Log;
 use crate::running::server::gate::Gate;
 use crate::running::server::socket::Sockets;
 use crate::running::server::{accept, http};
-use crate::running::system::children::{self, Children};
-use crate::running::system::systemd;
-use crate::running::threads::{no_thread, thread};
+use crate::running::threads::thread;
+
+/// The time limit for the connection that wakes the thread of the HTTP port.
+const WOKEN_WITHIN: Duration = Duration::from_secs(1);
 
 /// The control sockets and the HTTP address at which the agent answers. Dropping this value removes the files of the
-/// sockets. The thread that accepts clients never ends by itself, so that thread cannot remove them.
+/// sockets.
 pub struct Listening {
     pub sockets: Arc<Sockets>,
     pub http: Option<SocketAddr>,
     pub gate: Arc<Gate>,
-    pub children: Arc<Mutex<Children>>,
+    control_thread: Option<JoinHandle<()>>,
+    http_thread: Option<JoinHandle<()>>,
+}
+
+/// Returns the paths at which an agent with these settings listens.
+pub fn control_paths(settings: &Settings) -> Vec<PathBuf> {
+    settings.control.clone().map_or_else(|| sockets::default_paths(&settings.name), |path| vec![path])
 }
 
 impl Listening {
-    /// Begins to accept clients. Their requests reach the node through `gate`.
-    pub fn begin(resolved: &Resolved, gate: Arc<Gate>, log: &Log) -> Result<Self, Failure> {
-        let settings = &resolved.settings;
-        let paths = settings.control.clone().map_or_else(|| sockets::default_paths(&settings.name), |path| vec![path]);
-        let sockets = Arc::new(Sockets::claim(paths, resolved.origin("control"), log)?);
-        let mut listening =
-            Self { sockets: Arc::clone(&sockets), http: None, gate: Arc::clone(&gate), children: Arc::default() };
-        children::reap_orphans(&listening.children).map_err(no_thread)?;
-        if let Some(addr) = settings.http {
-            let (listener, gate, log) = (http::listen(addr.0)?, Arc::clone(&gate), log.clone());
-            listening.http = listener.local_addr().ok();
-            thread("http", move || http::serve(&listener, gate, &log)).map_err(no_thread)?;
-        }
-        systemd::start(&gate).map_err(no_thread)?;
-        let log = log.clone();
-        thread("accept", move || accept::serve(&sockets, &gate, &log)).map_err(no_thread)?;
-        Ok(listening)
+    /// Creates the state of an agent that accepts no clients yet. Their requests will reach the node through `gate`.
+    pub fn new(sockets: Sockets, http: Option<&TcpListener>, gate: Gate) -> Self {
+        let http = http.and_then(|listener| listener.local_addr().ok());
+        Self { sockets: Arc::new(sockets), http, gate: Arc::new(gate), control_thread: None, http_thread: None }
     }
+
+    /// Begins to accept clients.
+    pub fn begin(&mut self, http: Option<TcpListener>, log: &Log) -> io::Result<()> {
+        if let Some(listener) = http {
+            let (gate, log) = (Arc::clone(&self.gate), log.clone());
+            self.http_thread = Some(thread("http", move || http::serve(&listener, gate, &log))?);
+        }
+        if !self.sockets.listeners().is_empty() {
+            let (sockets, gate, log) = (Arc::clone(&self.sockets), Arc::clone(&self.gate), log.clone());
+            self.control_thread = Some(thread("accept", move || accept::serve(&sockets, &gate, &log))?);
+        }
+        Ok(())
+    }
+
+    /// Stops accepting clients, closes their connections, and waits for the threads.
+    pub fn stop(&mut self) {
+        self.gate.close();
+        self.sockets.wake();
+        // Without a connection, the thread of the HTTP port ends only after its next client.
+        let is_awake = |thread: &JoinHandle<()>| self.http.is_some_and(knock) || thread.is_finished();
+        for thread in self.http_thread.take().filter(is_awake).into_iter().chain(self.control_thread.take()) {
+            // A panic has been reported already.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Connects to a port of this process. Returns whether that has succeeded.
+fn knock(mut addr: SocketAddr) -> bool {
+    if addr.ip().is_unspecified() {
+        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    TcpStream::connect_timeout(&addr, WOKEN_WITHIN).is_ok()
 }
 
 impl Drop for Listening {

@@ -1,8 +1,9 @@
 //! The main thread: reads the arguments, starts the node and all other threads, reloads the configuration, and leaves
-//! the cluster.
+//! the cluster. `attach` starts the same threads around the node of a program.
 
 mod agent;
 pub mod args;
+pub mod attach;
 mod first_lookup;
 mod key_watch;
 mod leaving;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
 
 use bruit::Params;
 use bruit::net::seeds::{Found, Resolver, Seeds};
@@ -24,14 +25,12 @@ use crate::running::clients::quotas::CONNECTIONS_MAX;
 use crate::running::clients::rumor_subscriptions::{OWN_TOPICS, RumorSubscriptions};
 use crate::running::clients::unread::Unread;
 use crate::running::context::Context;
-use crate::running::dispatch::control_keys::{self, OWN_WATCHES};
 use crate::running::dispatch::{changes, events, rumors};
 use crate::running::encryption::following::{self, Following};
 use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
 use crate::running::load::Loads;
 use crate::running::log::Log;
-use crate::running::membership::departures::Departures;
 use crate::running::membership::partitions::Partitions;
 use crate::running::membership::standing::Standings;
 use crate::running::membership::tags;
@@ -44,7 +43,8 @@ use crate::running::network::seeds;
 use crate::running::responder;
 use crate::running::shared::Shared;
 use crate::running::state::replica::Replica;
-use crate::running::state::watchers::Watchers;
+use crate::running::state::watchers::{OWN_WATCHES, Watchers};
+use crate::running::system::children::Children;
 use crate::running::system::event_program::EventProgram;
 use crate::running::threads::{no_thread, thread};
 
@@ -54,7 +54,7 @@ impl Agent {
         args: Args,
         resolved: &Resolved,
         (found, resolver): (&Found, Resolver),
-        listening: Listening,
+        (listening, children): (Listening, Arc<Mutex<Children>>),
         log: Log,
         (main, inbox): (Sender<Message>, Receiver<Message>),
     ) -> Result<Self, Failure> {
@@ -79,12 +79,12 @@ impl Agent {
             log.say(Level::Warn, &without_network(&Interfaces::now(), advertised.addr));
         }
 
-        let start = |command| EventProgram::start(command, &shared, Arc::clone(&listening.children));
+        let start = |command| EventProgram::start(command, &shared, children);
         let program = settings.on_event.clone().map(start).transpose().map_err(no_thread)?;
         following::start(&shared.following)?;
-        let responder = responder::start(&shared.examiner, Some(&shared.loads)).map_err(no_thread)?;
+        let responder = responder::start(&shared.cx, &shared.examiner, Some(&shared.loads)).map_err(no_thread)?;
         listening.gate.open(Arc::clone(&shared));
-        start_dispatch(&shared, &listening.gate.monitor).map_err(no_thread)?;
+        start_dispatch(&shared, &listening.gate.monitor, &mut Vec::new()).map_err(no_thread)?;
         seeds::keep_resolving(&settings, (found, &addrs), orders, (&shared.seeds, &shared.advertising), &shared.cx)?;
         advertising::follow(&shared.advertising, &shared.cx).map_err(no_thread)?;
         // A reload compares with the configured address, not with the chosen one.
@@ -105,7 +105,7 @@ fn with_own_needs(settings: &Settings) -> Settings {
 }
 
 /// Creates the parts of the agent around its running node.
-fn assemble(
+pub(super) fn assemble(
     cx: Context,
     settings: &Settings,
     (seeds, advertising): (Seeds, Advertising),
@@ -113,14 +113,13 @@ fn assemble(
     main: Sender<Message>,
 ) -> Shared {
     let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics));
-    let standings = Arc::new(Standings::new(settings));
-    let own_prefixes = control_keys::prefixes();
+    let standings = Arc::new(Standings::new(&cx.handle, settings));
     let replica = Replica {
         handle: cx.handle.clone(),
         log: cx.log.clone(),
         standings: Arc::clone(&standings),
         surveys: Arc::default(),
-        watchers: Watchers::new(settings.limits.watches, own_prefixes, control_keys::is_own),
+        watchers: Watchers::new(&cx, settings.limits.watches),
         unread: Unread::default(),
         bindings: Default::default(),
         totaling: Mutex::default(),
@@ -140,7 +139,6 @@ fn assemble(
         advertising: Arc::new(advertising),
         families: Families::default(),
         partitions: Partitions::default(),
-        departures: Departures::default(),
         tags: tags::Editor::new(&cx.handle),
         following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
         loads: Arc::new(Loads::new(&cx.handle, &subscriptions)),
@@ -153,16 +151,20 @@ fn assemble(
     }
 }
 
-/// Starts one thread for each queue of the node.
-fn start_dispatch(shared: &Arc<Shared>, monitor: &Arc<Monitor>) -> io::Result<()> {
-    let start = |name, work: fn(&Shared, &Monitor)| {
+/// Starts one thread for each queue of the node, and adds it to `threads`. They end when [`Context::has_ended`].
+pub(super) fn start_dispatch(
+    shared: &Arc<Shared>,
+    monitor: &Arc<Monitor>,
+    threads: &mut Vec<JoinHandle<()>>,
+) -> io::Result<()> {
+    let mut start = |name, work: fn(&Shared, &Monitor)| {
         let (shared, monitor) = (Arc::clone(shared), Arc::clone(monitor));
-        thread(name, move || work(&shared, &monitor)).map(drop)
+        thread(name, move || work(&shared, &monitor)).map(|thread| threads.push(thread))
     };
     start("events", events::events)?;
     start("notices", events::notices)?;
-    start("changes", |shared, _| changes::changes(shared))?;
-    start("rumors", |shared, _| rumors::rumors(shared))
+    start("changes", changes::changes)?;
+    if shared.cx.is_attached() { Ok(()) } else { start("rumors", |shared, _| rumors::rumors(shared)) }
 }
 
 fn start_node(
@@ -184,7 +186,8 @@ fn start_node(
     };
     let loops = if settings.pin_loops { settings.loops.pinned() } else { settings.loops };
     let started = runner::start(loops, params, &identity, seeds, (&options, settings.data_dir()), at_end);
-    Ok(Context { handle: started.map_err(not_started)?, log: log.clone(), subscribers: Arc::default(), ended })
+    let handle = started.map_err(not_started)?;
+    Ok(Context { handle, log: log.clone(), subscribers: Arc::default(), ended, tap: None })
 }
 
 fn not_started(error: StartError) -> Failure {

@@ -15,14 +15,16 @@ use super::agent::Agent;
 use super::args::Args;
 use super::first_lookup::{self, join_patience};
 use super::key_watch::KeyWatch;
-use super::listening::Listening;
+use super::listening::{Listening, control_paths};
 use super::reload;
 use crate::protocol::event::{self, Level};
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
-use crate::running::server::{self, gate::Gate};
+use crate::running::server::gate::Gate;
+use crate::running::server::socket::Sockets;
+use crate::running::server::{self, http};
 use crate::running::state::storage;
-use crate::running::system::{signals, systemd};
+use crate::running::system::{children, signals, systemd};
 use crate::running::threads::no_thread;
 
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
@@ -34,13 +36,19 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let (main, inbox) = channel();
     signals::listen(main.clone())?;
     let resolver = Resolver::of_system();
-    let gate = Arc::new(Gate::new(settings, resolver.clone(), log.recent(), main.clone()));
-    let listening = Listening::begin(&resolved, gate, &log)?;
+    let sockets = Sockets::claim(control_paths(settings), resolved.origin("control"), &log)?;
+    let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
+    let gate = Gate::new(settings, resolver.clone(), log.recent(), main.clone());
+    let mut listening = Listening::new(sockets, http.as_ref(), gate);
+    let children = Arc::default();
+    children::reap_orphans(&children).map_err(no_thread)?;
+    systemd::start(&listening.gate).map_err(no_thread)?;
+    listening.begin(http, &log).map_err(no_thread)?;
     let waiting = (&*listening.gate, &resolver, &log);
     let Some(found) = first_lookup::until_resolved(&args, &mut resolved.settings, waiting, (&main, &inbox))? else {
         return Ok(());
     };
-    let agent = Agent::start(args, &resolved, (&found, resolver), listening, log, (main, inbox))?;
+    let agent = Agent::start(args, &resolved, (&found, resolver), (listening, children), log, (main, inbox))?;
     for warning in &resolved.warnings {
         agent.log.say(Level::Warn, warning);
     }

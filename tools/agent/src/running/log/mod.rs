@@ -66,20 +66,19 @@ impl Log {
     /// If the system cannot start the thread or duplicate a file descriptor.
     pub fn start(name: &str, format: LogFormat) -> io::Result<Self> {
         let (queue, lines) = sync_channel(WAITING_MAX);
-        let looks = Looks { name: name.to_owned(), json: AtomicBool::default(), paint: Paint::stderr() };
-        let log = Self {
-            queue,
-            looks: Arc::new(looks),
-            recent: Arc::default(),
-            throttle: Arc::default(),
-            lost: Arc::default(),
-        };
+        let log = Self { queue, ..Self::silent(name) };
         log.set_format(format);
         let (looks, lost, throttle) = (Arc::clone(&log.looks), Arc::clone(&log.lost), Arc::clone(&log.throttle));
         let text_out = Output::new(plain_file::of(&io::stderr())?);
         let json_out = Output::new(plain_file::of(&io::stdout())?);
         thread("log", move || write(&lines, [text_out, json_out], &looks, &lost, &throttle))?;
         Ok(log)
+    }
+
+    /// Returns a log that writes nothing. It still keeps its last lines for the status.
+    pub fn silent(name: &str) -> Self {
+        let looks = Arc::new(Looks { name: name.to_owned(), json: AtomicBool::default(), paint: Paint::stderr() });
+        Self { queue: sync_channel(0).0, looks, recent: Arc::default(), throttle: Arc::default(), lost: Arc::default() }
     }
 
     /// Changes the format of all later lines.

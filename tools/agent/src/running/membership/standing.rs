@@ -29,7 +29,7 @@ const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// that.
 #[derive(Debug)]
 pub struct Standings {
-    voters: Mutex<Option<Voters>>,
+    handle: Handle,
     minority_writes: MinorityWrites,
     /// If this agent has heard from no member for this time, and suspects all of them, it counts as cut off.
     cut_off_after: Duration,
@@ -45,10 +45,10 @@ pub struct Electorate {
 }
 
 impl Standings {
-    /// Reads from the settings how many members vote, and which.
-    pub fn new(settings: &Settings) -> Self {
+    /// Creates the state of a node that runs with these settings.
+    pub fn new(handle: &Handle, settings: &Settings) -> Self {
         Self {
-            voters: Mutex::new(settings.voters()),
+            handle: handle.clone(),
             minority_writes: settings.minority_writes,
             cut_off_after: settings.protocol.pause_to_forgive + 2 * settings.protocol.probe_interval,
             reported: Mutex::new(None),
@@ -57,7 +57,7 @@ impl Standings {
     }
 
     fn voters(&self) -> Option<Voters> {
-        locked(&self.voters).clone()
+        self.handle.setup().voters
     }
 
     /// Returns the number of voters that the configuration declares, or 0.
@@ -67,11 +67,10 @@ impl Standings {
 
     /// Gives the node other voters.
     pub fn declare(&self, handle: &Handle, voters: Voters) -> Result<(), Failure> {
-        handle.set_voters(voters.clone()).map_err(|error| match error {
+        handle.set_voters(voters).map_err(|error| match error {
             SetVotersError::Command(error) => convert::refused(error),
             error => Failure::new(Code::Failed, error),
         })?;
-        *locked(&self.voters) = Some(voters);
         self.has_warned.store(false, Ordering::Relaxed);
         Ok(())
     }

@@ -30,9 +30,7 @@ const JOINED_HELP: &str = "Whether the agent is a member of a cluster.";
 /// # Errors
 /// Never in practice: text is written into memory.
 pub fn metrics(shared: &Shared, monitor: &Monitor) -> Result<String, fmt::Error> {
-    let snapshot = Snapshot::new(shared, &monitor.last_known, &monitor.conflicts);
-    let fence = shared.has_fence.then(|| shared.cx.handle.fence().remaining().as_secs_f64());
-    encoded(Box::new(Scrape { snapshot, fence, declared: shared.standings.declared() }))
+    encoded([Box::new(Scrape::new(shared, monitor)), Box::new(Process)])
 }
 
 /// Returns the metrics of an agent whose node has not started.
@@ -40,12 +38,13 @@ pub fn metrics(shared: &Shared, monitor: &Monitor) -> Result<String, fmt::Error>
 /// # Errors
 /// Never in practice: text is written into memory.
 pub fn metrics_without_node() -> Result<String, fmt::Error> {
-    encoded(Box::new(WithoutNode))
+    encoded([Box::new(WithoutNode), Box::new(Process)])
 }
 
-fn encoded(collector: Box<dyn Collector>) -> Result<String, fmt::Error> {
+/// Returns the text of these collectors.
+pub(super) fn encoded<const N: usize>(collectors: [Box<dyn Collector>; N]) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    registry.register_collector(collector);
+    collectors.into_iter().for_each(|collector| registry.register_collector(collector));
     let mut text = String::with_capacity(64 << 10);
     text::encode(&mut text, &registry)?;
     Ok(text)
@@ -57,15 +56,23 @@ struct WithoutNode;
 
 impl Collector for WithoutNode {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
-        out.gauge("bruit_joined", JOINED_HELP, None, 0)?;
-        process(&mut out)
+        Out(encoder).gauge("bruit_joined", JOINED_HELP, None, 0)
+    }
+}
+
+/// The metrics of the process.
+#[derive(Debug)]
+struct Process;
+
+impl Collector for Process {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        process(&mut Out(encoder))
     }
 }
 
 /// The values from which the answer to one request for the metrics is written.
 #[derive(Debug)]
-struct Scrape {
+pub(super) struct Scrape {
     snapshot: Snapshot,
     /// The seconds for which the node's fence is still valid, or `None` if the node has no fence. A fence is valid
     /// while a majority of the voters answers the node.
@@ -84,12 +91,18 @@ impl Collector for Scrape {
         self.zones(&mut out)?;
         self.limits(&mut out)?;
         self.counters(&mut out)?;
-        self.histograms(&mut out)?;
-        process(&mut out)
+        self.histograms(&mut out)
     }
 }
 
 impl Scrape {
+    /// Reads the present values.
+    pub(super) fn new(shared: &Shared, monitor: &Monitor) -> Self {
+        let snapshot = Snapshot::new(shared, &monitor.last_known, &monitor.conflicts);
+        let fence = shared.has_fence.then(|| shared.cx.handle.fence().remaining().as_secs_f64());
+        Self { snapshot, fence, declared: shared.standings.declared() }
+    }
+
     fn agent(&self, out: &mut Out<'_>) -> fmt::Result {
         let info = &self.snapshot.info;
         let labels = [("version", env!("CARGO_PKG_VERSION"))];

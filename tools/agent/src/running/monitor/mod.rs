@@ -4,6 +4,7 @@
 //! The thread that serves a request also collects the answer. The event loop only copies the values that it is asked
 //! for. While the event loop stands still, the answer contains the last known values.
 
+mod collector;
 mod health;
 pub mod history;
 mod keys_in_conflict;
@@ -14,6 +15,7 @@ mod reachability;
 mod snapshot;
 mod status;
 
+pub use collector::Metrics;
 pub use health::{healthy, ready};
 pub use metrics::{CONTENT_TYPE, metrics, metrics_without_node};
 pub use snapshot::SLOW_AFTER;

@@ -17,7 +17,7 @@ use crate::protocol::status::{
 };
 use crate::protocol::view::Usage;
 use crate::running::convert;
-use crate::running::membership::standing;
+use crate::running::membership::{departures, standing};
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 
@@ -148,7 +148,7 @@ fn members(shared: &Shared, snapshot: &Snapshot) -> Vec<Member> {
     let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
     let mut found: Vec<_> = snapshot.members_by_state().collect();
     found.sort_by(|(a, _), (b, _)| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
-    let leaving = shared.departures.announced();
+    let view = shared.cx.handle.view();
     let accusers = |member: &bruit::net::Member| {
         let suspicion = snapshot.suspicions.iter().find(|suspicion| suspicion.suspect == member.name);
         suspicion.map_or_else(Vec::new, |suspicion| suspicion.accusers.iter().map(ToString::to_string).collect())
@@ -161,7 +161,7 @@ fn members(shared: &Shared, snapshot: &Snapshot) -> Vec<Member> {
         rtt_us: member.rtt.map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
         last_heard_ms: heard.get(&member.id).copied().map(convert::millis),
         tags: member.tags.iter().cloned().collect(),
-        leaving: member.state.is_up() && leaving.contains(&member.id),
+        leaving: departures::is_leaving(&view, member),
         suspected_by: accusers(member),
     };
     found.into_iter().map(member).collect()

@@ -35,12 +35,12 @@ impl Spare {
     }
 }
 
-/// Accepts clients for as long as the process lives.
+/// Accepts clients until the gate is closed, and then closes their connections.
 pub fn serve(sockets: &Sockets, gate: &Arc<Gate>, log: &Log) {
     let mut listeners = sockets.listeners();
     let mut spare = Spare::new();
     let mut looked_after = Instant::now();
-    loop {
+    while !gate.is_closed() {
         wait(&listeners, LOOK_AFTER);
         for listener in &listeners {
             accept_all(listener, gate, &mut spare, log);
@@ -52,6 +52,7 @@ pub fn serve(sockets: &Sockets, gate: &Arc<Gate>, log: &Log) {
             looked_after = Instant::now();
         }
     }
+    gate.connections.slots.close_all();
 }
 
 /// Waits until a client can be accepted, but not longer than `patience`.

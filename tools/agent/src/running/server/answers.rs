@@ -20,7 +20,7 @@ use crate::protocol::{Publish, Request, RumorOrder, event, hex};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, older_members, phase, refused, zone};
-use crate::running::membership::standing;
+use crate::running::membership::{departures, standing};
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
@@ -48,7 +48,7 @@ pub fn members(shared: &Shared) -> Members {
     found.sort_by(|a, b| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
     let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
     let unreachable: HashSet<NodeId> = shared.cx.handle.unreachable_members().into_iter().collect();
-    let leaving = shared.departures.announced();
+    let view = shared.cx.handle.view();
     Members {
         schema: 1,
         own: shared.cx.handle.name().to_string(),
@@ -60,7 +60,7 @@ pub fn members(shared: &Shared) -> Members {
                 if unreachable {
                     m.state = State::Alive;
                 }
-                Member { unreachable, leaving: m.state.is_up() && leaving.contains(&m.id), ..member(m, &heard) }
+                Member { unreachable, leaving: departures::is_leaving(&view, &m), ..member(m, &heard) }
             })
             .collect(),
         membership_fingerprint: fingerprint(shared.cx.handle.info().membership_fingerprint),

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::gate::{Gate, Waiting};
 use super::holder::Holder;
-use super::{answering, answers, asking, views};
+use super::{answering, answers, asking, attached, views};
 use crate::protocol::framing::{self, Line, parse, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
@@ -79,6 +79,7 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             },
         };
         let admitted = |request| {
+            attached::permit(&shared.cx, &request)?;
             quotas::admit(slot, &request).inspect_err(|no| quotas::log_refusal(&shared.cx.log, no)).map(|()| request)
         };
         let request = parse(&line).and_then(admitted);

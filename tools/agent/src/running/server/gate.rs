@@ -3,6 +3,7 @@
 //! The node starts only when one of its seeds has an address, and a resolver may fail for hours. A restart by a
 //! liveness probe would not help. So meanwhile the agent is healthy but not ready, and its status names the cause.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -30,6 +31,7 @@ const FIRST_LOOKUP: Duration = Duration::from_millis(1_250);
 pub struct Gate {
     stage: Mutex<Stage>,
     changed: Condvar,
+    is_closed: AtomicBool,
     /// The connections to the control socket.
     pub connections: Arc<Connections>,
     /// The data for the status and the metrics.
@@ -101,7 +103,8 @@ impl Gate {
             Stage::Starting
         };
         let monitor = Arc::new(Monitor::new(settings));
-        Self { stage: Mutex::new(stage), changed: Condvar::new(), connections: Arc::default(), monitor }
+        let (changed, is_closed) = (Condvar::new(), AtomicBool::new(false));
+        Self { stage: Mutex::new(stage), changed, is_closed, connections: Arc::default(), monitor }
     }
 
     /// Notes that a reload has changed the seeds, while none of them has an address.
@@ -121,6 +124,16 @@ impl Gate {
     pub fn open(&self, shared: Arc<Shared>) {
         *self.stage() = Stage::Running(shared);
         self.changed.notify_all();
+    }
+
+    /// Tells the threads that accept clients to end when they next wake up.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether [`Gate::close`] was called.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
     }
 
     /// Returns the running agent. Waits if it is about to run.

@@ -4,6 +4,7 @@ pub mod accept;
 mod answering;
 mod answers;
 mod asking;
+mod attached;
 mod connection;
 pub mod gate;
 mod holder;

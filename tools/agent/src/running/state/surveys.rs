@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
 use bruit::NodeId;
-use bruit::net::{Handle, Surveyed};
+use bruit::net::{CommandError, Handle, Surveyed};
 use bruit_terminal::failure::{Code, Failure};
 
 use crate::running::clients::asker::Asker;
@@ -80,6 +80,18 @@ impl Surveys {
     }
 }
 
+/// Returns the failure for a call about the survey. A program that embeds the node takes precedence with its own.
+fn refused(error: CommandError) -> Failure {
+    if error != CommandError::QueueFull {
+        return convert::refused(error);
+    }
+    Failure::new(
+        Code::NotMet,
+        "the node is busy, or the program that runs it is waiting for the members to hold a write",
+    )
+    .advise("try again, or ask another member")
+}
+
 /// Sleeps until the next check. Fails if the client no longer waits for the answer.
 pub(super) fn wait(asker: Asker<'_>) -> Result<(), Failure> {
     if asker.has_gone() {
@@ -106,19 +118,19 @@ impl Turn<'_> {
         of: Option<(NodeId, u32, u64)>,
         enough: impl Fn(&Surveyed) -> bool,
     ) -> Result<Surveyed, Failure> {
-        self.handle.survey(of).map_err(convert::refused)?;
+        self.handle.survey(of).map_err(refused)?;
         self.answers(enough)
     }
 
     /// Asks all members whether they have this node's writes on disk, and waits as [`Turn::survey`] does.
     pub(super) fn survey_stored(&self, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
-        self.handle.survey_stored(None).map_err(convert::refused)?;
+        self.handle.survey_stored(None).map_err(refused)?;
         self.answers(enough)
     }
 
     fn answers(&self, enough: impl Fn(&Surveyed) -> bool) -> Result<Surveyed, Failure> {
         loop {
-            let surveyed = self.handle.surveyed().map_err(convert::refused)?;
+            let surveyed = self.handle.surveyed().map_err(refused)?;
             let surveyed = surveyed.ok_or_else(|| Failure::new(Code::Failed, "the node has dropped this request"))?;
             if enough(&surveyed) || Instant::now() >= self.end {
                 return Ok(surveyed);

@@ -3,12 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use bruit::net::{CommandError, Handle};
+use bruit::net::CommandError;
 use bruit::{Event, NodeId, Refusal, StateRef};
 
+use crate::protocol::load::REPLY_KEY;
 use crate::protocol::state::is_hidden;
 use crate::running::clients::lines::{Waiting, Writer};
+use crate::running::context::Context;
 use crate::running::threads::locked;
+
+/// The number of watches that the agent reserves in addition to `limits.watches`: one for the replies of older agents
+/// in a load test.
+pub const OWN_WATCHES: u32 = 1;
 
 /// An event or a change that may concern the watched keys.
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +39,9 @@ impl Waiting for Update {
 /// All clients that watch keys at this agent.
 #[derive(Debug)]
 pub struct Watchers {
-    /// The most prefixes that clients may watch, besides the agent's own.
+    cx: Context,
+    /// The most prefixes that clients may watch, besides [`REPLY_KEY`].
     prefixes_max: u32,
-    /// The prefixes that the agent watches for itself.
-    own: Vec<Vec<u8>>,
-    /// Whether a prefix does not count towards `prefixes_max`.
-    is_exempt: fn(&[u8]) -> bool,
     all: Mutex<Watching>,
     /// The prefixes that the node watches now. The lock is held while they are being changed.
     watched: Mutex<BTreeSet<Vec<u8>>>,
@@ -60,15 +63,15 @@ struct Watched {
 
 impl Watchers {
     /// Creates an empty list, for clients that may watch `prefixes_max` prefixes.
-    pub fn new(prefixes_max: u32, own: Vec<Vec<u8>>, is_exempt: fn(&[u8]) -> bool) -> Self {
-        Self { prefixes_max, own, is_exempt, all: Mutex::default(), watched: Mutex::default() }
+    pub fn new(cx: &Context, prefixes_max: u32) -> Self {
+        Self { cx: cx.clone(), prefixes_max, all: Mutex::default(), watched: Mutex::default() }
     }
 
     /// Adds a watcher, and returns its number.
     pub fn add(&self, prefix: &[u8], updates: Writer<Update>) -> Result<u64, CommandError> {
         let mut all = locked(&self.all);
         let prefixes = all.list.iter().map(|one| one.prefix.as_slice()).chain([prefix]);
-        let counted: BTreeSet<&[u8]> = prefixes.filter(|prefix| !(self.is_exempt)(prefix)).collect();
+        let counted: BTreeSet<&[u8]> = prefixes.filter(|prefix| *prefix != REPLY_KEY.as_bytes()).collect();
         if counted.len() > self.prefixes_max as usize {
             return Err(CommandError::Refused(Refusal::TooManyWatches { max: self.prefixes_max }));
         }
@@ -81,6 +84,11 @@ impl Watchers {
     /// Removes the watcher with this number.
     pub fn remove(&self, number: u64) {
         locked(&self.all).list.retain(|watched| watched.number != number);
+    }
+
+    /// Ends all watches.
+    pub fn close(&self) {
+        locked(&self.all).list.clear();
     }
 
     /// Passes an event to all watchers if it may concern watched keys, such as the failure of an owner.
@@ -122,17 +130,16 @@ impl Watchers {
         }
     }
 
-    /// Changes the prefixes that the node watches to the agent's own and those of all watchers.
-    pub fn tell_node(&self, handle: &Handle) -> Result<(), CommandError> {
+    /// Changes the prefixes that the node watches to those of all watchers.
+    pub fn tell_node(&self) -> Result<(), CommandError> {
         let mut watched = locked(&self.watched);
-        let mut wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
-        wanted.extend(self.own.iter().cloned());
+        let wanted: BTreeSet<Vec<u8>> = locked(&self.all).list.iter().map(|one| one.prefix.clone()).collect();
         for prefix in &*watched - &wanted {
-            handle.unwatch_prefix(&prefix)?;
+            self.cx.set_watched(&prefix, false)?;
             watched.remove(&prefix);
         }
         for prefix in &wanted - &*watched {
-            handle.watch_prefix(&prefix)?;
+            self.cx.set_watched(&prefix, true)?;
             watched.insert(prefix);
         }
         Ok(())

@@ -81,7 +81,7 @@ impl Drop for Watcher<'_> {
         self.replica.watchers.remove(self.number);
         // Ignore an error: the node then keeps reporting changes that no watcher wants, until the next watcher comes or
         // goes.
-        let _ = self.replica.watchers.tell_node(&self.replica.handle);
+        let _ = self.replica.watchers.tell_node();
     }
 }
 
@@ -105,7 +105,7 @@ impl<'a> Watcher<'a> {
             reservation,
             gone: Gone::default(),
         };
-        replica.watchers.tell_node(&replica.handle).map_err(convert::refused)?;
+        replica.watchers.tell_node().map_err(convert::refused)?;
         watcher.begin(None)?;
         Ok(watcher)
     }

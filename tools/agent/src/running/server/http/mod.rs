@@ -81,11 +81,11 @@ struct Server {
     slots: Arc<Slots>,
 }
 
-/// Accepts clients for as long as the process lives.
+/// Accepts clients until the gate is closed, and then closes their connections.
 pub fn serve(listener: &TcpListener, gate: Arc<Gate>, log: &Log) {
     let is_local = listener.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let server = Arc::new(Server { gate, is_local, slots: Slots::new(CONNECTIONS_MAX, GRACE) });
-    loop {
+    while !server.gate.is_closed() {
         match listener.accept() {
             Ok((stream, _)) => begin(stream, &server, log),
             // The process has run out of file descriptors or memory. The client stays in the queue, so `accept` would
@@ -97,6 +97,7 @@ pub fn serve(listener: &TcpListener, gate: Arc<Gate>, log: &Log) {
             Err(_) => {}
         }
     }
+    server.slots.close_all();
 }
 
 /// Answers a client on a separate thread, or tells it why this is not possible.

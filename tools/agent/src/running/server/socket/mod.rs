@@ -14,10 +14,10 @@ use bruit_config::Origin;
 use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::event::Level;
-use crate::protocol::sockets::Listener;
+use crate::protocol::sockets::{self, Listener};
 use crate::running::log::Log;
 use crate::running::threads::locked;
-use taken::Taken;
+use taken::{ALIVE_WITHIN, Taken};
 #[cfg(unix)]
 use unix::{Bound, make_folder};
 #[cfg(windows)]
@@ -25,7 +25,7 @@ use windows::{Bound, make_folder};
 
 /// The control sockets of an agent. Usually there is one. There can be a second one, for clients that only know the
 /// default path of earlier builds. The files of the sockets are removed when the agent ends.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Sockets(Mutex<Vec<Endpoint>>);
 
 /// A path at which the agent listens.
@@ -87,6 +87,13 @@ impl Sockets {
     /// Recreates sockets whose files have been deleted, and their folders. Returns whether it recreated any.
     pub fn restore(&self, log: &Log) -> bool {
         self.endpoints().iter_mut().filter_map(|endpoint| endpoint.restore(log).then_some(())).count() > 0
+    }
+
+    /// Wakes the thread that waits for clients, by connecting to a socket. Without one, its wait times out.
+    pub fn wake(&self) {
+        let is_in_place = |endpoint: &&Endpoint| endpoint.bound.as_ref().is_some_and(Bound::is_in_place);
+        let path = self.endpoints().iter().find(is_in_place).map(|endpoint| endpoint.path.clone());
+        drop(path.map(|path| sockets::connect(&path, ALIVE_WITHIN)));
     }
 
     /// Removes the files of all sockets.
