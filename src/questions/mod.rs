@@ -155,6 +155,12 @@ impl Questions {
         self.lanes.iter().any(|lane| lane.open > 0)
     }
 
+    /// Whether an answer or a receipt is on its way, and its asker has not confirmed it.
+    pub(crate) fn is_sending_answers(&self) -> bool {
+        let sends = |lane: &Lane| lane.exchanges[..lane.terms.len()].iter().any(|one| one.step == Step::Sending);
+        self.is_active() && self.lanes.iter().any(sends)
+    }
+
     /// Returns the next event for the program. With `sends_receipts`, a message is answered at once.
     pub(crate) fn poll(
         &mut self,

@@ -145,3 +145,23 @@ fn a_question_reaches_32_nodes() {
     times.sort();
     println!("32 nodes have answered after {:?}; the median of {times:?}", times[4]);
 }
+
+#[test]
+fn answers_arrive_although_their_node_shuts_down() {
+    for len in [0, 3_000, QUESTION_PAYLOAD_MAX] {
+        let network = bruit::testing::Network::new();
+        let [a, b] = ["a", "b"].map(|name| network.builder(name).start().expect("a new name"));
+        assert!(a.wait_ready(PATIENCE) && b.wait_ready(PATIENCE));
+        assert!(a.views().any(|view| view.member("b").is_some()));
+        network.delay(Duration::from_millis(10));
+        let mut questions = b.answer("last").expect("a new topic");
+        let asks = [(); 3].map(|()| a.ask(Question::new("last", "").to("b").timeout(PATIENCE)).expect("b is known"));
+        for asked in questions.by_ref().take(asks.len()) {
+            asked.reply(vec![1; len]).expect("short enough");
+        }
+        b.shutdown(PATIENCE);
+        for answers in asks {
+            assert_eq!(by_name(answers)["b"].as_ref().map(Vec::len), Ok(len));
+        }
+    }
+}

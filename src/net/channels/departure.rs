@@ -27,6 +27,8 @@ pub(crate) struct Departure {
     handover: AtomicU8,
     /// The time limit for handing the keys over, in nanoseconds.
     handover_within: AtomicU64,
+    /// Whether answers of the program wait for the event loop.
+    has_replies: AtomicBool,
 }
 
 impl Departure {
@@ -65,10 +67,17 @@ impl Departure {
         matches!(stage, DONE | FAILED).then_some(stage == DONE)
     }
 
-    /// Notes the result of a handover that has ended.
+    /// Notes whether answers of the program wait for the event loop. Returns whether the caller has to wake the event
+    /// loop, because a handover may have waited for them.
+    pub(crate) fn note_replies(&self, has_replies: bool) -> bool {
+        self.has_replies.swap(has_replies, SeqCst) && !has_replies && self.handover.load(SeqCst) == RUNNING
+    }
+
+    /// Notes the result of a handover that has ended. It also waits for the answers that the program has given.
     pub(crate) fn note_handover(&self, node: &Node) {
         let result = match node.handover() {
             None | Some(Handover::Running) => return,
+            Some(_) if self.has_replies.load(SeqCst) || node.is_sending_answers() => return,
             Some(Handover::Done) => DONE,
             Some(Handover::Failed) => FAILED,
         };

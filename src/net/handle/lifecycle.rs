@@ -89,8 +89,9 @@ impl Handle {
     }
 
     /// Waits until other members hold all keys that this node holds, or until `timeout`; see
-    /// [`Node::hand_over`](crate::Node::hand_over). Returns whether one does. Call this before [`Handle::stop`]. The
-    /// calls that leave the cluster do it themselves.
+    /// [`Node::hand_over`](crate::Node::hand_over). Also waits until the [answers](super::Asked::reply) that the
+    /// program has given have arrived. Returns whether both have happened. Call this before [`Handle::stop`]. The calls
+    /// that leave the cluster do it themselves.
     #[must_use]
     pub fn hand_over(&self, timeout: Duration) -> bool {
         hand_over(&self.0.shared, timeout)
@@ -129,7 +130,7 @@ impl Handle {
 
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended.
     ///
-    /// The node first [hands its keys over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
+    /// The node first [hands its keys and answers over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
     /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
     /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
     /// gets up to 10 s for its last snapshot.

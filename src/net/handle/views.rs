@@ -147,6 +147,10 @@ impl Handle {
     /// # Errors
     /// As [`Handle::insert`].
     pub fn discard(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
+        // A removal would create an empty set.
+        if self.is_ready() && self.shared(key.as_ref())?.is_none() {
+            return check_visible(key.as_ref()).map_err(CommandError::Refused);
+        }
         self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()), Class::Urgent)
     }
 

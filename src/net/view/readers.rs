@@ -60,6 +60,14 @@ pub struct KeyChange {
 }
 
 /// Prints a sentence without a full stop, for example `load of web-1 is "0.5"`.
+impl KeyChange {
+    /// Returns the key as text, or `None` if it is not UTF-8.
+    #[must_use]
+    pub fn key_str(&self) -> Option<&str> {
+        core::str::from_utf8(&self.key).ok()
+    }
+}
+
 impl fmt::Display for KeyChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.key.escape_ascii())?;

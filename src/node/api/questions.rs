@@ -59,6 +59,12 @@ impl Node {
         // This fails only if the asker needs no reply.
         let _ = self.questions.reply(&mut self.cx, &self.members, id, None);
     }
+
+    /// Whether an answer is on its way to its asker. It is lost if this node leaves now.
+    #[must_use]
+    pub fn is_sending_answers(&self) -> bool {
+        self.questions.is_sending_answers()
+    }
 }
 
 #[cfg(feature = "net")]

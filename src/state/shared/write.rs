@@ -167,9 +167,8 @@ impl States {
             SharedOp::Set(value) => {
                 Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(max, stamps) }
             }
-            SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) | SharedOp::Remove(_) => {
-                Refusal::ValueTooLong { got: max + 1, max }
-            }
+            SharedOp::Insert(element) => Refusal::ValueTooLong { got: element.len().max(max + 1), max },
+            SharedOp::Unset | SharedOp::Add(_) | SharedOp::Remove(_) => Refusal::ValueTooLong { got: max + 1, max },
         };
         let mut is_whole = true;
         let mut writer = match write.op {

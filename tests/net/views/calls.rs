@@ -196,3 +196,11 @@ fn a_fold_keeps_the_value() {
     let sums: Vec<Option<u32>> = sums.join().expect("no panic");
     assert!(sums.is_sorted() && sums.last() == Some(&Some(added + 1)), "{sums:?}");
 }
+
+#[test]
+fn discarding_from_an_absent_set_writes_nothing() {
+    let network = bruit::testing::Network::new();
+    let node = network.builder("a").start().expect("a new name");
+    assert!(node.wait_ready(PATIENCE));
+    assert_eq!((node.discard("blocked", "x"), node.get("blocked")), (Ok(()), None));
+}

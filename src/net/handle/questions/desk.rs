@@ -264,8 +264,11 @@ impl Desk {
                 }
             }
         }
+        let answers = &queues[queue_for(true, false, &[])..OTHER_CALLS];
+        let has_replies = answers.iter().any(|queue| queue.under_way.is_some() || !queue.waiting.is_empty());
+        let ends_wait = self.shared.departure.note_replies(has_replies);
         drop(state);
-        if has_sent {
+        if has_sent || ends_wait {
             self.shared.wake();
         }
     }
