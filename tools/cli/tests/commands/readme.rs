@@ -74,6 +74,9 @@ fn readme_commands_work_as_typed() {
     }
     // A busy machine may need longer than the default of this command.
     typed = typed.replace("--wait 100%", &format!("--wait 100% --timeout {}", support::TIMEOUT));
+    // Nor does `bruit answer` begin within a second there.
+    let ask = "bruit ask upper hello --to a";
+    typed = typed.replace(&format!("sleep 1\n{ask}"), &format!("until {ask}; do command sleep 0.1; done"));
     // Wait for the commands that the README starts in the background. They end by themselves, since their agents have
     // left.
     typed += "wait || true\n";
@@ -108,7 +111,7 @@ fn readme_commands_work_as_typed() {
     assert_eq!(code, Some(0), "{output}");
     let published =
         typed.lines().filter(|line| line.contains("bruit publish")).filter_map(|line| line.split('\'').nth(1));
-    for said in published.chain(["visitor at 127.0.0.1:"]) {
+    for said in published.chain(["visitor at 127.0.0.1:", "HELLO"]) {
         assert!(output.contains(said), "{said:?} was not printed:\n{output}");
     }
 }
