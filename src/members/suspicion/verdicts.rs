@@ -389,7 +389,7 @@ impl Members {
                 // The sender has missed the refutation. Piggyback it on the next datagrams, such as the ack to this
                 // one.
                 self.gossip.announce(LOCAL_SLOT, Form::Piggyback, UpdatePriority::Refutation);
-            } else if claim.state == State::Suspect {
+            } else if claim.state == State::Suspect && cx.params.accusers > 0 {
                 self.on_refuted_accusation(cx);
             }
             cx.counters.claims_known += 1;
@@ -425,6 +425,8 @@ impl Members {
     ///
     /// If the refutation should have reached all members by now, this node refutes once more. Gossip misses a member
     /// now and then, but rarely the same member twice.
+    ///
+    /// SWIM and Lifeguard do neither, so a node that needs no accusers does not call this.
     fn on_refuted_accusation(&mut self, cx: &mut Context) {
         let own = self.table.get(LOCAL_SLOT);
         if cx.now() >= own.settles_or_down_at {
