@@ -230,9 +230,10 @@ fn keys_and_owners_cost_little_memory() {
 #[test]
 fn ten_thousand_nodes_fit_17_gib() {
     // The limits suit a simulation: names such as `node-01234`, a short zone, and short queues, because the simulation
-    // takes events and datagrams at once.
+    // takes events and datagrams at once. Its experiments ask no questions.
     let limits = Limits { text_bytes: 20, events: 64, outbox: 64, relays: 16, ..members_alone(10_000) };
-    let all = 10_000 * bytes(&limits);
+    let params = Params::new(&Config::default(), &limits).expect("agrees with itself").without_questions();
+    let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
     assert!(all <= 17 << 30, "{all} bytes");
 }

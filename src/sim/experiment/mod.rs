@@ -156,7 +156,7 @@ impl Base {
             averages: 1,
             ..default
         };
-        Params::new(&self.config, &limits)
+        Params::new(&self.config, &limits).map(Params::without_questions)
     }
 
     /// Returns the memory that one node and all nodes with these parameters allocate.

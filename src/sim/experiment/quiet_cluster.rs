@@ -234,7 +234,7 @@ impl ClusterSetup {
             watches: 1,
             ..Limits::for_members(self.base.nodes)
         };
-        Ok(Params::new(&config, &limits)?)
+        Ok(Params::new(&config, &limits)?.without_questions())
     }
 
     /// Returns the link between the nodes. The rounds of this cluster are shorter than the configured gossip interval,

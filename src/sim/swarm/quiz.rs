@@ -16,6 +16,8 @@ use crate::wire::{QUESTIONS_VERSION, State};
 const TOPICS: [&str; 2] = ["quiz", "bruit.quiz"];
 /// The timeout within which all members of a calm cluster must answer.
 pub(super) const PATIENCE: Span = Span::secs(30);
+/// With a lower budget, a few long questions to all members need more datagrams than [`PATIENCE`] permits.
+const AMPLE_DATAGRAMS_PER_SECOND: u32 = 1_000;
 /// The times between two looks of the programs at their nodes: while a question is open, and otherwise.
 const PAUSES: (Span, Span) = (Span::millis(20), Span::millis(500));
 /// Every host with this index modulo 5 has no handler.
@@ -129,8 +131,9 @@ impl Quiz {
             Some((Name::accepted(member.name)?, Target { boot: member.boot, is_up: member.state.is_up() }))
         };
         let awaited = selected.filter_map(target).collect();
+        let has_time = timeout == PATIENCE && node.params().datagrams_per_second >= AMPLE_DATAGRAMS_PER_SECOND;
         let Some((Ok(id), local)) = world.call(host, |node, local| (node.ask(local, &question), local)) else { return };
-        let calm_with = calm_processes(world).filter(|_| timeout == PATIENCE && disquiet(world).is_empty());
+        let calm_with = calm_processes(world).filter(|_| has_time && disquiet(world).is_empty());
         self.open.insert((boot, id), Open { number, host, asked_at: now, deadline: local + timeout, calm_with });
         self.inquiries.push(Inquiry::new(payload.clone(), awaited));
         self.next_at = now + PAUSES.0;

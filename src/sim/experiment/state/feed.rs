@@ -30,7 +30,7 @@ pub(super) fn params_for_owners(config: &Config, members: u32, owners: u32) -> R
         state_bytes: (keys + keys / 8) * 80 + (1 << 16),
         ..Limits::for_members(members)
     };
-    Params::new(config, &limits)
+    Params::new(config, &limits).map(Params::without_questions)
 }
 
 /// Returns the id of the owner with this number.

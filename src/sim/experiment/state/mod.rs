@@ -38,7 +38,7 @@ fn writer_params(base: &Base) -> Result<Params, SetupError> {
         state_value: 64,
         ..default.limits().clone()
     };
-    Ok(Params::new(&base.config, &limits)?)
+    Ok(Params::new(&base.config, &limits)?.without_questions())
 }
 
 /// The number of keys of each owner. The owners are not members in the experiments that use this.
