@@ -100,7 +100,7 @@ pub unsafe extern "C" fn bruit_start(config: *const bruit_config) -> *mut bruit_
         // SAFETY: the caller passes null or a config.
         let settings = unsafe { settings(config) }?;
         let payload = settings.params.limits().rumor_payload as usize;
-        let named = Builder::new(settings.name).map_err(|error| fail(BRUIT_INVALID, error))?;
+        let named = Builder::new(settings.name).map_err(|error| fail(BRUIT_INVALID, error))?.views_from_start(false);
         let mut builder = named.cluster(settings.cluster).zone(settings.zone).seeds(settings.seeds);
         builder = builder.params(settings.params);
         for (key, value) in settings.tags {

@@ -57,6 +57,7 @@ pub struct Builder {
     pub(crate) host: Option<Arc<dyn Host>>,
     loops: Loops,
     leaves: bool,
+    views_from_start: bool,
     data_dir: Option<PathBuf>,
 }
 
@@ -83,6 +84,7 @@ impl Builder {
             host: None,
             loops: Loops::ONE,
             leaves: true,
+            views_from_start: true,
             data_dir: None,
         })
     }
@@ -240,6 +242,15 @@ impl Builder {
         self
     }
 
+    /// Sets whether [views](Handle::view) are built from the start. Default: yes.
+    ///
+    /// Views take a thread, which allocates, and a copy of the keys. A program that reads none, and gives the builder no
+    /// attribute, can save that. The first call that needs a view then starts the thread, and waits up to 1 s for it.
+    pub fn views_from_start(mut self, from_start: bool) -> Self {
+        self.views_from_start = from_start;
+        self
+    }
+
     /// Starts the node, with a thread for each event loop and one that builds [views](Handle::view). The node draws a
     /// new boot id each time.
     ///
@@ -292,7 +303,9 @@ impl Builder {
             }
         })?;
         handle.0.leaves.store(self.leaves, Relaxed);
-        handle.0.viewer.start_with(attributes).map_err(os("starting the thread that builds views"))?;
+        if self.views_from_start || !self.attributes.is_empty() {
+            handle.0.viewer.start_with(attributes).map_err(os("starting the thread that builds views"))?;
+        }
         if let Some(lookup) = lookup {
             lookup.follow(&handle, (&seeds, max), lacks)?;
         }
