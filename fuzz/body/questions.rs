@@ -147,7 +147,7 @@ impl Program {
     /// Answers or declines one of the last questions, which may have a reply already.
     fn reply(&mut self, now: Instant, nth: usize, answer: &[u8]) {
         let Some(&id) = self.taken.iter().rev().nth(nth % 3) else { return };
-        if nth % 8 == 0 || self.node.reply(now, id, answer).is_err() {
+        if nth & 7 == 0 || self.node.reply(now, id, answer).is_err() {
             self.node.decline(now, id);
         }
     }

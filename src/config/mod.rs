@@ -15,6 +15,7 @@ mod voters;
 mod zone_links;
 
 pub use crate::wire::Mode;
+#[cfg(feature = "net")]
 pub(crate) use admit::AdmitRule;
 pub use admit::Applicant;
 pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
