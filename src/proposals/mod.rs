@@ -292,7 +292,8 @@ impl Proposals {
     /// list counts as down. `group` is the last committed configuration.
     ///
     /// Call this about once a second, and at least four times in `stable_for`. Longer pauses do not count in full,
-    /// because the members may have changed in the meantime.
+    /// because the members may have changed in the meantime. After a pause of more than `stable_for`, the times for
+    /// which members have been down begin again, since they may have been back meanwhile.
     pub fn observe(
         &mut self,
         now: Instant,
@@ -327,16 +328,15 @@ impl Proposals {
             }
         }
         let up = group.voters.iter().filter(|id| self.find(**id).is_some_and(|member| member.state.is_up())).count();
-        if standing == Standing::Minority || up * 2 <= group.voters.len() {
-            // This node may be cut off from members that are up. When it sees a majority again, it needs some time to
-            // learn that they are up. So the time for which members have been down begins again.
+        let is_in_minority = standing == Standing::Minority || up * 2 <= group.voters.len();
+        if is_in_minority || passed > self.stable_for {
+            // This node may be cut off from members that are up, or was paused while they were. It needs some time to
+            // learn of that, or never does. So the time for which members have been down begins again.
             for member in self.watched.iter_mut().filter(|member| !member.state.is_up()) {
                 member.since = self.clock;
             }
-            self.next = None;
-        } else {
-            self.next = if self.open.is_none() { self.choose(group, newcomer) } else { None };
         }
+        self.next = if self.open.is_none() && !is_in_minority { self.choose(group, newcomer) } else { None };
     }
 
     /// Takes the proposal that follows from the last call of [`Proposals::observe`], if there is one. There is no other

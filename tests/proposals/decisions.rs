@@ -121,12 +121,18 @@ fn failing_learners_do_not_block_others() {
 
 #[test]
 fn pauses_of_the_caller_do_not_count_in_full() {
-    let (mut proposals, mut now) = (proposals(3), Instant::ZERO);
-    let members = [Alive, Alive, Dead, Alive];
-    assert_eq!(watch(&mut proposals, &mut now, 500, &members, (&[1, 2, 3], &[4])), None);
-    now += Span::secs(3_600);
-    let after = watch(&mut proposals, &mut now, 200, &members, (&[1, 2, 3], &[4])).map(|(_, after)| after);
-    assert_eq!(after, Some(94), "7.5 s of the hour count, a quarter of the stability time");
+    let cases = [
+        (29, 94, "7.5 s of the pause count, a quarter of the stability time"),
+        (3_600, 600, "the voter may have been back meanwhile"),
+    ];
+    for (pause, expected, why) in cases {
+        let (mut proposals, mut now) = (proposals(3), Instant::ZERO);
+        let members = [Alive, Alive, Dead, Alive];
+        assert_eq!(watch(&mut proposals, &mut now, 500, &members, (&[1, 2, 3], &[4])), None);
+        now += Span::secs(pause);
+        let after = watch(&mut proposals, &mut now, 700, &members, (&[1, 2, 3], &[4])).map(|(_, after)| after);
+        assert_eq!(after, Some(expected), "{why}");
+    }
 }
 
 #[test]

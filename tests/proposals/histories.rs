@@ -204,6 +204,12 @@ fn proposals_never_cost_the_majority() {
     assert!(all.lost < all.lost_unreduced, "removals should help: {all:?}");
 }
 
+/// In this history, a voter returns and fails again while the later leader is paused.
+#[test]
+fn a_pause_of_the_leader_restarts_the_wait_for_a_voter() {
+    assert_eq!(play(671, |_| ()).2, [""; 0]);
+}
+
 #[test]
 fn planted_bug_is_found() {
     let hasty = |rules: &mut ProposalRules| rules.gone_for = Duration::from_secs(10);
