@@ -148,7 +148,10 @@ impl Fences {
         self.refresh(cx, members);
         let theirs = section.seating();
         self.adopt(cx, members, self.seating.merged(&theirs));
-        if section.asks() {
+        // A restarted voter cannot see that voters have left before its start, and so waits for their votes. A node whose
+        // own fence is valid would have no other reason to tell it.
+        let waits_for_void_seats = self.seating.is_void && !theirs.is_void && theirs.has_proposal();
+        if section.asks() || waits_for_void_seats {
             if let Err(reason) = cx.answer(sender, OwnSeating { asks: false }.into()) {
                 cx.counters.count_drop(reason);
             }
