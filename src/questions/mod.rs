@@ -41,8 +41,6 @@ use messages::question_piece::Piece;
 use messages::question_status::{RawStatus, Status};
 
 const LANES: usize = 2;
-/// The number of statuses that can wait to be sent.
-const STATUSES: usize = 256;
 
 /// Whether a topic has the lane that is reserved for bruit's own tools.
 pub(crate) fn is_reserved(topic: &str) -> bool {
@@ -67,6 +65,11 @@ fn limits(params: &Params) -> Option<&QuestionLimits> {
     params.questions.as_ref().filter(|_| params.newest_protocol >= QUESTIONS_VERSION)
 }
 
+/// Returns the number of statuses that can wait to be sent. A node without questions only says that it has no handler.
+fn statuses_max(params: &Params) -> usize {
+    if limits(params).is_some() { 256 } else { 16 }
+}
+
 impl Questions {
     pub(crate) fn new(params: &Params) -> Self {
         let members = params.limits.members;
@@ -74,13 +77,13 @@ impl Questions {
             Some(own) => Box::new([Lane::new(0, own, members), Lane::new(1, &QuestionLimits::RESERVED, members)]),
             None => Box::new([]),
         };
-        Self { lanes, statuses: Ring::new(STATUSES), turn: 0, may_send: false, have_members_changed: false }
+        Self { lanes, statuses: Ring::new(statuses_max(params)), turn: 0, may_send: false, have_members_changed: false }
     }
 
     /// Returns the number of bytes that [`Questions::new`] allocates.
     pub(crate) fn memory_bytes(params: &Params) -> usize {
         let lane = |limits| size_of::<Lane>() + Lane::memory_bytes(limits, params.limits.members);
-        Ring::<(Peer, RawStatus)>::memory_bytes(STATUSES)
+        Ring::<(Peer, RawStatus)>::memory_bytes(statuses_max(params))
             + limits(params).map_or(0, |own| lane(own) + lane(&QuestionLimits::RESERVED))
     }
 
