@@ -81,7 +81,9 @@ fn check_encodings(input: &[u8], resolved: &Resolved) {
 
 /// Checks that a person finds the mistakes in the file.
 fn check_messages(input: &[u8], cause: &str) {
-    let lines = input.iter().filter(|byte| **byte == b'\n').count() + 1;
+    // A lone carriage return ends a line too.
+    let ends_line = |at: &usize| input[*at] == b'\n' || input[*at] == b'\r' && input.get(at + 1) != Some(&b'\n');
+    let lines = (0..input.len()).filter(ends_line).count() + 1;
     assert!(!cause.is_empty());
     for message in cause.lines().filter(|line| line.starts_with("F:")) {
         let place = message.split(':').nth(1).expect("the name ends at a colon");

@@ -90,8 +90,13 @@ impl States {
         (log, draft): (LogId, &Draft<'_>),
         replaced: &Replaced,
     ) -> bool {
+        // A checkpoint evicts the logs of writers, and the replaced entries must stay until the new one is stored.
+        let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
+        let may_evict = !replaced.iter().any(is_of_writer);
         while self.room_to_hold(draft, replaced).is_err() {
-            if !self.forget_older_tombstones(cx, members, replaced) && !self.make_room_for_checkpoint(cx, log) {
+            let has_freed = self.forget_older_tombstones(cx, members, replaced)
+                || may_evict && self.make_room_for_checkpoint(cx, log);
+            if !has_freed {
                 self.note_refusal(cx, members);
                 return false;
             }
