@@ -80,7 +80,8 @@ fn section(u: &mut Unstructured<'_>, now: Instant, writer: &mut Writer<'_>) -> R
         0 => request.write(writer),
         1 => vote.write(writer),
         _ => {
-            SeatingSection::write(writer, &seating, u.arbitrary()?, u.arbitrary()?)
+            let left = &seating.proposal[u.int_in_range(0..=seating.proposal.len())?..];
+            SeatingSection::write(writer, &seating, left, u.arbitrary()?, u.arbitrary()?)
                 && RawSeatingVote::new(vote, seating.digest()).write(writer)
         }
     })

@@ -148,6 +148,7 @@ impl Fences {
         self.refresh(cx, members);
         let theirs = section.seating();
         self.adopt(cx, members, self.seating.merged(&theirs));
+        self.learn_departures(members, section);
         // A restarted voter cannot see that voters have left before its start, and so waits for their votes. A node whose
         // own fence is valid would have no other reason to tell it.
         let waits_for_void_seats = self.seating.is_void && !theirs.is_void && theirs.has_proposal();

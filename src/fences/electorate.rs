@@ -63,7 +63,8 @@ pub(super) struct Electorate {
     /// The voters in the agreed list or, without a valid list, the largest set of voters that were up together. This
     /// keeps the quorum from shrinking when the member table forgets dead voters.
     remembered: Vec<Remembered>,
-    /// The voters in the proposed next list that have left. The member table may have forgotten them.
+    /// The voters in the proposed next list that have left. The member table may have forgotten them, or never
+    /// have heard of it.
     left_proposal: Seats,
     /// The number of voters, regardless of the list on which they have agreed.
     counted: usize,
@@ -146,6 +147,18 @@ impl Electorate {
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
     }
 
+    /// Returns the voters in the proposed next list that have left.
+    pub fn left_proposal(&self) -> &[NodeId] {
+        &self.left_proposal
+    }
+
+    /// Notes that another member has seen a proposed voter leave.
+    pub fn note_left(&mut self, id: NodeId) {
+        if !self.left_proposal.contains(&id) && !self.left_proposal.is_full() {
+            self.left_proposal.push(id);
+        }
+    }
+
     /// Whether so many voters in the proposed next list have left that it can never have a majority.
     pub fn is_proposal_lost(&self, seating: &Seating) -> bool {
         let remaining = seating.proposal.iter().filter(|id| !self.left_proposal.contains(id)).count();
@@ -162,9 +175,10 @@ impl Electorate {
                 voter.is_gone = has_retired || table.get(slot).state == State::Left;
             }
         }
-        let has_left = |id: &NodeId| match table.find(*id) {
-            Some(slot) => table.get(slot).state == State::Left,
-            None => self.left_proposal.contains(id),
+        let has_left = |id: &NodeId| match table.find(*id).map(|slot| table.get(slot).state) {
+            Some(State::Left) => true,
+            Some(State::Alive | State::Suspect) => false,
+            Some(State::Dead) | None => self.left_proposal.contains(id) || self.is_gone(*id),
         };
         self.left_proposal = seating.proposal.iter().copied().filter(has_left).collect();
         let (mut known, mut up) = (0, 0);

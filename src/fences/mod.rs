@@ -33,7 +33,7 @@ use crate::types::{Instant, NodeId, Phase, Span};
 use agreement::Agreement;
 use electorate::{Electorate, SEATS_VERSION, is_older};
 use given::{GivenVotes, Margin, Vote};
-use messages::seating::OwnSeating;
+use messages::seating::{OwnSeating, SeatingSection};
 use messages::seating_vote::RawSeatingVote;
 use messages::vote::RawVote;
 use messages::vote_request::RawVoteRequest;
@@ -192,15 +192,33 @@ impl Fences {
         }
     }
 
+    /// Takes over which of the proposed voters have left. A proposal travels with this knowledge, since it may outlive
+    /// all members that have seen the departures.
+    fn learn_departures(&mut self, members: &Members, section: &SeatingSection<'_>) {
+        let was_lost = self.electorate.is_proposal_lost(&self.seating);
+        for id in section.left().filter(|id| self.seating.proposal.contains(id)) {
+            let is_up = members.table.find(id).is_some_and(|slot| members.table.get(slot).state.is_up());
+            if !is_up {
+                self.electorate.note_left(id);
+            }
+        }
+        self.note_if_proposal_lost(was_lost);
+    }
+
+    /// Drops the votes if the proposed list of voters has just lost its majority. From here on, a vote counts only if it
+    /// shows that the voter knows that list.
+    fn note_if_proposal_lost(&mut self, was_lost: bool) {
+        if self.electorate.is_proposal_lost(&self.seating) && !was_lost {
+            self.own_poll.clear();
+        }
+    }
+
     /// Counts the voters, and drops the votes of members that are no voters any more.
     fn count(&mut self, cx: &mut Context, members: &Members) {
         let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
         let was_proposal_lost = self.electorate.is_proposal_lost(&self.seating);
         self.electorate.update(members, &self.seating);
-        if self.electorate.is_proposal_lost(&self.seating) && !was_proposal_lost {
-            // From here on, a vote counts only if it shows that the voter knows the proposed list of voters.
-            self.own_poll.clear();
-        }
+        self.note_if_proposal_lost(was_proposal_lost);
         let (electorate, seating) = (&self.electorate, &self.seating);
         let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
         self.own_poll.retain(counts);

@@ -129,7 +129,7 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
             _ => {
                 let (epoch, promised, seats) = (dice.below(4).into(), dice.next_u64(), Seats::from_iter([subject]));
                 let seating = Seating { epoch, is_void: true, seats, promised, proposed: 0, proposal: Seats::new() };
-                SeatingSection::write(&mut writer, &seating, true, true)
+                SeatingSection::write(&mut writer, &seating, &seating.proposal, true, true)
             }
         };
     }

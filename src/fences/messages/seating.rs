@@ -4,14 +4,15 @@
 //!  0  epoch u64
 //!  8  highest ballot u64
 //! 16  ballot of the proposal u64
-//! 24  number of seats u8     25  flags u8     26  zero, 6 bytes
+//! 24  number of seats u8     25  flags u8     26  zero, 2 bytes
+//! 28  the proposed voters that have left u32, one bit each
 //! 32  node ids u64: the seats, then those of the proposal
 //! ```
 //! The section's count is 1. Each list is in ascending order.
 
 pub use crate::fences::seating::{Seating, Seats};
 
-use zerocopy::little_endian::U64;
+use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
 
 use crate::context::{QueuedExtension, SendMode};
@@ -39,7 +40,8 @@ struct RawSeating {
     proposed: U64,
     seats: u8,
     flags: u8,
-    zero: [u8; 6],
+    zero: [u8; 2],
+    left: U32,
 }
 
 const _: () = assert!(size_of::<RawSeating>() == 32 && core::mem::offset_of!(RawSeating, seats) == 24);
@@ -53,16 +55,19 @@ pub struct SeatingSection<'a> {
 }
 
 impl SeatingSection<'_> {
-    /// Adds a list of voters and its Paxos state to a datagram. Returns whether there was room.
+    /// Adds a list of voters and its Paxos state to a datagram. `left` names voters that have left. Returns whether
+    /// there was room.
     #[must_use]
-    pub fn write(writer: &mut Writer<'_>, seating: &Seating, asks: bool, is_binding: bool) -> bool {
+    pub fn write(writer: &mut Writer<'_>, seating: &Seating, left: &[NodeId], asks: bool, is_binding: bool) -> bool {
+        let left = seating.proposal.iter().rev().fold(0, |bits, id| bits << 1 | u32::from(left.contains(id)));
         let head = RawSeating {
             epoch: seating.epoch.into(),
             promised: seating.promised.into(),
             proposed: seating.proposed.into(),
             seats: seating.seats.len() as u8,
             flags: (VOID * u8::from(seating.is_void)) | (ASKS * u8::from(asks)) | (BINDING * u8::from(is_binding)),
-            zero: [0; 6],
+            zero: [0; 2],
+            left: left.into(),
         };
         let len = (seating.seats.len() + seating.proposal.len()) * size_of::<U64>();
         let Some(room) = writer.push_long_extension(CODE, &head, len) else { return false };
@@ -84,6 +89,12 @@ impl SeatingSection<'_> {
             proposed: self.head.proposed.get(),
             proposal: ids(self.proposal),
         }
+    }
+
+    /// Returns the proposed voters that have left, as far as the sender knows.
+    pub fn left(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let proposal = self.proposal.iter().take(SEATS_MAX).enumerate();
+        proposal.filter(|(nth, _)| self.head.left.get() >> nth & 1 != 0).map(|(_, id)| NodeId::from_u64(id.get()))
     }
 
     /// Whether the sender wants the receiver's list of voters in answer.
@@ -108,8 +119,9 @@ impl<'a> Body<'a> for SeatingSection<'a> {
 
     fn check(&self) -> bool {
         let is_list = |ids: &[U64]| ids.len() <= SEATS_MAX && ids.is_sorted_by(|a, b| a.get() < b.get());
-        let RawSeating { promised, proposed, flags, zero, .. } = *self.head;
-        zero == [0; 6]
+        let RawSeating { promised, proposed, flags, zero, left, .. } = *self.head;
+        zero == [0; 2]
+            && self.left().count() == left.get().count_ones() as usize
             && flags & !(VOID | ASKS | BINDING) == 0
             && is_list(self.seats)
             && is_list(self.proposal)
@@ -136,7 +148,8 @@ impl QueuedExtension for OwnSeating {
 impl Fences {
     /// Writes this node's list of voters and its Paxos state. With `asks`, the receiver answers with its own.
     pub(crate) fn write_seating(&self, now: Instant, asks: bool, writer: &mut Writer<'_>) {
-        let written = SeatingSection::write(writer, self.seating(), asks, self.is_binding(now));
+        let left = self.electorate.left_proposal();
+        let written = SeatingSection::write(writer, self.seating(), left, asks, self.is_binding(now));
         debug_assert!(written, "the datagram is still empty");
     }
 }
@@ -148,21 +161,23 @@ mod tests {
     #[test]
     fn seatings_have_the_specified_bytes() {
         let words = |words: &[u64]| words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>();
-        let bytes = words(&[3, 9, 8, 0x0602, 10, 20, 30]);
+        let bytes = words(&[3, 9, 8, 0x0001_0000_0602, 10, 20, 30]);
         let section = SeatingSection::read(1, &bytes).expect("a whole section");
         let ids = |ids: &[u64]| ids.iter().copied().map(NodeId::from_u64).collect();
         let (seats, proposal) = (ids(&[10, 20]), ids(&[30]));
         assert_eq!(section.seating(), Seating { epoch: 3, is_void: false, seats, promised: 9, proposed: 8, proposal });
         assert!(section.check() && section.asks() && section.is_binding());
+        assert!(section.left().eq(ids(&[30])));
 
         let too_many: Vec<u64> = [3, 0, 0, 33].into_iter().chain(0..33).collect();
-        let wrong: [(&[u64], &str); 7] = [
+        let wrong: [(&[u64], &str); 8] = [
             (&[3, 0, 0, 2, 10], "fewer ids than seats"),
             (&[3, 0, 0, 2, 10, 10], "one voter twice"),
             (&[3, 0, 0, 0], "no seats, but in force"),
             (&[3, 9, 0, 1, 10, 20], "a proposal without a ballot"),
             (&[3, 7, 8, 1, 10, 20], "a proposal above the highest ballot"),
             (&[3, 0, 0, 0x0801, 10], "an unknown flag"),
+            (&[3, 9, 8, 0x0002_0000_0001, 10, 20], "a departure of a voter that is not proposed"),
             (&too_many, "too many seats"),
         ];
         for (section, why) in wrong {
