@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bruit::sim::{Death, HostId, Link, Spec, World};
-use bruit::{Class, Config, Handover, Limits, Node, Notice, Params, Phase, SharedOp, SharedWrite, Span};
+use bruit::{Class, Config, Handover, Limits, Node, Notice, Params, Phase, Profile, SharedOp, SharedWrite, Span};
 
 use super::support::{name, run_until_all_see, sealed_if};
 use crate::state::support::smallest_budget;
@@ -216,6 +216,24 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
         world.restart(hosts[0], None, &[]).expect("it starts");
         assert_eq!(hand_over(&mut world, hosts[1]).0, Some(Handover::Done));
         assert_eq!(held(&world, hosts[0], 200), 200, "leaves {leaves}, after {age} s");
+    }
+}
+
+#[test]
+fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
+    let params = Params::new(&Config::new(Profile::Local), &limits()).expect("consistent");
+    for seed in 0..120 {
+        let mut world = World::new(seed);
+        let first = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
+        let second = world.start(&Spec::new("b", params.clone()), &[world.addr(first)]).expect("a good spec");
+        world.run_for(Span::millis(1_600));
+        write(&mut world, second, [0], 10);
+        spread(&mut world, 1);
+        stop(&mut world, first, true);
+        world.run_for(Span::millis(seed % 6));
+        world.restart(first, None, &[]).expect("it starts");
+        world.run_for(Span::millis(seed % 5));
+        assert_eq!((hand_over(&mut world, second).0, held(&world, first, 1)), (Some(Handover::Done), 1), "seed {seed}");
     }
 }
 

@@ -7,6 +7,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::members::Members;
+use crate::members::probes::nonce::FOR_UPDATES;
 use crate::members::table::{Introduction, LOCAL_SLOT};
 use crate::types::Phase;
 use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
@@ -81,6 +82,14 @@ impl Members {
     pub(crate) fn introduce_to(&mut self, cx: &mut Context, slot: MemberSlot) {
         self.table.get_mut(slot).note_whois();
         self.probe(cx, slot);
+    }
+
+    /// Sends this node's profile to a member that has asked for it, without waiting for the next probe. The member
+    /// ignores most requests until it has the profile.
+    pub(crate) fn repeat_introduction(&self, cx: &mut Context, slot: MemberSlot) {
+        if self.table.get(slot).introduction == Introduction::Requested {
+            cx.push(self.outgoing(slot, Message::Ping { nonce: FOR_UPDATES }));
+        }
     }
 
     /// Whether a claim says that an instance other than the one in `slot` is up, in the same generation. This happens

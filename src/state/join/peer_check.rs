@@ -63,6 +63,10 @@ impl States {
             // from these pages.
             check.answered_at = Some(cx.now());
         } else {
+            if scope == Scope::AlsoYoung {
+                // A node that stops cannot wait for its next probe of the member.
+                members.repeat_introduction(cx, slot);
+            }
             cx.push(members.outgoing(slot, Message::Survey { nonce: check.nonce }));
         }
     }
