@@ -62,6 +62,13 @@ impl<S: Slot> SlotSet<S> {
         self.words[self.words.len() - 1] == 0
     }
 
+    /// Whether the set has a slot.
+    #[must_use]
+    pub fn contains(&self, slot: S) -> bool {
+        let at = slot.to_number() as usize;
+        self.words[at / BITS] & bit(at) != 0
+    }
+
     /// Adds a slot.
     pub fn insert(&mut self, slot: S) {
         let mut at = slot.to_number() as usize;

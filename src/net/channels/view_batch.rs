@@ -145,6 +145,11 @@ impl Batch {
         })
     }
 
+    /// Adds that a slot of the store holds nothing for views. Returns `false` if that does not fit.
+    pub(super) fn put_vacant(&mut self, slot: EntrySlot) -> bool {
+        self.whole(|batch| batch.push(Record::Vacant(slot)))
+    }
+
     fn push_shared(&mut self, node: &Node, key: &[u8]) {
         let name = self.push_text(key);
         node.contribution_slots(key).for_each(|slot| self.push(Record::Contribution(slot, name)));

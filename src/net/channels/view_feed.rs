@@ -3,6 +3,9 @@
 //! The node marks the slots that change. The thread lends the loop one [`Batch`]. At the end of a round, the loop
 //! copies the marked slots into it, and returns it. While the thread has the batch, marks accumulate, so nothing can
 //! overflow. If a batch leaves no mark, the thread's copy equals the node at one moment.
+//!
+//! The program's shared keys are left out until the program reads a view. bruit's own readers do not need them, and
+//! there may be many.
 
 use core::hash::{Hash, Hasher};
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -23,6 +26,11 @@ use crate::node::Node;
 use crate::state::SlotContent;
 use crate::state::store::Store;
 
+/// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
+pub(crate) fn is_control(key: &[u8]) -> bool {
+    key.starts_with(b"bruit.")
+}
+
 /// The requests for a batch, and the loop's wish for one to fill.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
@@ -30,9 +38,16 @@ pub(crate) struct Requests {
     last: AtomicU64,
     /// Whether the loop has something to copy, and no batch.
     lacks_batch: AtomicBool,
+    /// Whether the program's shared keys are wanted.
+    wants_all: AtomicBool,
 }
 
 impl Requests {
+    /// Adds the program's shared keys to the copy, from the next request on.
+    pub(crate) fn want_all(&self) {
+        self.wants_all.store(true, SeqCst);
+    }
+
     /// Asks for a batch even if nothing has changed. Returns the number that [`Batch::request`] will reach.
     pub(crate) fn ask(&self, shared: &Shared) -> u64 {
         let number = self.last.fetch_add(1, SeqCst) + 1;
@@ -73,6 +88,14 @@ pub(crate) struct FeedWriter {
     requests: Arc<Requests>,
     empty: Receiver<Batch>,
     filled: Sender<Batch>,
+    /// The batch, if the last changes were all left out.
+    unfilled: Option<Batch>,
+    /// Whether the last batch has left no marks.
+    was_last: bool,
+    /// Whether the copy includes the program's shared keys.
+    copies_all: bool,
+    /// The slots of the store whose content the thread holds. Not kept up to date with `copies_all`.
+    copied: SlotSet<EntrySlot>,
     /// The number of the last request that a batch has answered.
     answered: u64,
     /// The marks for the store, until the first request hands them to the node.
@@ -92,6 +115,10 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         requests: Arc::clone(&requests),
         empty,
         filled,
+        unfilled: None,
+        was_last: true,
+        copies_all: false,
+        copied: SlotSet::new(Store::entry_slots(limits)),
         answered: 0,
         unused_marks: Some(Box::new(SlotSet::new(Store::entry_slots(limits)))),
         changed_members: SlotSet::new(limits.members as usize),
@@ -103,7 +130,9 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
 impl FeedWriter {
     pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
         let members = limits.members as usize;
-        SlotSet::memory_bytes(Store::entry_slots(limits)) + SlotSet::memory_bytes(members) + members * size_of::<u64>()
+        2 * SlotSet::memory_bytes(Store::entry_slots(limits))
+            + SlotSet::memory_bytes(members)
+            + members * size_of::<u64>()
     }
 
     /// Marks a slot of the member table, if a view would show a difference.
@@ -124,7 +153,7 @@ impl FeedWriter {
 
     /// Sends the thread a batch, if there are changes or requests, and if the thread has lent one.
     pub(crate) fn send(&mut self, shared: &Shared, node: &mut Node) {
-        let request = self.requests.last.load(Relaxed);
+        let request = self.requests.last.load(SeqCst);
         if request == 0 {
             return;
         }
@@ -132,17 +161,26 @@ impl FeedWriter {
             node.mark_changes_in(marks);
             node.member_slots().for_each(|slot| self.changed_members.insert(slot));
         }
+        if !self.copies_all && self.requests.wants_all.load(SeqCst) {
+            self.copies_all = true;
+            node.mark_all_changed();
+        }
         let has_keys = node.changed_slots().is_some_and(|marks| !marks.is_empty());
         if request == self.answered && !has_keys && self.changed_members.is_empty() {
             return;
         }
         self.requests.lacks_batch.store(true, Relaxed);
         fence(SeqCst);
-        let Ok(mut batch) = self.empty.try_recv() else { return };
+        let Some(mut batch) = self.unfilled.take().or_else(|| self.empty.try_recv().ok()) else { return };
         batch.begin(shared.now(), node, request);
-        batch.is_last = self.copy_members(node, &mut batch) && copy_keys(node, &mut batch);
-        self.answered = request;
+        batch.is_last = self.copy_members(node, &mut batch) && self.copy_keys(node, &mut batch);
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);
+        let was_last = core::mem::replace(&mut self.was_last, batch.is_last);
+        if was_last && batch.is_last && batch.records.is_empty() && request == self.answered {
+            self.unfilled = Some(batch);
+            return;
+        }
+        self.answered = request;
         // The channel has room for the only batch, and the thread runs as long as the node.
         let _ = self.filled.try_send(batch);
     }
@@ -157,18 +195,38 @@ impl FeedWriter {
         }
         true
     }
-}
 
-/// Copies the marked slots of the store. Returns `false` if some do not fit.
-fn copy_keys(node: &mut Node, batch: &mut Batch) -> bool {
-    while let Some(slot) = node.changed_slots().and_then(SlotSet::pop) {
-        if !batch.put_slot(node, slot) {
-            node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
-            return false;
+    /// Copies the marked slots of the store. Returns `false` if some do not fit.
+    fn copy_keys(&mut self, node: &mut Node, batch: &mut Batch) -> bool {
+        while let Some(slot) = node.changed_slots().and_then(SlotSet::pop) {
+            let fits =
+                if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
+            if !fits {
+                node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
+                return false;
+            }
+            if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key)) {
+                node.unmark_contributions(slot);
+            }
         }
-        if matches!(node.slot_content(slot), SlotContent::Contribution(_)) {
-            node.unmark_contributions(slot);
-        }
+        true
     }
-    true
+
+    /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.
+    fn copy_if_needed(&mut self, node: &Node, slot: EntrySlot, batch: &mut Batch) -> bool {
+        match node.slot_content(slot) {
+            SlotContent::Attribute(..) => self.copied.insert(slot),
+            SlotContent::Contribution(key) if is_control(key) => {
+                node.contribution_slots(key).for_each(|slot| self.copied.insert(slot));
+            }
+            SlotContent::Vacant | SlotContent::Contribution(_) => {
+                let fits = !self.copied.contains(slot) || batch.put_vacant(slot);
+                if fits {
+                    self.copied.remove(slot);
+                }
+                return fits;
+            }
+        }
+        batch.put_slot(node, slot)
+    }
 }

@@ -24,7 +24,7 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let update = Update::Write { key_len: key.len(), removed: value.is_none(), class, durable, ttl };
-        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.catch_up_if_read())
+        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.catch_up_with(key))
     }
 
     /// Writes a shared key, which every member may write. Returns when this node has stored the write.
@@ -306,7 +306,7 @@ impl Handle {
     }
 
     fn update_shared(&self, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) -> Result<(), CommandError> {
-        self.pass_shared_write(write, ttl, is_beside).inspect(|()| self.0.viewer.catch_up_if_read())
+        self.pass_shared_write(write, ttl, is_beside).inspect(|()| self.0.viewer.catch_up_with(write.key))
     }
 
     /// Passes the write of a shared key to the event loop. A write without a wall time gets the present one.

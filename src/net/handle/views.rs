@@ -29,6 +29,14 @@ impl Handle {
         self.0.viewer.view()
     }
 
+    /// Like [`Handle::view`], but for bruit's own keys. The program's shared keys are missing until it reads a view
+    /// itself, so a node does not copy them for the agent's sake.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_view(&self) -> View {
+        self.0.viewer.own_view()
+    }
+
     /// Returns an iterator over the present view and each next one. A node can have any number of them.
     ///
     /// ```no_run
@@ -38,14 +46,14 @@ impl Handle {
     /// ```
     #[must_use]
     pub fn views(&self) -> Views {
-        self.0.viewer.views()
+        self.0.viewer.views(b"")
     }
 
     /// Returns an iterator over the present attributes and shared keys that begin with `prefix`, and then over their
     /// changes. A node can have any number of them. bruit's own keys appear only if `prefix` begins with `bruit.`.
     #[must_use]
     pub fn follow(&self, prefix: impl AsRef<[u8]>) -> Watch {
-        Watch::new(self.views(), prefix.as_ref())
+        Watch::new(self.0.viewer.views(prefix.as_ref()), prefix.as_ref())
     }
 
     /// Sets an attribute: a key that only this node writes, and that disappears with it.

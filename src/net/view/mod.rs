@@ -21,6 +21,8 @@ mod thread;
 pub(crate) mod value;
 pub(crate) mod viewer;
 
+use crate::net::channels::view_feed::is_control;
+
 /// The attribute by which a member announces that it will leave. Any value counts.
 #[doc(hidden)]
 pub const DEPARTURE_KEY: &str = crate::owners::LEAVING;
@@ -28,9 +30,4 @@ pub const DEPARTURE_KEY: &str = crate::owners::LEAVING;
 /// Whether bruit uses a key for itself. Views do not show such keys.
 pub(crate) fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(&[0]) || is_control(key)
-}
-
-/// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
-pub(crate) fn is_control(key: &[u8]) -> bool {
-    key.starts_with(b"bruit.")
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::{io, thread};
 
 use super::early::Early;
+use super::is_control;
 use super::mirror::Mirror;
 use super::published::Cursor;
 use super::readers::Views;
@@ -31,9 +32,10 @@ pub(crate) struct Viewer {
     /// Whether the thread has been started.
     has_thread: Mutex<bool>,
     first_read: Once,
+    first_own_read: Once,
     /// Whether the program has read a view. Until then, most writers need not wait for the thread.
     is_read: AtomicBool,
-    /// Whether a writer has not waited for the thread, or the thread has not been started.
+    /// Whether a writer has not waited for the thread, or the thread does not copy all keys yet.
     is_behind: AtomicBool,
 }
 
@@ -46,6 +48,7 @@ impl Viewer {
             limits: limits.clone(),
             has_thread: Mutex::new(false),
             first_read: Once::new(),
+            first_own_read: Once::new(),
             is_read: AtomicBool::new(false),
             is_behind: AtomicBool::new(true),
         }
@@ -54,6 +57,7 @@ impl Viewer {
     /// Starts the thread with the attributes of a builder, and waits for the first view.
     pub(crate) fn start_with(&self, early: Early) -> io::Result<()> {
         *self.common.early() = early;
+        self.common.feed.requests.want_all();
         self.start()?;
         self.is_behind.store(false, SeqCst);
         self.catch_up();
@@ -75,10 +79,25 @@ impl Viewer {
     pub(crate) fn view(&self) -> View {
         self.first_read.call_once(|| {
             self.is_read.store(true, SeqCst);
+            self.common.feed.requests.want_all();
             if self.is_behind.load(SeqCst) && self.start().is_ok() {
                 self.catch_up_within(FIRST_READ_WITHIN);
             }
         });
+        self.latest()
+    }
+
+    /// Returns a view for bruit's own use. It may lack the program's shared keys, and the program's latest writes.
+    pub(crate) fn own_view(&self) -> View {
+        self.first_own_read.call_once(|| {
+            if self.start().is_ok() {
+                self.catch_up_within(FIRST_READ_WITHIN);
+            }
+        });
+        self.latest()
+    }
+
+    fn latest(&self) -> View {
         self.common.published.view().unwrap_or_else(|| {
             // If the system had no thread to give, a later call tries again.
             let _ = self.start();
@@ -86,8 +105,10 @@ impl Viewer {
         })
     }
 
-    pub(crate) fn views(&self) -> Views {
-        Views(Cursor::new(&self.common.published, self.view()))
+    /// Returns the views that show the keys with this prefix.
+    pub(crate) fn views(&self, prefix: &[u8]) -> Views {
+        let present = if is_control(prefix) { self.own_view() } else { self.view() };
+        Views(Cursor::new(&self.common.published, present))
     }
 
     /// Asks the thread, if there is one, for a view of the node as it is now. Returns the number of the request.
@@ -116,6 +137,11 @@ impl Viewer {
         if self.is_read.load(SeqCst) {
             self.catch_up();
         }
+    }
+
+    /// Waits until views show the write of a key, if anybody reads that key from them.
+    pub(crate) fn catch_up_with(&self, key: &[u8]) {
+        if is_control(key) { self.catch_up() } else { self.catch_up_if_read() }
     }
 
     /// Writes attributes, whose keys must differ from each other, or keeps them until the node has joined.

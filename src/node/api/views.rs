@@ -31,6 +31,11 @@ impl Node {
         self.states.mark_changes_in(marks);
     }
 
+    /// Marks all slots of the store, after [`Node::mark_changes_in`].
+    pub(crate) fn mark_all_changed(&mut self) {
+        self.states.store.mark_all_changed();
+    }
+
     /// Returns the slots of the store that have changed, after [`Node::mark_changes_in`].
     pub(crate) fn changed_slots(&mut self) -> Option<&mut SlotSet<EntrySlot>> {
         self.states.store.changed.as_deref_mut()

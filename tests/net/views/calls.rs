@@ -38,6 +38,30 @@ fn a_node_reads_its_own_writes() {
 }
 
 #[test]
+fn shared_keys_are_copied_only_for_a_program_that_reads_views() {
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(2_048)).views_from_start(false));
+    let mut orders = a.follow("bruit.order");
+    let set = |key: &str, op| {
+        let write = SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: 0 };
+        a.write_shared(&write).expect("room");
+    };
+    for n in 0..600 {
+        // Slots of the store change hands between attributes and shared keys.
+        a.set_attribute("load", n.to_string()).expect("room");
+        set(&format!("k{n}"), SharedOp::Set(b"v"));
+    }
+    set("bruit.order", SharedOp::Set(b"go"));
+    assert_eq!(orders.next_within(Duration::ZERO).and_then(|change| change.value).expect("written"), "go");
+    let own = a.own_view();
+    assert_eq!((own.keys("").count(), attribute(&own, "a", "load")), (0, Some("599")));
+
+    wait(&a, "all keys are copied", |view| view.keys("k").count() == 600);
+    set("k0", SharedOp::Unset);
+    assert_eq!((a.view().keys("").count(), orders.next_within(Duration::ZERO)), (599, None));
+}
+
+#[test]
 fn writes_get_the_wall_clock() {
     let network = Network::new();
     let [a] = cluster(&network, ["a"]);

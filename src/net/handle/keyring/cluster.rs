@@ -56,7 +56,7 @@ impl ClusterKeys {
     /// # Errors
     /// If the node has four keys, or another one with this id, or if that id was removed less than a day ago.
     pub fn install(&self, key: Key) -> Result<(), ClusterKeysError> {
-        if Orders::of(&self.handle.view()).removed.contains(&key.id()) {
+        if Orders::of(&self.handle.own_view()).removed.contains(&key.id()) {
             return Err(ClusterKeysError::RemovedLately(key.id()));
         }
         self.own.add(&self.handle, key)
@@ -126,7 +126,7 @@ impl ClusterKeys {
     #[doc(hidden)]
     pub fn order_remove(&self, id: KeyId, report: &KeyReport) -> Result<(), ClusterKeysError> {
         check_known(id, report)?;
-        let is_ordered = Orders::of(&self.handle.view()).first.is_some_and(|(_, first)| first == id);
+        let is_ordered = Orders::of(&self.handle.own_view()).first.is_some_and(|(_, first)| first == id);
         if is_ordered || report.members.iter().any(|member| member.in_use() == Some(id)) {
             return Err(ClusterKeysError::InUse(id));
         }

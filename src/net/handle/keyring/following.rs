@@ -97,7 +97,7 @@ impl Follower {
     /// Chooses a key that all members have, after a join. Returns `None` if they could not be asked.
     fn choose(&self) -> Option<()> {
         let handle = self.handle()?;
-        if self.own.has_choice(&Orders::of(&handle.view())) {
+        if self.own.has_choice(&Orders::of(&handle.own_view())) {
             let answers = report::ask(&handle).ok()?;
             drop(handle);
             let heard = Heard::of(answers);
@@ -109,7 +109,7 @@ impl Follower {
     fn apply_orders(&self) {
         let Some(handle) = self.handle() else { return };
         // If the event loop is too busy, the next look tries again.
-        let _ = self.own.follow(&handle, Orders::of(&handle.view()));
+        let _ = self.own.follow(&handle, Orders::of(&handle.own_view()));
         older::tell(&handle, &self.own.describe(&handle));
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn tell(handle: &Handle, own: &MemberKeys) {
     handle.0.shared.snapshot.visit_with_flags(|_, flags| is_needed |= flags & OLDER != 0);
     let text = is_needed.then(|| encode(own));
     let value = text.as_ref().map(String::as_bytes);
-    if handle.view().me().control_attribute(KEY).map(ViewValue::as_bytes) != value {
+    if handle.own_view().me().control_attribute(KEY).map(ViewValue::as_bytes) != value {
         let _ = handle.write(&Write { key: KEY.as_bytes(), value, class: Class::Urgent, durable: false, ttl: None });
     }
 }

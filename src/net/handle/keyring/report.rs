@@ -53,7 +53,7 @@ impl Heard {
 
     /// Makes the report for the members that the node knows now. `own` are its own keys; without them it is left out.
     pub(super) fn report(&self, handle: &Handle, mut own: Option<MemberKeys>) -> KeyReport {
-        let (view, mut members) = (handle.view(), handle.members());
+        let (view, mut members) = (handle.own_view(), handle.members());
         members.sort_by_key(|member| member.name);
         let mut report = KeyReport { removed: Orders::of(&view).removed.into_iter().collect(), ..KeyReport::default() };
         for member in members {

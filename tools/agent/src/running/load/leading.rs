@@ -57,7 +57,7 @@ fn ask(loads: &Loads, Step { run, end }: &Step) -> Result<Option<Answers>, Failu
         Phase::Report if !end => Duration::from_millis(run.patience_ms).min(PATIENCE_MAX),
         Phase::Prepare | Phase::Count | Phase::Report => return Ok(None),
     };
-    let (payload, members) = (output::json(run), loads.handle.view().members().len() as u32);
+    let (payload, members) = (output::json(run), loads.handle.own_view().members().len() as u32);
     let question = Question::new(QUESTION_TOPIC, &payload).timeout(settling + REPLY_WITHIN + FOR_EACH_MEMBER * members);
     loads.handle.ask(question).map(Some).map_err(|error| Failure::new(Code::Failed, error))
 }

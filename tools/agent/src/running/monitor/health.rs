@@ -35,7 +35,7 @@ pub fn ready(shared: &Shared) -> Result<(), String> {
         return Err(format!("the agent is locked out: the other members encrypt with the key {key}, which it lacks"));
     }
     let why = match shared.cx.handle.info().phase {
-        Phase::Joined if shared.cx.handle.view().me().is_leaving() => Some("the agent will leave the cluster soon"),
+        Phase::Joined if shared.cx.handle.own_view().me().is_leaving() => Some("the agent will leave the cluster soon"),
         Phase::Joined if shared.cx.handle.is_ready() => None,
         Phase::Joined => Some("the agent is a member, but does not know yet whether it holds all keys of its cluster"),
         Phase::Idle | Phase::Joining => Some("the agent is still joining; no member has admitted it yet"),

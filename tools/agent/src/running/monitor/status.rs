@@ -148,7 +148,7 @@ fn members(shared: &Shared, snapshot: &Snapshot) -> Vec<Member> {
     let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
     let mut found: Vec<_> = snapshot.members_by_state().collect();
     found.sort_by(|(a, _), (b, _)| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
-    let view = shared.cx.handle.view();
+    let view = shared.cx.handle.own_view();
     let accusers = |member: &bruit::net::Member| {
         let suspicion = snapshot.suspicions.iter().find(|suspicion| suspicion.suspect == member.name);
         suspicion.map_or_else(Vec::new, |suspicion| suspicion.accusers.iter().map(ToString::to_string).collect())

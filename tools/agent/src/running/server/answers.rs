@@ -48,7 +48,7 @@ pub fn members(shared: &Shared) -> Members {
     found.sort_by(|a, b| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
     let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
     let unreachable: HashSet<NodeId> = shared.cx.handle.unreachable_members().into_iter().collect();
-    let view = shared.cx.handle.view();
+    let view = shared.cx.handle.own_view();
     Members {
         schema: 1,
         own: shared.cx.handle.name().to_string(),

@@ -42,7 +42,7 @@ impl Binding {
             (Some((generation, version)), Some(held)) if held.life == generation => held.version == version,
             // A new generation has copies with new versions.
             (_, Some(held)) => held.value == self.value,
-            (_, None) => handle.view().me().attribute(key).is_some_and(|early| early.as_bytes() == self.value),
+            (_, None) => handle.own_view().me().attribute(key).is_some_and(|early| early.as_bytes() == self.value),
         })
     }
 }
