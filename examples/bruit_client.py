@@ -71,9 +71,16 @@ class Connection:
         return line
 
     def request(self, cmd, **fields):
-        """Sends any request that has one answer, and returns that."""
-        self.send(cmd, **fields)
-        return self.receive()
+        """Sends any request that has one answer, and returns that. An interruption closes the connection."""
+        try:
+            self.send(cmd, **fields)
+            return self.receive()
+        except (Refused, TypeError):
+            raise
+        except BaseException:
+            # The next request would get the answer to this one.
+            self.close()
+            raise
 
     def close(self):
         self._lines.close()
@@ -162,10 +169,12 @@ class Agent(Connection):
     def ask(self, topic, payload="", to=None, tags=None, zone=None, timeout=5.0):
         """Returns an `Answer` for each member that was asked, in the order of their arrival."""
         whom = dict(to=to, tags=tags, zone=zone)
-        self.send("ask", topic=topic, timeout_ms=round(timeout * 1000), **encode("payload", payload), **whom)
         answers = []
-        while (line := self.receive())["event"] != "done":
-            answers.append(Answer(line["name"], decode("payload", line), line.get("reason")))
+        # With a connection of its own, an interrupted question is cancelled, and leaves no answers behind.
+        with Connection(self.path) as asking:
+            asking.send("ask", topic=topic, timeout_ms=round(timeout * 1000), **encode("payload", payload), **whom)
+            while (line := asking.receive())["event"] != "done":
+                answers.append(Answer(line["name"], decode("payload", line), line.get("reason")))
         return answers
 
     def answer(self, topic):

@@ -1,5 +1,6 @@
 """Tests examples/bruit_client.py. Usage: python_client.py SOCKET_OF_A SOCKET_OF_B, of two agents in one cluster."""
 
+import signal
 import sys
 import threading
 from pathlib import Path
@@ -63,6 +64,29 @@ def questions():
         raise AssertionError("a topic of bruit can be answered")
 
 
+def interrupted_question():
+    with b.answer("echo") as asked:
+
+        def serve():
+            first = next(asked)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+            second = next(asked)
+            asked.reply(first, first.payload)
+            asked.reply(second, second.payload)
+
+        # A shell makes its background jobs ignore this signal.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        server = threading.Thread(target=serve, daemon=True)
+        server.start()
+        try:
+            a.ask("echo", "first", to="b", timeout=250)
+        except KeyboardInterrupt:
+            assert a.ask("echo", "second", to="b", timeout=250) == [Answer("b", b"second", None)]
+        else:
+            raise AssertionError("the first question was not interrupted")
+        server.join()
+
+
 def rumors_until_the_agent_leaves():
     with b.subscribe("news") as rumors, b.views() as views:
         a.publish("news", "hello")
@@ -71,6 +95,6 @@ def rumors_until_the_agent_leaves():
         assert list(rumors) == [] and len(list(views)) >= 1
 
 
-for test in [views_and_keys, bound_attributes_and_owners, questions, rumors_until_the_agent_leaves]:
+for test in [views_and_keys, bound_attributes_and_owners, questions, interrupted_question, rumors_until_the_agent_leaves]:
     test()
     print("passed:", test.__name__, flush=True)
