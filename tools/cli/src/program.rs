@@ -56,11 +56,15 @@ impl Program {
     /// Runs the command with this standard input, and returns its standard output. An error continues a sentence that
     /// begins with the name of the program.
     pub fn run(&self, input: Vec<u8>, asker: &str, deadline: Instant) -> Result<Vec<u8>, String> {
+        if Instant::now() >= deadline {
+            return Err("was not started, because the time of the question is over".to_owned());
+        }
         let not_started = |error| format!("cannot be started: {error}");
         let mut command = Command::new(&self.path);
         command.args(&self.args).env("BRUIT_ASKER", asker).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut guard = Guard::of(&mut command);
         let mut running = Running(command.spawn().map_err(not_started)?);
+        guard.watch(&running.0);
         let printed = running.connect(input).map_err(not_started)?;
         let (mut output, mut pause) = (None, PAUSES.0);
         loop {
@@ -140,6 +144,8 @@ impl Drop for Running {
 
 /// A process that leads the process group of a command, and kills the group when its standard input is closed. That
 /// happens even if this process is killed. The guard sees neither the command nor the payload.
+///
+/// It also kills the group with the command's own id, because programs such as `timeout` move to that.
 struct Guard(Option<Child>);
 
 impl Guard {
@@ -149,7 +155,9 @@ impl Guard {
         use std::os::unix::process::CommandExt;
 
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", "trap '' HUP INT TERM TSTP TTIN TTOU; read -r _; kill -s KILL 0", "bruit_answer_guard"]);
+        let script = r#"trap '' HUP INT TERM TSTP TTIN TTOU
+read -r own && { read -r _; kill -s KILL -- "-$own"; }; kill -s KILL 0"#;
+        shell.args(["-c", script, "bruit_answer_guard"]);
         let guard = shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         if let Ok(guard) = &guard {
             command.process_group(guard.id().cast_signed());
@@ -160,6 +168,14 @@ impl Guard {
     #[cfg(not(unix))]
     const fn of(_command: &mut Command) -> Self {
         Self(None)
+    }
+
+    /// Tells the guard the id of the command.
+    fn watch(&mut self, command: &Child) {
+        if let Some(input) = self.0.as_mut().and_then(|guard| guard.stdin.as_mut()) {
+            // Ignore an error: the guard has been killed.
+            let _ = input.write_all(format!("{}\n", command.id()).as_bytes());
+        }
     }
 
     fn kill_group(&mut self) {

@@ -181,6 +181,8 @@ pub enum Outcome {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename = "question")]
 pub struct Question {
+    /// The time at which the agent sent the question, by RFC 3339.
+    pub time: String,
     /// The number by which the client replies.
     pub id: u64,
     /// The name of the asker.
@@ -188,7 +190,7 @@ pub struct Question {
     /// The payload.
     #[serde(flatten)]
     pub payload: Payload,
-    /// The time that the client has for its reply.
+    /// The time that the client has for its reply, from `time` on.
     pub left_ms: u64,
     /// Whether this is a message. Its sender has got a receipt, and does not see the reply.
     pub message: bool,

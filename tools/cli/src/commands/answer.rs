@@ -20,7 +20,7 @@ use crate::program::Program;
 /// Runs the command once for each question, without a shell. It gets the payload on standard input, and the name of the
 /// asker in BRUIT_ASKER. If it succeeds, its standard output is the answer. If it fails or prints more than 64 KiB, the
 /// asker learns at once that this member is silent. The command and the processes that it starts are killed when the
-/// question is over, or when `bruit answer` ends. Exit code 0 if the agent leaves the cluster.
+/// timeout of the question is over, or when `bruit answer` ends. Exit code 0 if the agent leaves the cluster.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -53,6 +53,11 @@ pub fn run(args: Args) -> Result<(), Failure> {
     })
 }
 
+/// Returns how long a question has waited in the socket, for example while this process was stopped.
+fn age(question: &Question) -> Duration {
+    humantime::parse_rfc3339(&question.time).ok().and_then(|sent| sent.elapsed().ok()).unwrap_or_default()
+}
+
 struct Answerer {
     program: Program,
     replies: Mutex<Sender>,
@@ -67,7 +72,7 @@ impl Answerer {
                 Next::Line(line) => parse(&line)?,
                 Next::Closed | Next::Nothing => return Err(client.closed()),
             };
-            let deadline = Instant::now() + Duration::from_millis(question.left_ms);
+            let deadline = Instant::now() + Duration::from_millis(question.left_ms).saturating_sub(age(&question));
             let (id, from, payload) = (question.id, question.from.clone(), question.payload.bytes()?);
             let work = move || self.reply(id, &question.from, self.program.run(payload, &question.from, deadline));
             if let Err(error) = thread::Builder::new().spawn_scoped(scope, work) {

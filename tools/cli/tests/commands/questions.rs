@@ -129,7 +129,17 @@ fn only_a_command_that_succeeds_gives_an_answer() {
 fn commands_end_with_their_question_and_with_the_answerer() {
     let dir = scratch("answer-kills");
     let [a] = cluster(&dir);
-    let answerer = Answerer::start(&a, &["t"], &["sh", "-c", r#"read -r file; sleep 999 & echo $! >"$file"; wait"#]);
+    let script = r#"read -r file; sleep 999 & echo $! >"$file"; wait"#;
+    // `timeout` moves to a process group of its own.
+    let answerer = Answerer::start(&a, &["t"], &["timeout", "999", "sh", "-c", script]);
+    let plain = Answerer::start(&a, &["plain"], &["sh", "-c", script]);
+    let mut other = Client::new(&a);
+    let file = dir.join("plain");
+    other.send(&json!({"cmd": "ask", "topic": "plain", "payload": text(&file), "timeout_ms": 999_000}).to_string());
+    assert!(runs(&file));
+    plain.kill();
+    until("it is killed", || !runs(&file));
+
     let (short, long) = (dir.join("short"), dir.join("long"));
     let mut asker = Client::new(&a);
     asker.send(&json!({"cmd": "ask", "topic": "t", "payload": text(&long), "timeout_ms": 999_000}).to_string());
@@ -144,6 +154,26 @@ fn commands_end_with_their_question_and_with_the_answerer() {
     answerer.kill();
     until("it is killed", || !runs(&long));
     assert_eq!(asker.line()["reason"], "silent");
+}
+
+#[test]
+fn a_question_that_expires_during_a_pause_runs_no_command() {
+    let dir = scratch("answer-late");
+    let ([a], file) = (cluster(&dir), dir.join("handled"));
+    let answerer = Answerer::start(&a, &["t", "--at-once", "1"], &["tee", "-a", text(&file)]);
+    let signal = |name: &str| {
+        let sent = std::process::Command::new("kill").args([name, &answerer.0.id().to_string()]).status();
+        assert!(sent.expect("kill(1)").success());
+    };
+    signal("-STOP");
+    let stat = format!("/proc/{}/stat", answerer.0.id());
+    until("it has stopped", || std::fs::read_to_string(&stat).is_ok_and(|stat| stat.contains(") T ")));
+    assert_eq!(a.ask(&["ask", "t", "late", "--timeout", "1s"]).code, 4);
+    // The time at the member can end a little after that of the asker.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    signal("-CONT");
+    assert_eq!(ask(&a, &["t", "in time"], "").0, 0);
+    assert_eq!(std::fs::read_to_string(&file).expect("written"), "in time");
 }
 
 #[test]

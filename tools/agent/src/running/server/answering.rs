@@ -16,6 +16,7 @@ use bruit_terminal::failure::{Code, Failure};
 use serde::Serialize;
 
 use super::asking::{Versioned, refused};
+use crate::protocol::event::timestamp;
 use crate::protocol::framing::{self, Line};
 use crate::protocol::questions::{AT_ONCE, AT_ONCE_MAX, Answer, Payload, Question, check_topic};
 use crate::protocol::sockets::Stream;
@@ -138,8 +139,8 @@ impl Session<'_> {
     fn send_question(&self, id: u64, asked: Asked) -> io::Result<()> {
         let (from, message) = (asked.from().to_string(), asked.is_message());
         let left = if message { MESSAGE_WITHIN } else { asked.time_left() };
-        let line =
-            Question { id, from, payload: Payload::of(asked.payload().to_vec()), left_ms: millis(left), message };
+        let payload = Payload::of(asked.payload().to_vec());
+        let line = Question { time: timestamp(), id, from, payload, left_ms: millis(left), message };
         locked(&self.open).insert(id, (asked, Instant::now() + left + GRACE));
         self.send(&Versioned::new(line))
     }
