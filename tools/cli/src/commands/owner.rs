@@ -55,7 +55,7 @@ fn text(found: &Owners, paint: Paint) -> String {
     let (key, view) = (shown(&found.key, found.key_hex.as_deref()), &found.view);
     if found.owners.is_empty() {
         return format!(
-            "{key} has no owner in the view {view}: no member matches that has joined and is not leaving\n"
+            "{key} has no owner in the view {view}: no usable member matches. Members that are joining or leaving own nothing\n"
         );
     }
     let mut table = Table::new(&["name", "address", "zone"]);

@@ -107,7 +107,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
 /// Keeps the connection open. The agent sends nothing, so this returns only when the agent and the attribute are gone.
 fn hold(client: &mut Client) -> Result<(), Failure> {
     client.next_within(None)?;
-    Err(client.closed())
+    Err(client.closed().advise("the attribute has ended with the agent; set it again when the agent is back"))
 }
 
 /// Converts a duration to milliseconds, for a request.

@@ -83,11 +83,12 @@ fn the_selected_members_answer_or_are_named() {
 fn mistakes_are_explained() {
     let [a] = cluster(&scratch("ask-mistakes"));
     let _answerer = Answerer::start(&a, &["taken"], &["cat"]);
-    let cases: [(&[&str], i32, &str); 9] = [
+    let cases: [(&[&str], i32, &str); 10] = [
         (&["ask", "t", "--to", "nobody"], 1, "no member has the name \"nobody\""),
         (&["ask", "t", "--tag", "role=none"], 1, "no member has these tags"),
         (&["ask", "t", "--tag", "k=1", "--tag", "k=2"], 2, "two values"),
         (&["ask", "t", "--timeout", "0s"], 2, "at least 1 ms"),
+        (&["ask", "t", "--timeout", "25h"], 2, "at most a day"),
         (&["ask", "t", "-"], 1, "65537 bytes"),
         (&["ask", "bruit.x"], 2, "for itself"),
         (&["answer", "bruit.x", "--", "cat"], 2, "for itself"),

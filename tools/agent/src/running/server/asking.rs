@@ -17,6 +17,8 @@ use crate::running::convert::millis;
 
 /// How often the agent checks whether the client has gone, which cancels its question.
 const LOOK_FOR_END: Duration = Duration::from_millis(250);
+/// The longest timeout of a [`Question`].
+const TIMEOUT_MAX_MS: u64 = 86_400_000;
 
 /// A line with the version of its schema.
 #[derive(Serialize)]
@@ -54,8 +56,8 @@ pub fn ask(mut out: &Stream, handle: &Handle, asked: &Ask) -> io::Result<()> {
 
 fn begin(handle: &Handle, asked: &Ask) -> Result<Answers, Failure> {
     check_topic(&asked.topic)?;
-    if asked.timeout_ms == Some(0) {
-        return Err(Failure::new(Code::Usage, "the timeout must be at least 1 ms"));
+    if asked.timeout_ms.is_some_and(|ms| !(1..=TIMEOUT_MAX_MS).contains(&ms)) {
+        return Err(Failure::new(Code::Usage, "the timeout must be at least 1 ms, and at most a day"));
     }
     let (topic, payload) = (&asked.topic, asked.payload()?);
     let mut question = if asked.message { Question::message(topic, &payload) } else { Question::new(topic, &payload) };
