@@ -18,6 +18,8 @@ use tokio::task::coop::unconstrained;
 
 #[path = "node/in_memory.rs"]
 mod in_memory;
+#[path = "node/keyring.rs"]
+mod keyring;
 #[path = "node/questions.rs"]
 mod questions;
 #[path = "node/views.rs"]
