@@ -55,7 +55,7 @@ pub struct Options {
     ///
     /// With a longer queue readers may pause for longer. Each slot of the queue has room for
     /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been
-    /// used. A slot uses only 128 bytes if its payloads never exceed 72 bytes.
+    /// used. A slot uses only 128 bytes if its payloads never exceed 72 bytes, or if about 1,024 rumors wait at most.
     pub rumors: usize,
     /// The number of publications that may wait for the event loop. Default: 256. When the queue is full,
     /// [`Handle::publish`](super::Handle::publish) waits for room, and `try_publish` fails. A longer queue

@@ -11,7 +11,7 @@ use loom::thread::{self, JoinHandle};
 
 use crate::net::lock_free::atomic::AtomicU64;
 use crate::net::lock_free::on_demand::OnDemand;
-use crate::net::lock_free::ring::{KnownHead, Ring};
+use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
 use crate::net::{Handle, deliveries};
@@ -83,8 +83,8 @@ fn ring_gives_each_item_whole_to_one_reader() {
     }
     let ring = Arc::new(Ring::new(1, 1));
     let readers = [spawn(&ring, pop), spawn(&ring, pop)];
-    let mut head = KnownHead::default();
-    let pushed: Vec<u8> = (1..=2).filter(|&n| ring.push(&mut head, [n.into(), 0, 0, 0, 0], &[n])).collect();
+    let mut cursor = Cursor::default();
+    let pushed: Vec<u8> = (1..=2).filter(|&n| ring.push(&mut cursor, [n.into(), 0, 0, 0, 0], &[n])).collect();
     let mut popped: Vec<u8> = readers.into_iter().filter_map(|reader| reader.join().unwrap()).collect();
     popped.extend(pop(&ring));
     popped.sort_unstable();

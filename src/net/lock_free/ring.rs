@@ -5,10 +5,12 @@
 //! consist of atomic words, so this is no undefined behaviour.
 //!
 //! ```text
-//!   slot, 128 bytes:  stamp | payload length | record | the first 72 bytes of the payload
-//!   overflow:         the rest of the payload, in an area of its own for each slot
+//!   slot, 128 bytes:  stamp | area, payload length | record | the first 72 bytes of the payload
+//!   overflow:         the rest of the payload, in one of as many areas as there are slots
 //! ```
-//! So short payloads use only two cache lines each, however long a payload may be.
+//! So short payloads use only two cache lines each, however long a payload may be. Long ones take the areas in turn. The
+//! writer returns to the first area when it finds the ring empty, so the areas of a long ring become resident only if
+//! its readers fall behind.
 //!
 //! A *position* has the index of a slot in its low bits, and the number of the lap around the ring in its high bits. The
 //! stamp of a slot is the position at which it was last written, plus one.
@@ -27,6 +29,8 @@ const SLOT_WORDS: usize = 16;
 const HEADER_WORDS: usize = 2 + RECORD_WORDS;
 /// The number of bytes of a payload that lie in the slot itself.
 const INLINE: usize = (SLOT_WORDS - HEADER_WORDS) * WORD;
+/// The number of overflow areas that the writer uses before it looks whether the ring is empty.
+const USUAL_AREAS: usize = 1_024;
 
 /// The part of an item that has a fixed length.
 pub(crate) type Record = [u64; RECORD_WORDS];
@@ -47,16 +51,21 @@ pub(crate) struct Ring {
     /// The index of the word at which the first slot begins, so that slots are aligned to cache lines.
     first_word: usize,
     overflow: Box<[AtomicU64]>,
-    /// The number of words that each slot has in `overflow`.
+    /// The number of words of each area in `overflow`.
     overflow_words: usize,
     capacity: usize,
     /// The difference between two positions of the same slot in successive laps. It is a power of two.
     lap: u64,
 }
 
-/// The writer's copy of the head. While the ring has room, the writer need not load the line that the readers change.
+/// The part of the ring's state that only the writer uses.
 #[derive(Debug, Default)]
-pub(crate) struct KnownHead(u64);
+pub(crate) struct Cursor {
+    /// A copy of the head. While the ring has room, the writer need not load the line that the readers change.
+    head: u64,
+    /// The next overflow area to use.
+    area: usize,
+}
 
 impl Ring {
     /// Makes room for `capacity` items, with payloads of at most `len_max` bytes.
@@ -98,26 +107,37 @@ impl Ring {
     }
 
     /// Adds an item. Returns `false` if the ring is full. Only one thread may call this.
-    pub(crate) fn push(&self, known_head: &mut KnownHead, record: Record, payload: &[u8]) -> bool {
+    pub(crate) fn push(&self, cursor: &mut Cursor, record: Record, payload: &[u8]) -> bool {
         let tail = self.tail.0.load(Relaxed);
-        if tail == known_head.0 + self.lap {
+        if tail == cursor.head + self.lap {
             // `Acquire` orders the writes below after the copy of the reader that has claimed the slot.
-            known_head.0 = self.head.0.load(Acquire);
-            if tail == known_head.0 + self.lap {
+            cursor.head = self.head.0.load(Acquire);
+            if tail == cursor.head + self.lap {
                 return false;
             }
         }
         let [stamp, len, words @ ..] = self.slot(tail);
-        len.store(payload.len() as u64, Relaxed);
         words.iter().zip(record).for_each(|(word, value)| word.store(value, Relaxed));
         let (inline, rest) = payload.split_at(payload.len().min(INLINE));
         store_bytes(&words[RECORD_WORDS..], inline);
+        let mut area = 0;
         if !rest.is_empty() {
-            store_bytes(self.overflow_of(tail), rest);
+            area = self.take_area(cursor, tail);
+            store_bytes(self.area(area), rest);
         }
+        len.store((area as u64) << 32 | payload.len() as u64, Relaxed);
         self.tail.0.store(self.after(tail), Relaxed);
         stamp.store(tail + 1, Release);
         true
+    }
+
+    /// Returns a free overflow area. The ring must have a free slot.
+    fn take_area(&self, cursor: &mut Cursor, tail: u64) -> usize {
+        if cursor.area == self.capacity || cursor.area >= USUAL_AREAS && self.head.0.load(Acquire) == tail {
+            cursor.area = 0;
+        }
+        cursor.area += 1;
+        cursor.area - 1
     }
 
     /// Removes the oldest item. Returns its record, and replaces the content of `payload` with its payload.
@@ -126,12 +146,13 @@ impl Ring {
             let head = self.oldest()?;
             let [_, len, words @ ..] = self.slot(head);
             let record = core::array::from_fn(|nth| words[nth].load(Relaxed));
-            let len = len.load(Relaxed) as usize;
+            let word = len.load(Relaxed);
+            let (area, len) = ((word >> 32) as usize, word as u32 as usize);
             payload.resize(len, 0);
             let (inline, rest) = payload.split_at_mut(len.min(INLINE));
             load_bytes(&words[RECORD_WORDS..], inline);
             if !rest.is_empty() {
-                load_bytes(self.overflow_of(head), rest);
+                load_bytes(self.area(area), rest);
             }
             if self.head.0.compare_exchange(head, self.after(head), SeqCst, Relaxed).is_ok() {
                 return Some(record);
@@ -160,8 +181,8 @@ impl Ring {
         from_slot.first_chunk().expect("the ring has one slot more than its capacity")
     }
 
-    fn overflow_of(&self, position: u64) -> &[AtomicU64] {
-        &self.overflow[self.index(position) * self.overflow_words..][..self.overflow_words]
+    fn area(&self, area: usize) -> &[AtomicU64] {
+        &self.overflow[area * self.overflow_words..][..self.overflow_words]
     }
 }
 
@@ -184,7 +205,7 @@ mod tests {
     #[test]
     fn behaves_like_a_bounded_queue() {
         for (capacity, len_max) in [(2, 0), (3, 1), (4, INLINE), (5, INLINE + 1), (7, 200)] {
-            let (ring, mut known_head) = (Ring::new(capacity, len_max), KnownHead::default());
+            let (ring, mut cursor) = (Ring::new(capacity, len_max), Cursor::default());
             let (mut model, mut read) = (VecDeque::new(), Vec::new());
             assert_eq!(ring.slot(0).as_ptr().addr() % 128, 0);
             for n in 0..if cfg!(miri) { 100 } else { 5_000 } {
@@ -194,10 +215,25 @@ mod tests {
                 } else {
                     let (record, payload) = item(n, len_max);
                     let has_room = model.len() < capacity;
-                    assert_eq!(ring.push(&mut known_head, record, &payload), has_room);
+                    assert_eq!(ring.push(&mut cursor, record, &payload), has_room);
                     model.extend(has_room.then_some((record, payload)));
                 }
                 assert_eq!((ring.len(), ring.is_empty()), (model.len(), model.is_empty()));
+            }
+        }
+    }
+
+    #[test]
+    #[cfg_attr(miri, ignore = "too slow")]
+    fn further_areas_are_used_only_for_a_backlog() {
+        let (capacity, len_max) = (3 * USUAL_AREAS, 200);
+        let (ring, mut cursor, mut read) = (Ring::new(capacity, len_max), Cursor::default(), Vec::new());
+        for (backlog, areas_max) in [(10, USUAL_AREAS + 10), (capacity as u64, capacity)] {
+            for first in (0..10_000).step_by(backlog as usize) {
+                let items = || (first..first + backlog).map(|n| item(n, len_max));
+                assert!(items().all(|(record, payload)| ring.push(&mut cursor, record, &payload)));
+                assert!(items().all(|(record, payload)| ring.pop(&mut read) == Some(record) && read == payload));
+                assert!(cursor.area <= areas_max);
             }
         }
     }
@@ -218,9 +254,9 @@ mod tests {
         };
         let read = std::thread::scope(|scope| {
             let readers = [(); 3].map(|()| scope.spawn(read_all));
-            let mut known_head = KnownHead::default();
+            let mut cursor = Cursor::default();
             for (record, payload) in (0..items).map(|n| item(n, len_max)) {
-                while !ring.push(&mut known_head, record, &payload) {
+                while !ring.push(&mut cursor, record, &payload) {
                     std::thread::yield_now();
                 }
             }

@@ -8,7 +8,7 @@ use arrayvec::ArrayVec;
 use super::queue::Queue;
 use super::record::{self, Marker};
 use crate::RumorRef;
-use crate::net::lock_free::ring::{KnownHead, Record};
+use crate::net::lock_free::ring::{Cursor, Record};
 use crate::net::wakeups::doorbell::Doorbell;
 use crate::net::wakeups::readiness::Signal;
 
@@ -23,7 +23,7 @@ const WAKE_AFTER_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Deliveries {
     queue: Arc<Queue>,
-    known_head: KnownHead,
+    cursor: Cursor,
     /// The wake-up channel for the readers of this queue, and the one for the readers of all queues of the node.
     doorbells: ArrayVec<Doorbell, 2>,
     /// Wakes a reader that sleeps on the node's file descriptor.
@@ -40,7 +40,7 @@ impl Deliveries {
     pub(super) fn new(queue: Arc<Queue>, doorbell: Doorbell) -> Self {
         let wake_after = (queue.ring.capacity() / 4).clamp(1, WAKE_AFTER_MAX);
         let doorbells = [doorbell].into_iter().collect();
-        Self { queue, known_head: KnownHead::default(), doorbells, signal: None, since_wake: 0, wake_after, lost: 0 }
+        Self { queue, cursor: Cursor::default(), doorbells, signal: None, since_wake: 0, wake_after, lost: 0 }
     }
 
     /// Makes the writer raise this signal whenever it wakes the readers.
@@ -101,7 +101,7 @@ impl Deliveries {
     }
 
     fn push(&mut self, record: Record, payload: &[u8]) -> bool {
-        let is_queued = self.queue.ring.push(&mut self.known_head, record, payload);
+        let is_queued = self.queue.ring.push(&mut self.cursor, record, payload);
         self.since_wake += usize::from(is_queued);
         if self.since_wake >= self.wake_after {
             self.wake_readers();
