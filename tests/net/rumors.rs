@@ -186,6 +186,21 @@ fn batches_may_exceed_the_queue() {
 }
 
 #[test]
+fn full_nodes_let_no_rumor_overtake_another() {
+    let [a, _b] = cluster([options(), options()]);
+    // A bulk rumor evicts none that is still queued, whereas an urgent one may.
+    let of =
+        |n: usize| Publication { topic: Topic::new("t"), class: [Class::Bulk, Class::Urgent][n % 2], payload: b"x" };
+    let all: Vec<_> = (0..100_000).map(of).collect();
+    let results = a.publish_until_full(&all);
+    let published = results.iter().take_while(|result| result.is_ok()).count();
+    let is_full = |result: &Result<_, _>| matches!(result, Err(CommandError::Refused(Refusal::RumorsWait { .. })));
+    assert!(published > 0 && published < all.len() && results[published..].iter().all(is_full), "{published}");
+    until("the published ones are counted", || io(&a, "rumors_taken") == published as u64);
+    assert_eq!(io(&a, "rumors_refused"), 0);
+}
+
+#[test]
 fn slow_readers_can_reread_lost_rumors() {
     const N: u64 = 20;
     let [a, b] = cluster([options(), Options { rumors: 4, ..options() }]);

@@ -2,7 +2,7 @@
 //! at start. The publisher copies its payload into a slot and queues a ticket for this slot. The loop copies the
 //! payload out.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender};
 
@@ -15,15 +15,21 @@ use crate::types::{Class, Refusal, RumorId, Topic};
 /// The highest number of rumors that a node takes from its handles for publication in one round of the event loop.
 pub(crate) const PUBLICATIONS_PER_ROUND: usize = 256;
 
-/// The channel for the answer, if the publisher waits for one.
-pub(crate) type Reply = Option<Sender<Result<RumorId, Refusal>>>;
+/// The way back to a publisher that waits for its answer.
+#[derive(Clone, Debug)]
+pub(crate) struct Reply {
+    pub answers: Sender<Result<RumorId, Refusal>>,
+    /// Shared by publications that must not overtake each other. Once the node has had no room for one of them, it has
+    /// that refusal, and the later ones get it too.
+    pub halt: Option<Arc<OnceLock<Refusal>>>,
+}
 
 #[derive(Debug)]
 struct Queued {
     topic: Topic,
     class: Class,
     ticket: Ticket,
-    reply: Reply,
+    reply: Option<Reply>,
 }
 
 /// The memory through which handles pass rumors to the event loop for publication.
@@ -59,7 +65,7 @@ pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publicat
 
 impl Publisher {
     /// Queues a publication. It does not wake the event loop: see [`Publisher::claim_wake_up`].
-    pub(crate) fn put(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), CommandError> {
+    pub(crate) fn put(&self, publication: &Publication<'_>, reply: Option<Reply>) -> Result<(), CommandError> {
         let Publication { topic, class, payload } = *publication;
         if payload.len() > self.len_max {
             return Err(CommandError::Refused(Refusal::PayloadTooLong { got: payload.len(), max: self.len_max }));
@@ -99,7 +105,7 @@ impl Publications {
     }
 
     /// Takes the next publication, with the channel for its answer.
-    pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Reply)> {
+    pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Option<Reply>)> {
         let Queued { topic, class, ticket, reply } = self.queue.try_recv().ok()?;
         let payload = &mut self.payload[..ticket.len()];
         self.common.payloads.take(ticket, payload);

@@ -1,12 +1,11 @@
 //! The calls that publish rumors, subscribe to them, and read them.
 
 use core::time::Duration;
-
-use crossbeam_channel::Sender;
+use std::sync::{Arc, OnceLock};
 
 use super::Handle;
 use crate::net::channels::commands::{Request, receive};
-use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
+use crate::net::channels::publications::{PUBLICATIONS_PER_ROUND, Reply};
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
 use crate::net::wakeups::reader_backoff::poll_until;
@@ -21,8 +20,8 @@ impl Handle {
     /// When the node refuses the rumor, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
     /// event loop does not accept or answer the request.
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
-        let (reply, answer) = crossbeam_channel::bounded(1);
-        self.put_when_room(&Publication { topic, class, payload }, reply)?;
+        let (answers, answer) = crossbeam_channel::bounded(1);
+        self.put_when_room(&Publication { topic, class, payload }, Reply { answers, halt: None })?;
         self.wake_for_publications();
         receive(&answer)?.map_err(CommandError::Refused)
     }
@@ -30,7 +29,23 @@ impl Handle {
     /// Publishes several rumors. Like [`Handle::publish`], but waits for the event loop once and not for each rumor.
     /// Returns one result for each publication, in the order of `publications`.
     pub fn publish_all(&self, publications: &[Publication<'_>]) -> Vec<Result<RumorId, CommandError>> {
-        let (reply, answers) = crossbeam_channel::bounded::<Result<RumorId, Refusal>>(publications.len());
+        self.publish_batch(publications, None)
+    }
+
+    /// Like [`Handle::publish_all`], but stops at the first rumor for which the node has no room. That rumor and the later
+    /// ones get [`Refusal::RumorsWait`], unless they are too long, and do not count as refused. So the caller can try them
+    /// again later, and they keep their order.
+    pub fn publish_until_full(&self, publications: &[Publication<'_>]) -> Vec<Result<RumorId, CommandError>> {
+        self.publish_batch(publications, Some(Arc::default()))
+    }
+
+    fn publish_batch(
+        &self,
+        publications: &[Publication<'_>],
+        halt: Option<Arc<OnceLock<Refusal>>>,
+    ) -> Vec<Result<RumorId, CommandError>> {
+        let (sender, answers) = crossbeam_channel::bounded(publications.len());
+        let reply = Reply { answers: sender, halt };
         let mut has_timed_out = false;
         let mut answered = || {
             // A missing answer is a sign that the event loop hangs. In this case, do not wait for the answers to the
@@ -70,7 +85,7 @@ impl Handle {
             }
         }
         // Drop this sender, or `answers` would not disconnect when the event loop ends.
-        drop(reply);
+        drop(reply.answers);
         results.into_iter().map(|result| result.unwrap_or_else(&mut answered)).collect()
     }
 
@@ -87,11 +102,7 @@ impl Handle {
     }
 
     /// Queues a publication. Waits for room unless the event loop hangs.
-    fn put_when_room(
-        &self,
-        publication: &Publication<'_>,
-        reply: Sender<Result<RumorId, Refusal>>,
-    ) -> Result<(), CommandError> {
+    fn put_when_room(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), CommandError> {
         let put = || match self.0.publisher.put(publication, Some(reply.clone())) {
             Err(CommandError::QueueFull) if self.0.shared.has_stopped() => Some(Err(CommandError::Stopped)),
             Err(CommandError::QueueFull) => None,

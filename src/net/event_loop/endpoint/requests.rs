@@ -1,5 +1,7 @@
 //! Carries out the requests of handles: commands, calls about keys, publications, and leaving the cluster.
 
+use std::sync::OnceLock;
+
 use arrayvec::ArrayVec;
 
 use super::Endpoint;
@@ -140,11 +142,21 @@ impl Endpoint {
                 self.follow_first_loop(now);
             }
             let Some((publication, reply)) = self.publications.next() else { break };
-            let done = self.node.handle_input(now, Input::Publish(publication));
-            self.io.rumors_taken += 1;
-            self.io.rumors_refused += u64::from(done.is_err());
+            let halt = reply.as_ref().and_then(|reply| reply.halt.as_deref());
+            let done = match halt.and_then(OnceLock::get) {
+                Some(refusal) => Err(*refusal),
+                None => self.node.handle_input(now, Input::Publish(publication)),
+            };
+            if let (Some(halt), Err(refusal @ Refusal::RumorsWait { .. })) = (halt, done) {
+                // Only this thread writes the cell, so this never waits.
+                let _ = halt.set(refusal);
+            } else {
+                self.io.rumors_taken += 1;
+                self.io.rumors_refused += u64::from(done.is_err());
+            }
             if let Some(reply) = reply {
-                answers.push((reply, done.map(|()| self.node.published().expect("it has just been published"))));
+                let id = done.map(|()| self.node.published().expect("it has just been published"));
+                answers.push((reply.answers, id));
             }
         }
         self.pending.work |= !self.publications.is_empty();
