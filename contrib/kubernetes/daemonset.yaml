@@ -72,7 +72,7 @@ spec:
               cpu: 10m
               memory: 16Mi
             limits:
-              memory: 64Mi
+              memory: 128Mi
           # The folder of the socket belongs to root on the host. Without capabilities, root can do no more than write
           # there.
           securityContext:

@@ -32,21 +32,31 @@ impl Limits {
     /// It is no failure that the agent leaves the cluster, unless the count has not been reached.
     pub fn follow(&self, client: &mut Client, show: impl Fn(&str) -> Result<bool, Failure>) -> Result<u64, Failure> {
         let mut seen = 0;
-        while self.count != Some(seen) {
-            let patience = self.end.map(|end| end.saturating_duration_since(Instant::now()));
-            if patience == Some(Duration::ZERO) {
-                break;
-            }
+        while let Some(patience) = self.patience(seen) {
             match client.next_within(patience)? {
-                Next::Line(line) if is_farewell(&line) => {
-                    return if self.count.is_some() { Err(client.closed()) } else { Ok(seen) };
-                }
+                Next::Line(line) if is_farewell(&line) => return self.on_farewell(client).map(|()| seen),
                 Next::Line(line) => seen += u64::from(show(&line)?),
                 Next::Closed => return Err(client.closed()),
                 Next::Nothing => break,
             }
         }
         Ok(seen)
+    }
+
+    /// Returns how long to wait for more after `seen` items, or `None` if a limit is reached.
+    pub fn patience(&self, seen: u64) -> Option<Option<Duration>> {
+        let patience = self.end.map(|end| end.saturating_duration_since(Instant::now()));
+        (!self.is_complete(seen) && patience != Some(Duration::ZERO)).then_some(patience)
+    }
+
+    /// Whether the count is reached.
+    pub fn is_complete(&self, seen: u64) -> bool {
+        self.count == Some(seen)
+    }
+
+    /// Fails if a count was given, for an agent that has left the cluster before it was reached.
+    pub fn on_farewell(&self, client: &Client) -> Result<(), Failure> {
+        if self.count.is_some() { Err(client.closed()) } else { Ok(()) }
     }
 
     /// Fails if the timeout has ended before the count was reached. `noun` names the counted items.

@@ -7,7 +7,7 @@ use bruit_agent::protocol::REQUEST_MAX;
 
 /// The most bytes of a payload or value that fit into a request. In a request, each byte may take two hexadecimal
 /// digits, and the other fields need some room.
-const MAX: usize = REQUEST_MAX as usize / 2 - 1_024;
+pub const MAX: usize = REQUEST_MAX as usize / 2 - 1_024;
 
 /// Returns the bytes of an argument, or of standard input if the argument is `-`. `what` is the name of these bytes in
 /// error messages, such as `value`.

@@ -8,6 +8,8 @@ use super::{KEYS, MinorityWrites, Origin, Resolved, Seed, Settings, key_value};
 
 /// The longest name of a zone, and the longest key and value of a tag, in bytes.
 const TEXT_MAX: usize = 255;
+/// The lowest and the highest `subscriber_buffer`.
+const SUBSCRIBER_BUFFER: [usize; 2] = [4 << 10, 1 << 30];
 
 /// Returns all mistakes that would prevent a node from starting. Each one has a message, and the line of the wrong
 /// value in the configuration file, or `usize::MAX` if the value is not from the file.
@@ -39,6 +41,10 @@ pub fn mistakes(resolved: &Resolved, file: &str, is_complete: bool) -> Vec<(usiz
         if is_set && settings.key_file.is_none() {
             add(&[path], format!("{path} needs key_file; without keys, nothing is sealed anyway"));
         }
+    }
+    let (bytes, [min, max]) = (settings.subscriber_buffer, SUBSCRIBER_BUFFER);
+    if !(min..=max).contains(&bytes) {
+        add(&["subscriber_buffer"], format!("subscriber_buffer is {bytes}; it can be {min} to {max}"));
     }
     if let Err(wrong) = settings.zones.links() {
         add(&["zones.links"], wrong);

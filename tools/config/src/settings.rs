@@ -13,6 +13,9 @@ use super::{DEFAULT_PORT, HttpAddr, KEYS, LogFormat, MinorityWrites, Setting as 
 
 /// The label of the cluster if the configuration has none.
 pub const DEFAULT_CLUSTER: &str = "default";
+/// An agent has room for this many rumors of 64 bytes in its store, in its window of each origin, and in the queue from
+/// its event loop. So a burst of that size survives if any agent, or any of its threads, is held up meanwhile.
+const BURST: u32 = 32_768;
 
 /// All settings of an agent.
 #[derive(Clone, Debug)]
@@ -76,6 +79,8 @@ pub struct Settings {
     pub loops: Loops,
     /// Whether each event loop gets a processor core of its own.
     pub pin_loops: bool,
+    /// The most bytes of rumors that wait for one subscriber of the control socket.
+    pub subscriber_buffer: usize,
     /// The protocol's parameters.
     pub protocol: Config,
     /// The capacities of the node's tables and queues.
@@ -117,9 +122,10 @@ impl Settings {
             data_dir: None,
             loops: Loops::ONE,
             pin_loops: false,
+            subscriber_buffer: 8 << 20,
             protocol: Config::new(profile),
-            limits: Limits::default(),
-            net: Options::default(),
+            limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
+            net: Options { rumors: BURST as usize, ..Options::default() },
             zones: ZoneSettings::default(),
         }
     }

@@ -40,6 +40,9 @@ impl Control {
 /// How long the agent may take to answer. It needs little time, since it answers from memory.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
+/// The most bytes that are read from the socket at once.
+const READ_MAX: usize = 64 << 10;
+
 /// The result of waiting for a line from the agent.
 #[derive(Debug)]
 pub enum Next {
@@ -92,7 +95,7 @@ impl Client {
             }
         }
         stream.set_write_timeout(Some(ANSWER_WITHIN)).map_err(|error| unreachable(&path, &error))?;
-        let client = Self { reader: BufReader::new(stream), begun: Vec::new(), path };
+        let client = Self { reader: BufReader::with_capacity(READ_MAX, stream), begun: Vec::new(), path };
         client.patience(Some(ANSWER_WITHIN))?;
         Ok(client)
     }
@@ -181,6 +184,24 @@ impl Client {
         }
     }
 
+    /// Appends the bytes that have arrived, which may be many lines or frames and a part of one. Returns `false` if none
+    /// come within `time`.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`], also if the agent has closed the connection.
+    pub fn receive(&mut self, bytes: &mut Vec<u8>, time: Option<Duration>) -> Result<bool, Failure> {
+        self.patience(time)?;
+        match self.reader.fill_buf() {
+            Ok([]) => return Err(self.closed()),
+            Ok(arrived) => bytes.extend_from_slice(arrived),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => return Ok(false),
+            Err(error) => return Err(unreachable(&self.path, &error)),
+        }
+        self.reader.consume(self.reader.buffer().len());
+        Ok(true)
+    }
+
     /// Returns the failure for a connection that the agent has closed too early.
     pub fn closed(&self) -> Failure {
         Failure::new(Code::Unreachable, format_args!("the agent at {} has closed the connection", self.path.display()))
@@ -201,7 +222,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Sends requests that were formatted with [`line()`].
+    /// Sends requests that were formatted with [`line()`], or frames.
     ///
     /// # Errors
     /// [`Code::Unreachable`] if the agent has gone or does not read.

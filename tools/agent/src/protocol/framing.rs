@@ -1,10 +1,15 @@
 //! Reads the requests of a client from a stream of bytes: one JSON object per line, of bounded length.
 
+use std::borrow::Cow;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 
+use bruit::Class;
+use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
+use serde::{Deserialize, Serialize};
 
+use super::hex::parse_hex;
 use super::request::{NOT_A_REQUEST, REQUEST_MAX, Refused, Request};
 
 /// One line from a client.
@@ -57,7 +62,78 @@ pub fn parse(line: &str) -> Result<Request, Failure> {
     })
 }
 
+/// A request to publish, which borrows its texts from the line unless they have escapes.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PublishRef<'a> {
+    cmd: &'a str,
+    #[serde(borrow)]
+    topic: Text<'a>,
+    #[serde(default)]
+    class: RumorClass,
+    #[serde(borrow)]
+    payload: Option<Text<'a>>,
+    payload_hex: Option<&'a str>,
+}
+
+/// A `Cow` in an `Option` would not borrow.
+#[derive(Debug, Deserialize)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl PublishRef<'_> {
+    /// Returns the name of the topic.
+    pub fn topic(&self) -> &str {
+        &self.topic.0
+    }
+
+    /// Returns the class of the rumor.
+    pub fn class(&self) -> Class {
+        self.class.into()
+    }
+
+    /// Returns the payload, or `None` if it is not valid. Hexadecimal digits are parsed into `bytes`.
+    pub fn payload<'b>(&'b self, bytes: &'b mut Vec<u8>) -> Option<&'b [u8]> {
+        match (&self.payload, self.payload_hex) {
+            (None, None) => Some(&[]),
+            (Some(text), None) => Some(text.0.as_bytes()),
+            (None, Some(hex)) => parse_hex(hex, bytes).map(|()| &bytes[..]),
+            (Some(_), Some(_)) => None,
+        }
+    }
+}
+
+/// Returns the request to publish in the first line of `bytes`, and the length of that line. This is a shortcut for
+/// [`parse`], which allocates for each field. It returns `None` for other requests, for a line without its end, and for
+/// some unusual spellings.
+pub fn peek_publish(bytes: &[u8]) -> Option<(PublishRef<'_>, usize)> {
+    let line = &bytes[..{ bytes }.skip_until(b'\n').ok()?];
+    if !line.starts_with(b"{") || !line.ends_with(b"\n") {
+        return None;
+    }
+    let request: PublishRef<'_> = serde_json::from_str(std::str::from_utf8(line).ok()?).ok()?;
+    (request.cmd == "publish").then_some((request, line.len()))
+}
+
+/// Appends a value as JSON.
+pub(crate) fn append_json(out: &mut Vec<u8>, value: &(impl Serialize + ?Sized)) {
+    // Writing into memory cannot fail, and our values have no failing `Serialize`.
+    let _ = serde_json::to_writer(out, value);
+}
+
 /// Returns the answer to a request that is refused, as one line without its end.
 pub fn refusal(no: &Failure) -> String {
     output::json(&Refused::from(no))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_publications_are_borrowed() {
+        let line = b"{\"cmd\":\"publish\",\"topic\":\"t\",\"payload\":\"up\"}\n";
+        let (request, len) = peek_publish(line).expect("a publication");
+        assert!(matches!((request.topic.0, request.payload), (Cow::Borrowed("t"), Some(Text(Cow::Borrowed("up"))))));
+        assert!(len == line.len() && peek_publish(&line[..len - 1]).is_none());
+    }
 }

@@ -6,14 +6,31 @@ use bruit_terminal::failure::{Code, Failure};
 
 /// Returns bytes as pairs of hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    let mut digits = Vec::with_capacity(2 * bytes.len());
+    append_hex(&mut digits, bytes);
+    digits.into_iter().map(char::from).collect()
+}
+
+/// Appends bytes as pairs of hexadecimal digits.
+pub fn append_hex(out: &mut Vec<u8>, bytes: &[u8]) {
+    let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
+    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
 }
 
 /// Parses pairs of hexadecimal digits. Returns `None` if the text contains anything else.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|d| d as u8)).collect();
-    let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
-    Some(digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    let mut bytes = Vec::new();
+    parse_hex(text, &mut bytes).map(|()| bytes)
+}
+
+/// Like [`from_hex`], but replaces the content of `bytes`.
+pub fn parse_hex(text: &str, bytes: &mut Vec<u8>) -> Option<()> {
+    let value = |digit: &u8| char::from(*digit).to_digit(16);
+    bytes.clear();
+    for pair in text.as_bytes().chunks(2) {
+        bytes.push((value(pair.first()?)? << 4 | value(pair.get(1)?)?) as u8);
+    }
+    Some(())
 }
 
 /// Returns the two payload fields of a request: text if the payload is UTF-8, and hexadecimal digits otherwise.

@@ -10,9 +10,12 @@
 //! A request that fails is answered with `{"schema":1,"error":…,"advice":…,"code":…}`, where the code is the exit code
 //! of the command line. A connection may send any number of requests without waiting for the answers, which come in the
 //! same order. Several `publish` requests that are sent this way are handled together. After a subscription has begun,
-//! a connection takes no further requests, except the replies to questions.
+//! a connection takes no further requests, except the replies to questions. Subscribers and publishers of rumors can
+//! switch their connection to [`compact`] frames.
 
 mod client;
+pub mod compact;
+pub(crate) mod encoder;
 pub mod event;
 pub mod examination;
 pub mod framing;
@@ -31,4 +34,4 @@ pub mod status;
 pub mod view;
 
 pub use client::{ANSWER_WITHIN, Client, Control, Next, Sender, line, parse};
-pub use request::{NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};
+pub use request::{Framing, NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};

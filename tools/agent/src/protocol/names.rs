@@ -2,6 +2,7 @@
 //! clients of this agent have used.
 
 use std::collections::BTreeMap;
+use std::fmt::{Display, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -52,13 +53,13 @@ impl Names {
         topic
     }
 
-    /// Returns the name of a topic, or its hash if the name is not known.
-    pub fn of_topic(&self, topic: Topic) -> String {
+    /// Replaces `text` with the name of a topic, or with its hash if the name is not known.
+    pub fn copy_topic(&self, topic: Topic, text: &mut String) {
         let Topics { names, uses } = &mut *locked(&self.topics);
-        let Some((name, used)) = names.get_mut(&topic) else { return topic.to_string() };
+        let Some((name, used)) = names.get_mut(&topic) else { return replace(text, topic) };
         *uses += 1;
         *used = *uses;
-        name.clone()
+        text.clone_from(name);
     }
 
     /// Reads the names of all members again if `id` is not known, but at most once a second.
@@ -71,10 +72,19 @@ impl Names {
         members.looked_at = Some(Instant::now());
     }
 
-    /// Returns the name of a member, or its id if the name is not known.
-    pub fn of_member(&self, id: NodeId) -> String {
-        locked(&self.members).names.get(&id).map_or_else(|| id.to_string(), Name::to_string)
+    /// Replaces `text` with the name of a member, or with its id if the name is not known.
+    pub fn copy_member(&self, id: NodeId, text: &mut String) {
+        match locked(&self.members).names.get(&id) {
+            Some(name) => replace(text, name),
+            None => replace(text, id),
+        }
     }
+}
+
+fn replace(text: &mut String, with: impl Display) {
+    text.clear();
+    // Writing to a string cannot fail.
+    let _ = write!(text, "{with}");
 }
 
 #[cfg(test)]
@@ -85,11 +95,16 @@ mod tests {
     fn unused_topics_make_room_for_new_ones() {
         let names = Names::default();
         let (unused, received) = (names.topic("unused"), names.topic("received"));
+        let of_topic = |topic| {
+            let mut text = "old".to_owned();
+            names.copy_topic(topic, &mut text);
+            text
+        };
         for nth in 0..TOPICS_MAX {
             let name = nth.to_string();
-            assert_eq!(names.of_topic(names.topic(&name)), name);
-            assert_eq!(names.of_topic(received), "received");
+            assert_eq!(of_topic(names.topic(&name)), name);
+            assert_eq!(of_topic(received), "received");
         }
-        assert_eq!(names.of_topic(unused), unused.to_string());
+        assert_eq!(of_topic(unused), unused.to_string());
     }
 }

@@ -39,6 +39,23 @@ impl From<RumorOrder> for bruit::Order {
     }
 }
 
+/// The form in which a subscriber receives rumors.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Framing {
+    /// Lines of JSON.
+    #[default]
+    Json,
+    /// The frames of [`compact`](super::compact).
+    Compact,
+}
+
+impl Framing {
+    fn is_json(&self) -> bool {
+        *self == Self::Json
+    }
+}
+
 /// A request to the agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "cmd", rename_all = "snake_case", deny_unknown_fields)]
@@ -67,6 +84,8 @@ pub enum Request {
     Events {},
     /// Publish a rumor to all subscribers of a topic.
     Publish(Publish),
+    /// Publish the rumors that follow as [`compact`](super::compact) frames, until either side closes the connection.
+    PublishFrames {},
     /// Send every rumor of a topic that arrives after this request, one per line, until either side closes the
     /// connection.
     Subscribe {
@@ -76,6 +95,9 @@ pub enum Request {
         /// The order in which the rumors are sent.
         #[serde(default)]
         order: RumorOrder,
+        /// The form of everything after the first line. The default is not sent, since earlier agents refuse the field.
+        #[serde(default, skip_serializing_if = "Framing::is_json")]
+        framing: Framing,
     },
     /// Publish rumors at a given rate for a load test. The agent reports its progress as
     /// [`Published`](crate::protocol::load::Published), one per line, until it has finished.
@@ -235,7 +257,10 @@ mod tests {
             (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
-            (Request::Subscribe { topic: None, order: RumorOrder::Origin }, r#"{"cmd":"subscribe","order":"origin"}"#),
+            (
+                Request::Subscribe { topic: None, order: RumorOrder::Origin, framing: Framing::Json },
+                r#"{"cmd":"subscribe","order":"origin"}"#,
+            ),
             (
                 Request::Watch(asked::Watch { prefix: "lo".into(), prefix_hex: None }),
                 r#"{"cmd":"watch","prefix":"lo"}"#,

@@ -1,60 +1,8 @@
-//! Formats rumors: as JSON objects for scripts, and as lines for people.
+//! Formats rumors as lines for people.
 
-use bruit::net::{Delivery, Rumor};
-use bruit::{Event, NodeId};
 use bruit_terminal::output::{DIM, DOUBTFUL, PLAIN, Paint, micros};
 use bruit_terminal::screen::is_unprintable;
 use serde_json::Value;
-
-use super::event::{self, headed};
-use super::hex::to_hex;
-use super::names::Names;
-use super::view::Pairs;
-
-/// Returns the JSON document for a rumor, or for the report of a loss: the schema version, the time, the name of the
-/// event, and then its fields.
-pub fn document(delivery: &Delivery, names: &Names) -> Pairs<Value> {
-    match delivery {
-        Delivery::Rumor(heard) => headed("rumor", rumor(heard, names)),
-        Delivery::Lost { origin, boot, from, to } => {
-            let lost = vec![("from", (*from).into()), ("to", (*to).into())];
-            headed("rumors_lost", of_origin(*origin, *boot, names).into_iter().chain(lost))
-        }
-        Delivery::Resync { lost } => event::document(&Event::Resync { lost: *lost }),
-        Delivery::Reread { origin, boot, to } => {
-            let to = [("to", (*to).into())];
-            headed("reread", of_origin(*origin, *boot, names).into_iter().chain(to))
-        }
-    }
-}
-
-/// Returns the fields that name the origin of a rumor: the member, its id, and the boot id of the instance that
-/// published it.
-pub fn of_origin(origin: NodeId, boot: u32, names: &Names) -> [(&'static str, Value); 3] {
-    [
-        ("origin", names.of_member(origin).into()),
-        ("origin_id", origin.to_string().into()),
-        ("boot", format!("{boot:08x}").into()),
-    ]
-}
-
-fn rumor(rumor: &Rumor, names: &Names) -> Vec<(&'static str, Value)> {
-    let mut fields = of_origin(rumor.id.origin, rumor.id.boot, names).to_vec();
-    fields.extend([
-        ("topic", names.of_topic(rumor.topic).into()),
-        ("topic_id", rumor.topic.to_string().into()),
-        ("sequence", rumor.id.sequence.into()),
-        ("class", rumor.class.name().into()),
-        ("age_us", u64::try_from(rumor.age.as_micros()).unwrap_or(u64::MAX).into()),
-        ("hops", rumor.hops.into()),
-        ("bytes", rumor.payload.len().into()),
-        match std::str::from_utf8(&rumor.payload) {
-            Ok(text) => ("payload", text.into()),
-            Err(_) => ("payload_hex", to_hex(&rumor.payload).into()),
-        },
-    ]);
-    fields
-}
 
 /// Turns a document that a subscriber has received into a line for people. A document of an unknown kind stays JSON.
 pub fn line(doc: &Value, paint: Paint) -> String {
@@ -98,7 +46,11 @@ pub fn printable(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bruit::{Class, RumorId, Topic};
+    use crate::protocol::encoder::Encoder;
+    use crate::protocol::names::Names;
+    use crate::protocol::request::Framing;
+    use bruit::net::{Delivery, Rumor};
+    use bruit::{Class, NodeId, RumorId, Topic};
     use std::time::Duration;
 
     fn shown(payload: &[u8]) -> (Value, String) {
@@ -110,9 +62,9 @@ mod tests {
         let id = RumorId { origin: NodeId::from_u64(0xa), boot: 0xb, sequence: 3 };
         let topic = names.topic("prices");
         let rumor = Rumor { id, topic, class: Class::Urgent, age, hops: 1, payload: payload.to_vec() };
-        let doc: Value =
-            serde_json::from_str(&bruit_terminal::output::json(&document(&Delivery::Rumor(rumor), &names)))
-                .expect("what was just written");
+        let mut written = Vec::new();
+        Encoder::default().write(&Delivery::Rumor(rumor), Framing::Json, &names, &mut written);
+        let doc: Value = serde_json::from_slice(&written).expect("what was just written");
         let line = line(&doc, Paint::stdout());
         (doc, line)
     }

@@ -473,7 +473,7 @@ pub struct Left {
 }
 
 /// The answer to `bruit publish --json`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Published {
     /// The schema version: 1.
     pub schema: u32,

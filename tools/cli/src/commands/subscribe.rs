@@ -1,13 +1,16 @@
 //! `bruit subscribe`: prints the rumors that an agent receives, as they arrive.
 
-use std::io::IsTerminal;
+use std::io::{BufRead, IsTerminal, Write};
 
-use bruit_agent::protocol::{Client, Control, Request, RumorOrder, parse, rumor};
+use bruit_agent::protocol::compact::{self, Frame};
+use bruit_agent::protocol::{Client, Control, Framing, Request, RumorOrder, parse, rumor};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DIM, Paint};
-use serde_json::Value;
 
-use crate::follow::Limits;
+use crate::follow::{Limits, is_farewell};
+
+/// Only the line of a rumor has this text, since quotes within strings are escaped.
+const RUMOR: &str = r#","event":"rumor","#;
 
 /// Print the rumors of one topic, or of all topics, as they arrive at an agent
 ///
@@ -33,27 +36,114 @@ pub struct Args {
     /// Print JSON lines
     #[arg(long)]
     json: bool,
+    /// Print only the payloads, each followed by a newline, and report losses on standard error. This is the fastest
+    /// output. The bytes are unchanged, except on a terminal
+    #[arg(long, conflicts_with = "json")]
+    payloads: bool,
 }
 
 /// Subscribes to the rumors and prints them, until the agent ends or one of the given limits is reached.
 pub fn run(args: &Args) -> Result<(), Failure> {
     let limits = Limits::start(args.count, args.timeout);
     let mut client = Client::connect(&args.control)?;
-    let subscribed = client.ask_raw(&Request::Subscribe { topic: args.topic.clone(), order: args.order })?;
+    let framing = if args.payloads { Framing::Compact } else { Framing::Json };
+    let subscribed = client.ask_raw(&Request::Subscribe { topic: args.topic.clone(), order: args.order, framing })?;
     if args.json {
         output::print(&format!("{subscribed}\n"))?;
     } else if std::io::stderr().is_terminal() {
         let what = args.topic.as_ref().map_or_else(|| "all topics".to_owned(), |topic| format!("`{topic}`"));
         eprintln!("{}", Paint::stderr().paint(DIM, &format!("listening for rumors on {what}")));
     }
-    let seen = limits.follow(&mut client, |line| show(line, args.json))?;
+    let seen = follow(&mut client, &limits, args)?;
     limits.require_count(seen, "rumor").map_err(|no| no.advise("`bruit stat` counts the rumors of all topics"))
 }
 
-/// Prints a line that the agent has sent. Returns whether the line contains a rumor.
-fn show(line: &str, json: bool) -> Result<bool, Failure> {
-    let doc: Value = parse(line)?;
-    let text = if json { line.to_owned() } else { rumor::line(&doc, Paint::stdout()) };
-    output::print(&format!("{text}\n"))?;
-    Ok(doc["event"] == "rumor")
+/// Prints all that has arrived together with one write. Returns the number of rumors.
+fn follow(client: &mut Client, limits: &Limits, args: &Args) -> Result<u64, Failure> {
+    let mut stdout = std::io::stdout().lock();
+    let mut printer = Printer { args, paint: Paint::stdout(), is_terminal: stdout.is_terminal(), out: Vec::new() };
+    let (mut received, mut seen, mut has_ended) = (Vec::new(), 0, false);
+    while let Some(patience) = limits.patience(seen) {
+        if !client.receive(&mut received, patience)? {
+            break;
+        }
+        let mut rest = &received[..];
+        while !has_ended && !limits.is_complete(seen) {
+            match if args.payloads { printer.frame(&mut rest)? } else { printer.line(&mut rest)? } {
+                Some(Item::Rumor) => seen += 1,
+                Some(Item::Report) => {}
+                Some(Item::Farewell) => has_ended = true,
+                None => break,
+            }
+        }
+        received.drain(..received.len() - rest.len());
+        stdout.write_all(&printer.out)?;
+        stdout.flush()?;
+        printer.out.clear();
+        if has_ended {
+            return limits.on_farewell(client).map(|()| seen);
+        }
+    }
+    Ok(seen)
+}
+
+/// The kind of a line or a frame.
+enum Item {
+    Rumor,
+    Report,
+    Farewell,
+}
+
+/// Collects the output.
+struct Printer<'a> {
+    args: &'a Args,
+    paint: Paint,
+    is_terminal: bool,
+    out: Vec<u8>,
+}
+
+impl Printer<'_> {
+    /// Removes the first line from `bytes` and prints it, if it is complete.
+    fn line(&mut self, bytes: &mut &[u8]) -> Result<Option<Item>, Failure> {
+        let (line, rest) = bytes.split_at({ *bytes }.skip_until(b'\n')?);
+        let Some(line) = line.strip_suffix(b"\n") else { return Ok(None) };
+        *bytes = rest;
+        let line = std::str::from_utf8(line).map_err(Failure::doing("cannot parse the agent's answer"))?;
+        let is_rumor = line.contains(RUMOR);
+        if !is_rumor && is_farewell(line) {
+            return Ok(Some(Item::Farewell));
+        }
+        if self.args.json {
+            self.print(line.as_bytes());
+        } else {
+            self.print(rumor::line(&parse(line)?, self.paint).as_bytes());
+        }
+        Ok(Some(if is_rumor { Item::Rumor } else { Item::Report }))
+    }
+
+    /// Removes the first frame from `bytes` and prints its payload, if it is complete.
+    fn frame(&mut self, bytes: &mut &[u8]) -> Result<Option<Item>, Failure> {
+        let Some(frame) = compact::take(bytes)? else { return Ok(None) };
+        Ok(Some(match Frame::parse(frame)? {
+            Frame::Rumor(rumor) if self.is_terminal => {
+                self.print(rumor::printable(&String::from_utf8_lossy(rumor.payload)).as_bytes());
+                Item::Rumor
+            }
+            Frame::Rumor(rumor) => {
+                self.print(rumor.payload);
+                Item::Rumor
+            }
+            Frame::Document(text) if is_farewell(text) => Item::Farewell,
+            Frame::Document(text) => {
+                writeln!(std::io::stderr(), "{}", rumor::line(&parse(text)?, Paint::stderr()))?;
+                Item::Report
+            }
+            Frame::Publish { .. } | Frame::Published { .. } | Frame::Unknown(_) => Item::Report,
+        }))
+    }
+
+    fn print(&mut self, line: &[u8]) {
+        self.out.extend_from_slice(line);
+        self.out.push(b'\n');
+    }
 }

@@ -3,6 +3,7 @@
 
 mod agent;
 mod attached;
+mod bursts;
 #[path = "../../../../tests/common/not_run.rs"]
 mod not_run;
 // These two take longest. By these names, they begin among the first.

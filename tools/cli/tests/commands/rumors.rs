@@ -7,7 +7,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::bursts::pair_with;
 use crate::support::{Agent, PATIENCE, Subscription, bruit, cluster, command, end_of, run, scratch, until};
+
+/// A configuration with room for a little more than 1,000 lines for each subscriber.
+const SMALL_BUFFER: &str = "subscriber_buffer = 262144\n";
 
 fn topics_subscribed(agent: &Agent) -> Value {
     agent.ask(&["info", "--json"]).json()["limits"]["topics"]["used"].clone()
@@ -199,7 +203,7 @@ fn killed_listeners_lose_their_subscription() {
 fn slow_listeners_get_a_loss_count() {
     const N: u64 = 4_000;
     let dir = scratch("rumor-slow");
-    let [a, b] = cluster(&dir);
+    let [a, b] = pair_with(&dir, SMALL_BUFFER);
     let connect = |agent: &Agent| {
         let stream = UnixStream::connect(&agent.control).expect("the socket");
         stream.set_read_timeout(Some(PATIENCE)).expect("a bound");
@@ -243,7 +247,7 @@ fn signal(child: &Child, name: &str) {
 fn paused_listeners_stay_subscribed() {
     const N: u64 = 4_000;
     let dir = scratch("rumor-paused");
-    let [a, b] = cluster(&dir);
+    let [a, b] = pair_with(&dir, SMALL_BUFFER);
     let mut paused = Subscription::start("subscribe", &b, &["t"]);
     signal(&paused.child, "-STOP");
     let stopped = Instant::now();

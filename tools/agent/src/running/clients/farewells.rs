@@ -1,15 +1,16 @@
 //! Tells the clients of subscriptions that the node has left, so that they can tell this from a crash.
 
-use std::io;
+use std::io::{self, Write};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
 use bruit::Phase;
 use bruit::net::Handle;
+use bruit_terminal::output;
 
-use super::stream::send_document;
-use crate::protocol::event;
+use crate::protocol::encoder::write_document;
 use crate::protocol::sockets::Stream;
+use crate::protocol::{Framing, event};
 use crate::running::threads::locked;
 
 /// Counts the subscriptions that have not sent their last line.
@@ -43,8 +44,17 @@ impl Farewells {
 
 impl Farewell<'_> {
     /// Sends the last line, if the node has left.
-    pub fn send(self, mut out: &Stream) -> io::Result<()> {
-        if has_left(self.1) { send_document(&mut out, &event::headed(event::ENDED, [])) } else { Ok(()) }
+    pub fn send(self, out: &Stream) -> io::Result<()> {
+        self.send_as(out, Framing::Json)
+    }
+
+    /// Like [`Farewell::send`], for a client with this framing.
+    pub fn send_as(self, mut out: &Stream, framing: Framing) -> io::Result<()> {
+        let mut last = Vec::new();
+        if has_left(self.1) {
+            write_document(&output::json(&event::headed(event::ENDED, [])), framing, &mut last);
+        }
+        out.write_all(&last)
     }
 }
 

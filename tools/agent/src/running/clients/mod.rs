@@ -1,6 +1,7 @@
 //! The resources of connected clients: connection slots, queues of lines, memory for answers, and subscriptions.
 
 pub mod asker;
+pub mod backlog;
 pub mod farewells;
 pub mod lines;
 pub mod quotas;

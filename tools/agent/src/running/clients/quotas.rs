@@ -19,9 +19,11 @@ use crate::running::log::Log;
 
 /// The most connections at the same time. A further one displaces the one that has gone longest without a request.
 pub const CONNECTIONS_MAX: usize = 160;
-/// The slots for subscriptions and bound attributes, which last until the client disconnects.
-pub const READERS: Pool =
-    Pool { name: "clients read `events`, `subscribe`, `watch`, views or questions, or have bound attributes", max: 64 };
+/// The slots for subscriptions, publishers of frames and bound attributes, which last until the client disconnects.
+pub const READERS: Pool = Pool {
+    name: "clients read `events`, `subscribe`, `watch`, views or questions, publish frames, or have bound attributes",
+    max: 64,
+};
 /// The slots of clients whose answer depends on other members.
 const WAITERS: Pool = Pool { name: "clients wait for other members", max: 32 };
 /// The slots that only `doctor`, `leave` and load tests can take.
@@ -64,7 +66,7 @@ pub fn needs(request: &Request) -> Needs {
     let needs = |pool, is_load_test| Needs { pool, is_load_test, lists_members: false };
     let listing = |pool| Needs { pool, is_load_test: false, lists_members: true };
     match request {
-        Request::Events {} | Request::Answer(_) => needs(Some(READERS), false),
+        Request::Events {} | Request::Answer(_) | Request::PublishFrames {} => needs(Some(READERS), false),
         Request::View(asked) => needs(asked.follow.then_some(READERS), false),
         Request::Owner(asked) => Needs { lists_members: asked.count > Some(SHORT_LIST), ..needs(None, false) },
         Request::Subscribe { topic, .. } => needs(Some(READERS), topic.as_deref() == Some(TOPIC)),

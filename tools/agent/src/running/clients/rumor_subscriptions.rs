@@ -5,20 +5,25 @@
 //! If one subscriber of a topic asks for the order of publication, all subscribers of that topic get it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bruit::net::{CommandError, Delivery, Handle};
 use bruit::{Order, Refusal, Topic};
-use bruit_terminal::output;
 
-use super::lines::{Reader, Writer, lines};
+use super::backlog::Backlog;
+use crate::protocol::Framing;
+use crate::protocol::encoder::Encoder;
 use crate::protocol::load::TOPIC;
 use crate::protocol::names::Names;
-use crate::protocol::rumor;
 use crate::running::threads::locked;
 
 /// The number of topics that the agent reserves in addition to `limits.topics`: one, for load tests.
 pub const OWN_TOPICS: u32 = 1;
+/// The most deliveries in a batch.
+const BATCH_MAX: usize = 1_024;
+/// A batch ends once it has this many bytes in one framing.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// The topics that a node is subscribed to, and the order in which it delivers the rumors of each topic. The key `None`
 /// stands for all topics.
@@ -29,6 +34,8 @@ type Topics = BTreeMap<Option<Topic>, Order>;
 pub struct RumorSubscriptions {
     /// The most topics that clients may subscribe to, besides the one of load tests.
     topics_max: u32,
+    /// The most bytes that wait for one subscriber.
+    pub bytes_max: usize,
     all: Mutex<Subscribers>,
     /// The subscriptions that the node has now. The lock is held while they are being changed.
     subscribed: Mutex<Topics>,
@@ -46,9 +53,16 @@ struct Subscriber {
     number: u64,
     topic: Option<Topic>,
     order: Order,
-    /// The queue for this subscriber's rumors. `None` if the rumors are only counted (see
-    /// [`RumorSubscriptions::add_silent`]).
-    lines: Option<Writer>,
+    /// The framing of the client. `None` if the rumors are only counted (see [`RumorSubscriptions::add_silent`]).
+    framing: Option<Framing>,
+    backlog: Arc<Backlog>,
+}
+
+impl Subscriber {
+    /// Whether the client gets a delivery on this topic. `None` stands for a report, which concerns all topics.
+    fn wants(&self, topic: Option<Topic>) -> bool {
+        self.topic.is_none() || topic.is_none() || self.topic == topic
+    }
 }
 
 /// One subscriber's registration. Dropping it ends the subscription.
@@ -56,8 +70,8 @@ pub struct RumorSubscription<'a> {
     subscriptions: &'a RumorSubscriptions,
     handle: &'a Handle,
     number: u64,
-    /// The rumors and reports of losses that wait for this subscriber, as lines of JSON.
-    pub lines: Reader,
+    /// The rumors and reports of losses that wait for this subscriber, in its framing.
+    pub backlog: Arc<Backlog>,
 }
 
 impl Drop for RumorSubscription<'_> {
@@ -70,9 +84,9 @@ impl Drop for RumorSubscription<'_> {
 }
 
 impl RumorSubscriptions {
-    /// Creates an empty list, for clients that may subscribe to `topics_max` topics.
-    pub fn new(topics_max: u32) -> Self {
-        Self { topics_max, all: Mutex::default(), subscribed: Mutex::default() }
+    /// Creates an empty list, for clients that may subscribe to `topics_max` topics and leave `bytes_max` bytes unread.
+    pub fn new(topics_max: u32, bytes_max: usize) -> Self {
+        Self { topics_max, bytes_max, all: Mutex::default(), subscribed: Mutex::default() }
     }
 
     /// Adds a subscriber for one topic, or for all if `topic` is `None`. The subscriber receives every rumor that the
@@ -85,9 +99,9 @@ impl RumorSubscriptions {
         handle: &'a Handle,
         topic: Option<Topic>,
         order: Order,
+        framing: Framing,
     ) -> Result<RumorSubscription<'a>, CommandError> {
-        let (lines, reader) = lines();
-        self.add_with(handle, (topic, order), (Some(lines), reader))
+        self.add_with(handle, (topic, order), Some(framing))
     }
 
     /// Subscribes the node to a topic whose rumors the agent only counts, in a load test. No client receives them as
@@ -101,14 +115,14 @@ impl RumorSubscriptions {
         topic: Topic,
         order: Order,
     ) -> Result<RumorSubscription<'a>, CommandError> {
-        self.add_with(handle, (Some(topic), order), (None, lines().1))
+        self.add_with(handle, (Some(topic), order), None)
     }
 
     fn add_with<'a>(
         &'a self,
         handle: &'a Handle,
         (topic, order): (Option<Topic>, Order),
-        (lines, reader): (Option<Writer>, Reader),
+        framing: Option<Framing>,
     ) -> Result<RumorSubscription<'a>, CommandError> {
         let mut all = locked(&self.all);
         let mut topics: BTreeSet<Topic> =
@@ -119,15 +133,16 @@ impl RumorSubscriptions {
         }
         all.numbered += 1;
         let number = all.numbered;
-        all.list.push(Subscriber { number, topic, order, lines });
+        let backlog = Arc::new(Backlog::new(self.bytes_max));
+        all.list.push(Subscriber { number, topic, order, framing, backlog: Arc::clone(&backlog) });
         drop(all);
-        let subscription = RumorSubscription { subscriptions: self, handle, number, lines: reader };
+        let subscription = RumorSubscription { subscriptions: self, handle, number, backlog };
         self.tell_node(handle).map(|()| subscription)
     }
 
     /// Ends the lines of all subscribers. Those that wait can still be read.
     pub fn close(&self) {
-        locked(&self.all).list.iter_mut().for_each(|subscriber| subscriber.lines = None);
+        locked(&self.all).list.iter().for_each(|subscriber| subscriber.backlog.close());
     }
 
     /// Changes the node's subscriptions to match what all subscribers want together.
@@ -151,32 +166,86 @@ impl RumorSubscriptions {
 
     /// Returns the number of bytes that wait to be read, for all subscribers together.
     pub fn unread_bytes(&self) -> usize {
-        locked(&self.all).list.iter().filter_map(|subscriber| subscriber.lines.as_ref()).map(Writer::unread_bytes).sum()
+        locked(&self.all).list.iter().map(|subscriber| subscriber.backlog.unread_bytes()).sum()
     }
 
-    /// Passes a rumor, or the report of a loss, to the subscribers that it concerns.
-    pub fn tell(&self, delivery: &Delivery, names: &Names) {
-        let concerns = |subscriber: &Subscriber| match delivery {
-            Delivery::Rumor(rumor) => subscriber.topic.is_none_or(|topic| topic == rumor.topic),
+    /// Begins to pass a batch of deliveries to the subscribers. None can come or go until it is finished.
+    pub fn fan_out<'a>(&'a self, batch: &'a mut Batch) -> FanOut<'a> {
+        batch.encoder.refresh();
+        FanOut { subscribers: locked(&self.all), batch, deliveries: 0 }
+    }
+}
+
+/// The memory in which deliveries are encoded, once for all subscribers with the same framing.
+#[derive(Debug)]
+pub struct Batch {
+    encoder: Encoder,
+    encoded: [Encoded; 2],
+}
+
+#[derive(Debug)]
+struct Encoded {
+    framing: Framing,
+    bytes: Vec<u8>,
+    items: Vec<Item>,
+}
+
+#[derive(Debug)]
+struct Item {
+    topic: Option<Topic>,
+    bytes: Range<usize>,
+    /// The number of rumors that a subscriber loses with this item.
+    rumors: u64,
+}
+
+impl Default for Batch {
+    fn default() -> Self {
+        let empty = |framing| Encoded { framing, bytes: Vec::new(), items: Vec::new() };
+        Self { encoder: Encoder::default(), encoded: [Framing::Json, Framing::Compact].map(empty) }
+    }
+}
+
+/// A batch of deliveries on its way to the subscribers.
+pub struct FanOut<'a> {
+    subscribers: MutexGuard<'a, Subscribers>,
+    batch: &'a mut Batch,
+    deliveries: usize,
+}
+
+impl FanOut<'_> {
+    /// Encodes a rumor, or the report of a loss, in the framings of the subscribers that it concerns.
+    pub fn add(&mut self, delivery: &Delivery, names: &Names) {
+        self.deliveries += 1;
+        let (topic, rumors) = match delivery {
+            Delivery::Rumor(rumor) => (Some(rumor.topic), 1),
             // The topic of a lost rumor is unknown, so every subscriber is told.
-            Delivery::Lost { .. } | Delivery::Resync { .. } => true,
-            Delivery::Reread { .. } => false,
+            Delivery::Lost { from, to, .. } => (None, to - from + 1),
+            Delivery::Resync { lost } => (None, *lost),
+            Delivery::Reread { .. } => return,
         };
-        let list = &locked(&self.all).list;
-        if !list.iter().any(|subscriber| subscriber.lines.is_some() && concerns(subscriber)) {
-            return;
+        for Encoded { framing, bytes, items } in &mut self.batch.encoded {
+            if self.subscribers.list.iter().any(|one| one.framing == Some(*framing) && one.wants(topic)) {
+                let start = bytes.len();
+                self.batch.encoder.write(delivery, *framing, names, bytes);
+                items.push(Item { topic, bytes: start..bytes.len(), rumors });
+            }
         }
-        let line: Arc<str> = output::json(&rumor::document(delivery, names)).into();
-        let rumors = match delivery {
-            Delivery::Rumor(_) | Delivery::Reread { .. } => 1,
-            Delivery::Lost { from, to, .. } => to - from + 1,
-            Delivery::Resync { lost } => *lost,
-        };
-        for lines in
-            list.iter().filter(|subscriber| concerns(subscriber)).filter_map(|subscriber| subscriber.lines.as_ref())
-        {
-            // Ignore the result: a subscriber whose client has gone removes itself from the list.
-            let _ = lines.put_for(&line, rumors);
+    }
+
+    /// Whether the batch should be finished.
+    pub fn is_full(&self) -> bool {
+        self.deliveries >= BATCH_MAX || self.batch.encoded.iter().any(|encoded| encoded.bytes.len() >= BATCH_BYTES)
+    }
+
+    /// Gives each subscriber its part of the batch.
+    pub fn finish(self) {
+        for Encoded { framing, bytes, items } in &mut self.batch.encoded {
+            for subscriber in self.subscribers.list.iter().filter(|one| one.framing == Some(*framing)) {
+                let wanted = items.iter().filter(|item| subscriber.wants(item.topic));
+                subscriber.backlog.put(wanted.map(|item| (&bytes[item.bytes.clone()], item.rumors)));
+            }
+            bytes.clear();
+            items.clear();
         }
     }
 }
@@ -195,7 +264,8 @@ mod tests {
     fn each_topic_is_subscribed_once() {
         use Order::{Arrival, Origin};
         let [a, b] = ["a", "b"].map(|name| Some(Topic::new(name)));
-        let subscriber = |(topic, order)| Subscriber { number: 0, topic, order, lines: None };
+        let subscriber =
+            |(topic, order)| Subscriber { number: 0, topic, order, framing: None, backlog: Arc::new(Backlog::new(0)) };
         let cases: [(&[_], &[_]); 5] = [
             (&[], &[]),
             (&[(a, Arrival), (a, Arrival)], &[(a, Arrival)]),

@@ -16,7 +16,7 @@ use bruit::Phase;
 use bruit::net::Member;
 use bruit_terminal::failure::{Code, Failure};
 
-use crate::protocol::examination::{Comparison, Examination, LongValue};
+use crate::protocol::examination::{Comparison, Examination, Group, LongValue};
 use crate::running::clients::asker::Asker;
 use examiner::Examiner;
 use older::asking::Asking;
@@ -86,6 +86,11 @@ fn ask(
         add_comparison(comparison, theirs);
         add_long_value(long, asking.send_long_value(&reached)?);
     }
+    // These members differ only in the defaults of their version, or because they are programs.
+    let is_alike = |group: &Group| group.complete && group.differences.is_empty();
+    let alike: usize = comparison.groups.iter().filter(|group| is_alike(group)).map(|group| group.members.len()).sum();
+    comparison.same += alike as u32;
+    comparison.groups.retain(|group| !is_alike(group));
     comparison.groups.sort_by(|a, b| a.members.cmp(&b.members));
     Ok(())
 }

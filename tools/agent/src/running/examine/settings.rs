@@ -1,7 +1,7 @@
 //! The form in which an agent describes its settings, and their comparison.
 
 use bruit::{NodeId, Profile};
-use bruit_config::{Compared, compared_defaults};
+use bruit_config::{Compared, are_both_defaults, compared_defaults};
 use bruit_terminal::output;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,8 @@ impl Reply {
         theirs.extend(self.changed.clone());
         let mut differences = Vec::new();
         for (key, here) in own {
-            if let Some(there) = theirs.get(key).filter(|there| *there != here) {
+            if let Some(there) = theirs.get(key).filter(|there| *there != here && !are_both_defaults(key, here, there))
+            {
                 let is_default = own_defaults.get(key) == Some(here) && !self.changed.contains_key(key);
                 let from_profile = is_default && key != "profile";
                 differences.push(Difference {

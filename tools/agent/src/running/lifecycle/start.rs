@@ -112,7 +112,7 @@ pub(super) fn assemble(
     listening: &Listening,
     main: Sender<Message>,
 ) -> Shared {
-    let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics));
+    let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics, settings.subscriber_buffer));
     let standings = Arc::new(Standings::new(&cx.handle, settings));
     let replica = Replica {
         handle: cx.handle.clone(),

@@ -1,22 +1,19 @@
 //! Builds the answers to requests that clients send to the agent's control socket.
 
-use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use bruit::net::CommandError;
+use bruit::NodeId;
 use bruit::seal::Sealing;
 use bruit::wire::State;
-use bruit::{Class, NodeId, Publication, RumorId, Topic};
 use bruit_config::Seed;
 use bruit_terminal::failure::{Code, Failure};
 use serde_json::Value;
 
 use crate::protocol::view::{
-    Asked, Clients, Counts, Distribution, Fingerprints, Info, Member, Members, Pairs, Published, Seal, Socket, Stat,
-    Usage, Zones,
+    Asked, Clients, Counts, Distribution, Fingerprints, Info, Member, Members, Pairs, Seal, Socket, Stat, Usage, Zones,
 };
-use crate::protocol::{Publish, Request, RumorOrder, event, hex};
+use crate::protocol::{Framing, Request, RumorOrder, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, older_members, phase, refused, zone};
@@ -171,7 +168,10 @@ fn clients(shared: &Shared) -> Clients {
         },
         line_bytes: Usage {
             used: bytes(shared.cx.subscribers.unread_bytes() + shared.subscriptions.unread_bytes()),
-            max: bytes((quotas::READERS.max + quotas::RESERVE.max) * lines::BYTES_MAX),
+            max: bytes(
+                (quotas::READERS.max + quotas::RESERVE.max)
+                    .saturating_mul(lines::BYTES_MAX.max(shared.subscriptions.bytes_max)),
+            ),
         },
     }
 }
@@ -229,69 +229,21 @@ pub fn join(shared: &Shared, names: &[String]) -> Result<Asked, Failure> {
     Ok(Asked { schema: 1, asked: others.iter().map(ToString::to_string).collect(), waiting: text(&found.waiting) })
 }
 
-/// Publishes several rumors with a single call to the node. Returns one result for each request, in the same order.
-pub fn publish(shared: &Shared, asked: &[Publish]) -> Vec<Result<Published, Failure>> {
-    let drafts: Vec<Result<Draft<'_>, Failure>> = asked.iter().map(|asked| Draft::new(shared, asked)).collect();
-    let sound = || drafts.iter().filter_map(|draft| draft.as_ref().ok());
-    let publications: Vec<Publication<'_>> = sound().map(Draft::publication).collect();
-    let mut ids = shared.cx.handle.publish_all(&publications).into_iter();
-    let answer = |draft: Result<Draft<'_>, Failure>| {
-        let draft = draft?;
-        let id = ids.next().unwrap_or(Err(CommandError::NoAnswer)).map_err(refused)?;
-        Ok(draft.published(shared, id))
-    };
-    drafts.into_iter().map(answer).collect()
-}
-
-/// A request to publish a rumor, after the agent has checked that the request is valid.
-struct Draft<'a> {
-    topic: &'a str,
-    named: Topic,
-    class: Class,
-    payload: Cow<'a, [u8]>,
-}
-
-impl<'a> Draft<'a> {
-    fn new(shared: &Shared, asked: &'a Publish) -> Result<Self, Failure> {
-        let payload = hex::text_or_hex("payload", asked.payload.as_deref(), asked.payload_hex.as_deref())?;
-        let named = shared.names.topic(named(&asked.topic)?);
-        Ok(Self { topic: &asked.topic, named, class: asked.class.into(), payload })
-    }
-
-    fn publication(&self) -> Publication<'_> {
-        Publication { topic: self.named, class: self.class, payload: &self.payload }
-    }
-
-    fn published(&self, shared: &Shared, id: RumorId) -> Published {
-        Published {
-            schema: 1,
-            id: id.to_string(),
-            origin: shared.cx.handle.name().to_string(),
-            origin_id: id.origin.to_string(),
-            boot: format!("{:08x}", id.boot),
-            topic: self.topic.to_owned(),
-            topic_id: self.named.to_string(),
-            sequence: id.sequence,
-            class: self.class.name().to_owned(),
-            bytes: self.payload.len(),
-        }
-    }
-}
-
 /// Lets a client receive the rumors of one topic, or of all topics if `topic` is `None`.
 pub fn subscribe<'a>(
     shared: &'a Shared,
     topic: Option<&str>,
     order: RumorOrder,
+    framing: Framing,
 ) -> Result<RumorSubscription<'a>, Failure> {
     let topic = topic.map(named).transpose()?.map(|name| shared.names.topic(name));
     shared
         .subscriptions
-        .add(&shared.cx.handle, topic, order.into())
+        .add(&shared.cx.handle, topic, order.into(), framing)
         .map_err(|error| quotas::over_limit(&shared.cx.log, error))
 }
 
 /// Returns the name of a topic, or an error if the name is empty.
-fn named(topic: &str) -> Result<&str, Failure> {
+pub fn named(topic: &str) -> Result<&str, Failure> {
     if topic.is_empty() { Err(Failure::new(Code::Usage, "the topic is empty; give it a name")) } else { Ok(topic) }
 }

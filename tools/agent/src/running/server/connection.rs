@@ -1,6 +1,6 @@
 //! Answers the requests of one client that is connected to the agent's control socket.
 
-use std::io::{BufReader, ErrorKind, Read, Write};
+use std::io::{BufReader, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
@@ -12,18 +12,21 @@ use serde_json::Value;
 
 use super::gate::{Gate, Waiting};
 use super::holder::Holder;
-use super::{answering, answers, asking, attached, views};
+use super::publishing::Publisher;
+use super::{answering, answers, asking, attached, subscribing, views};
 use crate::protocol::framing::{self, Line, parse, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
 use crate::protocol::state::documents::Key;
 use crate::protocol::view::{Left, Pairs};
-use crate::protocol::{Publish, REQUEST_MAX, Request, RumorOrder, questions};
+use crate::protocol::{REQUEST_MAX, Request, questions};
 use crate::running::clients::asker::Asker;
 use crate::running::clients::farewells::Farewell;
 use crate::running::clients::quotas;
 use crate::running::clients::slots::Slot;
-use crate::running::clients::stream::{ASKS_WITHIN, is_readable, refuse, send, send_document};
+use crate::running::clients::stream::{
+    ASKS_WITHIN, IDLE_MAX, LOOK_FOR_END, has_gone, is_readable, refuse, send, send_document,
+};
 use crate::running::encryption::requests;
 use crate::running::inbox::Message;
 use crate::running::membership::{removal, tags};
@@ -32,15 +35,12 @@ use crate::running::shared::Shared;
 use crate::running::state::{self, Watcher};
 use crate::running::{examine, load, monitor};
 
-/// The agent closes a connection if the client sends no request for this long, or does not read the lines of its
-/// subscription for this long.
-const IDLE_MAX: Duration = Duration::from_secs(300);
 /// The agent closes a connection if the client does not read an answer for this long.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
-/// How often the agent checks whether a client has gone while there is nothing to send to it.
-const LOOK_FOR_END: Duration = Duration::from_secs(1);
 /// The number of bytes of a long answer that are written at once.
 const CHUNK: usize = 64 << 10;
+/// The most bytes of requests that are read at once.
+const READ_MAX: usize = 32 << 10;
 
 /// Answers the requests of a client, until the client goes, sends no request for too long, does not read its
 /// answers, or is displaced.
@@ -48,16 +48,14 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
     // Ignore the result, because this call fails only for a timeout of zero.
     let _ = stream.set_write_timeout(Some(WRITE_WITHIN));
     let mut out = stream;
-    let mut reader = BufReader::new(stream);
-    // The next line, if it has been read already. After a request to publish a rumor, the agent reads on to find more
-    // of them, and may find another kind of request.
-    let mut ahead = None;
+    let mut reader = BufReader::with_capacity(READ_MAX, stream);
+    let mut publisher = Publisher::default();
     let mut holder: Option<Holder> = None;
     loop {
-        if let (Some(holder), None) = (&holder, &ahead) {
+        if let Some(holder) = &holder {
             holder.wait_for_request(&reader);
         }
-        let line = ahead.take().or_else(|| next_line(&mut reader, || slot.is_displaced()));
+        let line = next_line(&mut reader, || slot.is_displaced());
         if slot.is_displaced() {
             return refuse(stream, &quotas::displaced(), ASKS_WITHIN);
         }
@@ -89,18 +87,16 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
         // Each of these functions returns an error if the client has gone or does not read.
         let goes_on = match request {
             Ok(Request::Events {}) => events(stream, shared).map(|()| false),
-            Ok(Request::Subscribe { topic, order }) => rumors(stream, shared, topic.as_deref(), order).map(|()| false),
+            Ok(Request::Subscribe { topic, order, framing }) => {
+                subscribing::rumors(stream, shared, topic.as_deref(), order, framing).map(|()| false)
+            }
             Ok(Request::Watch(asked)) => changes(stream, shared, &asked).map(|()| false),
             Ok(Request::View(asked)) if asked.follow => follow_view(stream, shared, &asked.prefix).map(|()| false),
             Ok(Request::View(asked)) => views::send(stream, &shared.cx.handle, &asked.prefix).map(|()| true),
             Ok(Request::Ask(asked)) => asking::ask(stream, &shared.cx.handle, &asked).map(|()| true),
             Ok(Request::Answer(asked)) => answer_topic(&mut reader, shared, &asked).map(|()| false),
-            Ok(Request::Publish(first)) => {
-                let asked;
-                (asked, ahead) = publications(first, &mut reader);
-                let answers = answers::publish(shared, &asked);
-                send_all(&mut out, answers.into_iter().map(document)).map(|()| true)
-            }
+            Ok(Request::Publish(first)) => publisher.lines(&mut reader, shared, &first).map(|()| true),
+            Ok(Request::PublishFrames {}) => publisher.frames(&mut reader, shared).map(|()| false),
             Ok(Request::Load(asked)) => load::publish(stream, &shared.cx.handle, &asked).map(|()| true),
             Ok(Request::LoadStep(step)) => load::lead(stream, &shared.loads, &step).map(|()| true),
             Ok(Request::Leave { timeout_ms, delay_ms }) => {
@@ -135,23 +131,6 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
     }
 }
 
-/// Returns `first` and all requests to publish that the client has already sent after it, so that their rumors can be
-/// published together. If another kind of request follows them, also returns its line.
-fn publications(first: Publish, reader: &mut BufReader<&Stream>) -> (Vec<Publish>, Option<Line>) {
-    let mut all = vec![first];
-    while reader.buffer().contains(&b'\n') {
-        let Some(line) = next_line(reader, || false) else { break };
-        match &line {
-            Line::Text(text) => match parse(text) {
-                Ok(Request::Publish(next)) => all.push(next),
-                Ok(_) | Err(_) => return (all, Some(line)),
-            },
-            Line::TooLong => return (all, Some(line)),
-        }
-    }
-    (all, None)
-}
-
 /// Returns the next line from the client. Returns `None` at the end of the stream, after an error, or if the whole line
 /// does not arrive within [`IDLE_MAX`] and before the connection is displaced.
 fn next_line(reader: &mut BufReader<&Stream>, is_displaced: impl Fn() -> bool) -> Option<Line> {
@@ -166,12 +145,6 @@ fn next_line(reader: &mut BufReader<&Stream>, is_displaced: impl Fn() -> bool) -
         // When the time is over, the timeout is zero. `set_read_timeout` refuses this value.
         stream.set_read_timeout(Some(end.saturating_duration_since(Instant::now()))).ok()
     })
-}
-
-/// Sends several answers with one write, because a client can send many requests without waiting for each answer.
-fn send_all(out: &mut &Stream, lines: impl Iterator<Item = String>) -> std::io::Result<()> {
-    let all: String = lines.flat_map(|line| [line, "\n".to_owned()]).collect();
-    out.write_all(all.as_bytes())
 }
 
 /// Answers a request that has a single answer, unlike a subscription.
@@ -227,6 +200,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::RemoveKey { key } => document(requests::remove_key(following, replica, asker, key)),
         Request::ReloadKeys {} => document(requests::reload(following, &shared.main)),
         Request::Publish(_)
+        | Request::PublishFrames {}
         | Request::Keys(_)
         | Request::Conflicts {}
         | Request::Events {}
@@ -317,18 +291,6 @@ fn answer_topic(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &questi
     answering::serve(reader, &shared.cx.handle, begun, farewell)
 }
 
-/// Sends each rumor of the topic as a line, until the client closes the connection.
-fn rumors(stream: &Stream, shared: &Shared, topic: Option<&str>, order: RumorOrder) -> std::io::Result<()> {
-    let subscription = match answers::subscribe(shared, topic, order) {
-        Ok(subscription) => subscription,
-        Err(no) => return send(&mut &*stream, &refusal(&no)),
-    };
-    let what = vec![("topic", topic.into()), ("order", output::json(&order).trim_matches('"').into())];
-    let (first, farewell) = (answers::subscribed(shared, what), farewell(shared));
-    stream_lines(stream, &first, |patience| (subscription.lines.next(patience), IDLE_MAX))?;
-    farewell.send(stream)
-}
-
 /// Sends each key with the requested prefix as a line. Then sends each change of such a key, until the client closes
 /// the connection.
 fn changes(stream: &Stream, shared: &Shared, asked: &asked::Watch) -> std::io::Result<()> {
@@ -353,7 +315,6 @@ fn stream_lines(
 ) -> std::io::Result<()> {
     let mut out = stream;
     send(&mut out, &output::json(first))?;
-    stream.set_read_timeout(Some(Duration::from_millis(1)))?;
     let mut patience = None;
     loop {
         let (line, write_within) = next(LOOK_FOR_END);
@@ -363,15 +324,8 @@ fn stream_lines(
         }
         match line {
             Ok(line) => send(&mut out, &line)?,
-            Err(RecvTimeoutError::Timeout) => match out.read(&mut [0; 64]) {
-                Ok(0) => return Ok(()),
-                Ok(_) => {}
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
-                // A signal or a pause of the process interrupts a read with a timeout, and the kernel never repeats it.
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            },
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            Err(RecvTimeoutError::Timeout) if !has_gone(stream)? => {}
+            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return Ok(()),
         }
     }
 }

@@ -9,7 +9,9 @@ mod connection;
 pub mod gate;
 mod holder;
 pub mod http;
+mod publishing;
 pub mod socket;
+mod subscribing;
 mod views;
 
 pub use answers::end_subscriptions;

@@ -1,0 +1,162 @@
+//! The encoded rumors that wait for one subscriber, up to a limit in bytes. If the subscriber is too slow, newer rumors are
+//! dropped, and it is told how many. The writer never waits.
+
+use std::collections::VecDeque;
+use std::sync::mpsc::RecvTimeoutError;
+use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+use super::lines::Taken;
+use crate::running::threads::locked;
+
+/// The size of the pieces in which the bytes are kept and written to the socket.
+const CHUNK: usize = 64 << 10;
+
+/// A queue of bytes from one thread to another.
+#[derive(Debug)]
+pub struct Backlog {
+    bytes_max: usize,
+    state: Mutex<State>,
+    filled: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The waiting bytes. All chunks but the last are full, so an item may lie in several.
+    chunks: VecDeque<Vec<u8>>,
+    /// An empty chunk that the reader has given back.
+    spare: Vec<u8>,
+    bytes: usize,
+    /// The number of rumors that were dropped after the waiting ones.
+    lost: u64,
+    reader_sleeps: bool,
+    is_closed: bool,
+}
+
+impl Backlog {
+    /// Creates a queue for `bytes_max` bytes. A single longer item is still accepted if nothing else waits.
+    pub fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, state: Mutex::default(), filled: Condvar::new() }
+    }
+
+    /// Adds items. Each comes with the number of rumors that are lost if there is no room for it.
+    pub fn put<'a>(&self, items: impl Iterator<Item = (&'a [u8], u64)>) {
+        let mut state = locked(&self.state);
+        if state.is_closed {
+            return;
+        }
+        for (item, rumors) in items {
+            // After a loss, drop all later items as well until the reader has been told of the loss. Otherwise the
+            // reader would receive newer items before the report.
+            if state.lost > 0 || state.bytes > 0 && state.bytes + item.len() > self.bytes_max {
+                state.lost = state.lost.saturating_add(rumors);
+            } else {
+                state.append(item);
+            }
+        }
+        let wakes = state.bytes > 0 && std::mem::take(&mut state.reader_sleeps);
+        drop(state);
+        if wakes {
+            self.filled.notify_one();
+        }
+    }
+
+    /// Returns the next bytes, or how many rumors were lost after the previous ones. The memory of `spare` is reused.
+    ///
+    /// # Errors
+    /// If nothing comes within `patience`, or if the queue is closed and empty.
+    pub fn take(&self, spare: Vec<u8>, patience: Duration) -> Result<Taken<Vec<u8>>, RecvTimeoutError> {
+        let mut state = locked(&self.state);
+        if state.spare.capacity() == 0 {
+            state.spare = spare;
+            state.spare.clear();
+        }
+        let sleeps = |state: &mut State| {
+            state.reader_sleeps = state.bytes == 0 && state.lost == 0 && !state.is_closed;
+            state.reader_sleeps
+        };
+        state = self.filled.wait_timeout_while(state, patience, sleeps).unwrap_or_else(PoisonError::into_inner).0;
+        if let Some(chunk) = state.chunks.pop_front() {
+            state.bytes -= chunk.len();
+            return Ok(Taken::One(chunk));
+        }
+        match std::mem::take(&mut state.lost) {
+            0 if state.is_closed => Err(RecvTimeoutError::Disconnected),
+            0 => Err(RecvTimeoutError::Timeout),
+            lost => Ok(Taken::Lost(lost)),
+        }
+    }
+
+    /// Accepts no more items. Those that wait can still be read.
+    pub fn close(&self) {
+        locked(&self.state).is_closed = true;
+        self.filled.notify_one();
+    }
+
+    /// Returns the number of bytes that wait to be read.
+    pub fn unread_bytes(&self) -> usize {
+        locked(&self.state).bytes
+    }
+}
+
+impl State {
+    fn append(&mut self, mut item: &[u8]) {
+        self.bytes += item.len();
+        while !item.is_empty() {
+            match self.chunks.back_mut() {
+                Some(last) if last.len() < CHUNK => {
+                    let (fitting, rest) = item.split_at(item.len().min(CHUNK - last.len()));
+                    last.extend_from_slice(fitting);
+                    item = rest;
+                }
+                Some(_) | None => {
+                    self.spare.reserve_exact(CHUNK);
+                    self.chunks.push_back(std::mem::take(&mut self.spare));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn next(backlog: &Backlog) -> Result<Taken<Vec<u8>>, RecvTimeoutError> {
+        backlog.take(b"old".to_vec(), Duration::ZERO)
+    }
+
+    #[test]
+    fn losses_are_reported_in_their_place() {
+        let backlog = Backlog::new(5);
+        backlog.put([(&b"abc"[..], 1), (b"de", 1), (b"f", 1), (b"40 were lost", 40)].into_iter());
+        assert_eq!((backlog.unread_bytes(), next(&backlog)), (5, Ok(Taken::One(b"abcde".to_vec()))));
+        backlog.put([(&b"g"[..], 1)].into_iter());
+        assert_eq!(next(&backlog), Ok(Taken::Lost(42)));
+        assert_eq!(next(&backlog), Err(RecvTimeoutError::Timeout));
+        backlog.put([(&b"longer than the limit"[..], 1)].into_iter());
+        backlog.close();
+        backlog.put([(&b"late"[..], 1)].into_iter());
+        assert_eq!(next(&backlog), Ok(Taken::One(b"longer than the limit".to_vec())));
+        assert_eq!(next(&backlog), Err(RecvTimeoutError::Disconnected));
+    }
+
+    #[test]
+    fn memory_follows_the_bytes() {
+        let backlog = Backlog::new(3 * CHUNK);
+        let all: Vec<u8> = (0..3 * CHUNK).map(|at| (at % 251) as u8).collect();
+        backlog.put(all.chunks(CHUNK / 2 + 1).map(|item| (item, 1)));
+        assert_eq!(locked(&backlog.state).chunks.iter().map(Vec::capacity).sum::<usize>(), all.len());
+        assert!(all.chunks(CHUNK).all(|chunk| next(&backlog) == Ok(Taken::One(chunk.to_vec()))));
+    }
+
+    #[test]
+    fn new_items_wake_the_reader() {
+        let backlog = Backlog::new(5);
+        std::thread::scope(|scope| {
+            let reading = scope.spawn(|| backlog.take(Vec::new(), Duration::from_secs(600)));
+            backlog.put([(&b"up"[..], 1)].into_iter());
+            assert_eq!(reading.join().expect("no panic"), Ok(Taken::One(b"up".to_vec())));
+        });
+    }
+}
