@@ -5,6 +5,7 @@
 //! cluster/   clusters with numbered members: event loops in this process, or agent processes
 //! views      the table of how each member sees the others, built from the members' reports
 //! soak/      a long test with random requests and faults, which checks rumors, deaths and agreement
+//! burst/     clients that send and count a burst of messages
 //! guest      a member that records the datagrams that it sends
 //! network    hosts in network namespaces that lose datagrams and can be cut off
 //! delay      a switch that delays datagrams, for kernels without netem
@@ -16,10 +17,12 @@
 #![forbid(unsafe_code)]
 
 pub mod bare_sockets;
+pub mod burst;
 pub mod cluster;
 pub mod command;
 mod cores;
 pub mod delay;
+pub mod encryption;
 pub mod figures;
 pub mod folder;
 pub mod guest;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bruit_lab::{command, interrupt};
+use bruit_lab::{command, encryption, interrupt};
 use clap::Parser;
 
 /// Measure real bruit clusters on this machine
@@ -16,13 +16,17 @@ struct Cli {
     /// Print one JSON document instead of tables
     #[arg(long, global = true)]
     json: bool,
+    /// Encrypt the datagrams of all nodes and agents, with a new key
+    #[arg(long, global = true)]
+    encrypt: bool,
     #[command(subcommand)]
     command: command::Command,
 }
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    let report = interrupt::listen().and_then(|()| cli.command.run());
+    let keyed = if cli.encrypt { encryption::turn_on() } else { Ok(()) };
+    let report = keyed.and_then(|()| interrupt::listen()).and_then(|()| cli.command.run());
     match report {
         Ok(report) => {
             let text = if cli.json { format!("{}\n", report.json()) } else { report.text() };

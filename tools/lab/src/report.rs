@@ -3,6 +3,7 @@
 use bruit_terminal::output::{Paint, Table};
 use serde_json::{Map, Value, json};
 
+use crate::encryption;
 use crate::machine::Machine;
 use crate::views::ViewErrors;
 
@@ -22,7 +23,11 @@ impl Report {
         document.insert("schema".into(), 1.into());
         document.insert("command".into(), command.into());
         document.insert("machine".into(), machine.json());
-        Self { document, text: format!("{title}\nmachine: {}\n\n", machine.text()), broken: Vec::new() }
+        let note = if encryption::is_on() { ", with encryption" } else { "" };
+        if encryption::is_on() {
+            document.insert("encrypted".into(), true.into());
+        }
+        Self { document, text: format!("{title}{note}\nmachine: {}\n\n", machine.text()), broken: Vec::new() }
     }
 
     /// Creates the report of a command that cannot run here. This is not a failure.

@@ -67,7 +67,17 @@ impl Usage {
 /// prefix. The result is empty if the kernel keeps no such statistics (`/proc/PID/task/TID/schedstat`).
 #[must_use]
 pub fn threads(name_begins: &str) -> Vec<(u32, u64)> {
-    let Ok(tasks) = fs::read_dir("/proc/self/task") else { return Vec::new() };
+    threads_of("self", name_begins)
+}
+
+/// Returns how long the present threads of a process have run, or zero if the kernel keeps no such statistics.
+#[must_use]
+pub fn of_process(pid: u32) -> Duration {
+    Duration::from_nanos(threads_of(&pid.to_string(), "").iter().map(|(_, ran)| ran).sum())
+}
+
+fn threads_of(process: &str, name_begins: &str) -> Vec<(u32, u64)> {
+    let Ok(tasks) = fs::read_dir(format!("/proc/{process}/task")) else { return Vec::new() };
     let one = |task: std::io::Result<fs::DirEntry>| {
         let path = task.ok()?.path();
         let tid = path.file_name()?.to_str()?.parse().ok()?;

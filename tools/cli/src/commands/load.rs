@@ -85,6 +85,9 @@ pub struct Args {
     /// How many event loops work for each node: 1 to 32, or `auto` for one for each core
     #[arg(long, value_name = "N", default_value = "1", conflicts_with_all = ["control", "cluster"])]
     loops: Loops,
+    /// Encrypt the datagrams of the nodes in this process, with a new key
+    #[arg(long, conflicts_with_all = ["control", "cluster"])]
+    encrypt: bool,
     /// Find the highest rate that holds, which means that loss and p99 age stay within --max-loss and --max-p99. Starts
     /// at --rate and doubles it until a rate fails twice in a row, then narrows down the range. Finally, doubles the
     /// highest rate that held until hardly more rumors arrive. Exit code 4 if no rate holds
@@ -135,6 +138,7 @@ impl Args {
             patience: if self.find_max { STEP_PATIENCE } else { PATIENCE },
             spin: *self.spin,
             loops: self.loops,
+            encrypt: self.encrypt,
         };
         self.check(&load).map(|()| load)
     }

@@ -67,6 +67,8 @@ pub struct Load {
     pub spin: Duration,
     /// How many event loops work for each node in this process.
     pub loops: Loops,
+    /// Whether the nodes in this process encrypt their datagrams.
+    pub encrypt: bool,
 }
 
 impl Load {

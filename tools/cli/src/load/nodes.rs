@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Delivery, Handle, Loop, Options};
+use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
 use bruit_nodes::{LOOPBACK, Nodes, Setup};
@@ -100,7 +101,14 @@ fn setup(load: &Load) -> Result<Setup, Failure> {
         bytes_per_second: BYTES_PER_SECOND,
         ..Config::new(Profile::Local)
     };
-    let params = Params::new(&protocol, &limits).map_err(|error| bruit_config::invalid(&error))?;
+    let invalid = |error| bruit_config::invalid(&error);
+    let mut params = Params::new(&protocol, &limits).map_err(invalid)?;
+    if load.encrypt {
+        let mut bytes = [0; 32];
+        getrandom::fill(&mut bytes).map_err(Failure::doing("the system has no random bytes"))?;
+        let keys = Keyring::new([Key::from_bytes(&bytes)]).map_err(Failure::because)?;
+        params = params.with_sealing(Sealing::new(keys)).map_err(invalid)?;
+    }
     let options = Options { rumors: UNREAD_MAX, publications: UNPUBLISHED_MAX, spin: load.spin, ..Options::default() };
     let run = |looped: Loop| drop(allocations::count(|| looped.run()));
     Ok(Setup { cluster: CLUSTER, tags: &[], params, options, loops: load.loops, run })

@@ -64,6 +64,8 @@ pub struct Report {
     pub size: usize,
     /// The class of the rumors: `urgent`, `normal` or `bulk`.
     pub class: &'static str,
+    /// Whether the nodes in this process encrypted their datagrams. Null for agents.
+    pub encrypted: Option<bool>,
     /// The planned duration of the publishing, in seconds.
     pub duration_s: f64,
     /// The time from the first publication until all rumors had arrived, or until the load test stopped waiting for
@@ -151,6 +153,7 @@ impl Outcome {
             rate: load.scheduled(),
             size: load.size,
             class: bruit::Class::from(load.class).name(),
+            encrypted: agents.is_none().then_some(load.encrypt),
             duration_s: load.duration.as_secs_f64(),
             elapsed_s: elapsed.as_secs_f64(),
             published: published.taken(),
@@ -197,6 +200,9 @@ impl Report {
     /// follows.
     pub fn who(&self) -> String {
         match self.agents.as_deref() {
+            None if self.encrypted == Some(true) => {
+                format!("{} encrypted nodes, {} of them", self.nodes, self.publishers)
+            }
             None => format!("{} nodes, {} of them", self.nodes, self.publishers),
             Some([alone]) => format!("agent {alone}"),
             Some([publisher, ..]) => format!("{} agents, of which {publisher}", self.nodes),

@@ -7,6 +7,8 @@ use std::process::Stdio;
 
 use bruit::Class;
 use bruit_agent::protocol::compact::Frame;
+use bruit_lab::command::Command;
+use clap::Parser;
 use serde_json::{Value, json};
 
 use crate::support::{Agent, Client, PATIENCE, Subscription, TIMEOUT, cluster, command, end_of, run, scratch, until};
@@ -193,4 +195,19 @@ fn lines_go_from_one_pipe_to_another() {
     assert_eq!((printed, end_of(&mut subscriber, PATIENCE)), (numbers + "\n\"end\"\t\n", Some(0)));
     assert!(publish(&"x".repeat(300_000)).stderr.contains("line 1 has more than"));
     assert_eq!(a.ask(&["publish", "t", "x", "--lines"]).code, 2);
+}
+
+#[test]
+fn the_lab_counts_both_framings() {
+    #[derive(Parser)]
+    struct Lab {
+        #[command(subcommand)]
+        command: Command,
+    }
+    let args = ["bruit-lab", "burst", "--nodes", "3", "--messages", "2000", "--runs", "1", "--bin"];
+    let lab = Lab::parse_from([&args[..], &[env!("CARGO_BIN_EXE_bruit")]].concat());
+    let report = lab.command.run().expect("the agents run").json();
+    for framing in ["json", "compact"] {
+        assert_eq!((&report[framing]["delivered"], &report["kept"]), (&json!(4_000), &json!(true)), "{report}");
+    }
 }

@@ -5,6 +5,13 @@ use serde_json::{Value, json};
 use crate::support::{bruit, scratch};
 
 #[test]
+fn loads_can_be_encrypted() {
+    let out = bruit(&["load", "--nodes", "2", "--rate", "100", "--duration", "200ms", "--encrypt", "--json"], "");
+    assert_eq!((&out.json()["encrypted"], &out.json()["delivered"]), (&json!(true), &json!(20)), "{out:?}");
+    assert_eq!(bruit(&["load", "--cluster", "--encrypt"], "").code, 2);
+}
+
+#[test]
 fn light_load_arrives_completely() {
     let arrives_whole = |class: &str| {
         let args =

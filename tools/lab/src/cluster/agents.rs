@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
@@ -21,8 +21,8 @@ use serde_json::Value;
 
 use super::{Cluster, LABEL, member, name};
 use crate::folder::Folder;
-use crate::interrupt;
 use crate::views::{ViewChange, ViewReport};
+use crate::{encryption, interrupt};
 
 /// How long an agent may take to start or to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -87,10 +87,15 @@ impl Agents {
     ///
     /// # Errors
     /// If an agent does not start.
-    pub fn start_named(setup: Setup, locations: Vec<Location>, first_name: usize) -> Result<Self, Failure> {
+    pub fn start_named(mut setup: Setup, locations: Vec<Location>, first_name: usize) -> Result<Self, Failure> {
+        let folder = Folder::make("lab")?;
+        if let Some(file) = encryption::key_file(folder.path())? {
+            // A key among the other settings takes precedence.
+            setup.settings.insert(0, ("BRUIT_KEY_FILE", file.display().to_string()));
+        }
         let (report, reports) = channel();
         let agents = locations.iter().map(|_| None).collect();
-        let mut all = Self { setup, locations, first_name, agents, reports, report, folder: Folder::make("lab")? };
+        let mut all = Self { setup, locations, first_name, agents, reports, report, folder };
         let mut seeds = Vec::new();
         for member in 0..all.locations.len() {
             let agent = all.spawn(member, &seeds)?;
@@ -116,6 +121,14 @@ impl Agents {
     /// If the agent does not run.
     pub fn addr(&self, member: usize) -> Result<&str, Failure> {
         Ok(&self.agent(member)?.addr)
+    }
+
+    /// Returns the path of an agent's control socket.
+    ///
+    /// # Errors
+    /// If the agent does not run.
+    pub fn control(&self, member: usize) -> Result<&Path, Failure> {
+        Ok(&self.agent(member)?.control)
     }
 
     /// Sends a signal to an agent, by its process id.

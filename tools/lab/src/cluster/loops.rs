@@ -18,6 +18,7 @@ use bruit_terminal::failure::Failure;
 use nix::sched::{CloneFlags, setns};
 
 use super::{Cluster, LABEL, PREFIX, member, name};
+use crate::encryption;
 use crate::views::{ViewChange, ViewReport};
 
 /// A node's queue of unread events has room for this many, plus four for each member.
@@ -104,7 +105,7 @@ impl Loops {
         let mut nodes = Nodes::new(Setup {
             cluster: LABEL,
             tags: &[],
-            params: Params::new(config, limits).map_err(Failure::because)?,
+            params: encryption::params(Params::new(config, limits).map_err(Failure::because)?)?,
             options: Options { events: EVENTS + 4 * locations.len(), ..Options::default() },
             loops: net::Loops::ONE,
             run,

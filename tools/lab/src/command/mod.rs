@@ -1,5 +1,6 @@
 //! The measurements of `bruit-lab`, such as the time until all members know of a crash. Each has its own file here.
 
+mod burst;
 mod hosts;
 mod kill;
 mod namespaces;
@@ -23,9 +24,9 @@ use bruit_terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 
 use crate::cluster::Cluster;
-use crate::figures;
 use crate::report::Report;
 use crate::watch::Watch;
+use crate::{encryption, figures};
 
 /// How long a cluster may take until all members see all others. After that the measurement gives up.
 const JOIN_WITHIN: Duration = Duration::from_secs(120);
@@ -48,6 +49,8 @@ pub enum Command {
     Hosts(hosts::Args),
     /// Publish rumors in one process: time until all members have each, by eager push and by gossip rounds alone
     Rumor(rumor::Args),
+    /// Publish bursts through encrypted agents, with a client at each: the share that arrives, and deliveries a second
+    Burst(burst::Args),
     /// Send one node many rumors: the processor time that it takes to receive them, with one event loop and with
     /// several
     Receive(receive::Args),
@@ -70,6 +73,12 @@ impl Command {
     /// If the measurement is not possible or is interrupted.
     pub fn run(self) -> Result<Report, Failure> {
         match self {
+            Self::Receive(_) if encryption::is_on() => {
+                Err(Failure::because("`receive` writes its datagrams itself, and cannot encrypt them")
+                    .advise("leave out --encrypt, or measure with `bruit load --flat-out --encrypt`"))
+            }
+            Self::Soak(_) if encryption::is_on() => Err(Failure::because("`soak` makes and replaces its own keys")
+                .advise("give `--with encryption` instead of --encrypt")),
             Self::Quiet(args) => quiet::run(&args),
             Self::Storm(args) => storm::run(&args),
             Self::Kill(args) => kill::run(&args),
@@ -77,6 +86,7 @@ impl Command {
             Self::Namespaces(args) => namespaces::run(&args),
             Self::Hosts(args) => hosts::run(&args),
             Self::Rumor(args) => rumor::run(&args),
+            Self::Burst(args) => burst::run(&args),
             Self::Receive(args) => receive::run(&args),
             Self::Newcomer(args) => newcomer::run(&args),
             Self::Soak(args) => soak::run(&args),

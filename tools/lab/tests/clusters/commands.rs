@@ -20,6 +20,12 @@ fn quiet_clusters_do_not_allocate() {
 }
 
 #[test]
+fn clusters_can_be_encrypted() {
+    let document = lab(&["quiet", "--nodes", "2", "--seconds", "1", "--profile", "local", "--encrypt"]);
+    assert_eq!((&document["encrypted"], &document["allocations"]), (&true.into(), &0.into()), "{document}");
+}
+
+#[test]
 fn simultaneous_joins_converge_on_one_core() {
     let document = lab(&["storm", "--nodes", "5", "--runs", "2", "--watch", "1", "--pin"]);
     assert_eq!(document["all_see_all_ms"]["count"], 2, "{document}");
