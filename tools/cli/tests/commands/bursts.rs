@@ -103,8 +103,9 @@ fn publishers_wait_for_room_and_keep_their_order() {
 #[test]
 fn publishers_are_refused_if_no_room_comes() {
     // Bulk rumors leave only in gossip rounds, and those are rare here.
-    let config = "[limits]\nrumors = 64\n[protocol]\nprobe_interval = \"10s\"\ngossip_interval = \"10s\"\n";
-    let [a, _b] = pair_with(&scratch("burst-refused"), config);
+    let slow = ["probe_interval", "gossip_interval", "pause_to_forgive"].map(|key| format!("{key} = \"10s\"\n"));
+    let config = format!("[limits]\nrumors = 64\n[protocol]\n{}", slow.concat());
+    let [a, _b] = pair_with(&scratch("burst-refused"), &config);
     let args = ["publish", "t", "--lines", "--class", "bulk", "--control", &a.control];
     let out = run(command(&args), &"x\n".repeat(2_000));
     let (published, refused) = (out.stdout.lines().count(), out.stderr.matches("the store is full").count());
