@@ -124,7 +124,14 @@ impl Settings {
             pin_loops: false,
             subscriber_buffer: 8 << 20,
             protocol: Config::new(profile),
-            limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
+            limits: Limits {
+                rumors: BURST,
+                rumor_bytes: 64 * BURST,
+                rumor_window: BURST,
+                // When a gap is filled, each rumor that was held back for its order becomes an event at once.
+                events: BURST + Limits::default().events,
+                ..Limits::default()
+            },
             net: Options { rumors: BURST as usize, ..Options::default() },
             zones: ZoneSettings::default(),
         }

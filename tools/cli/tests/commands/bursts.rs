@@ -90,6 +90,20 @@ fn bursts_survive_a_pause_of_an_agent_and_of_a_subscriber() {
 }
 
 #[test]
+fn bursts_that_gossip_has_shuffled_arrive_in_order() {
+    let [a, b] = cluster(&scratch("burst-ordered"));
+    let mut subscriber = subscriber_of_frames(&b);
+    // Gossip rounds do not send normal rumors in their order, so thousands wait behind a gap.
+    let input = format!("{:064}\n", 0).repeat(BURST as usize);
+    assert_eq!(run(command(&["publish", "t", "--lines", "--control", &a.control]), &input).code, 0);
+    let mut bytes = Vec::new();
+    for n in 1..=BURST {
+        let read = frame(&mut subscriber, &mut bytes);
+        assert!(matches!(read, Some(Frame::Rumor(rumor)) if rumor.id.sequence == n), "{n}: {read:?}");
+    }
+}
+
+#[test]
 fn publishers_wait_for_room_and_keep_their_order() {
     // The budget lets through far fewer rumors than the client sends.
     let config = "[limits]\nrumors = 256\n[protocol]\nbytes_per_second = 200000\n";
