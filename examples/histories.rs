@@ -6,6 +6,7 @@
 //! - the name of a rule, such as `replicas` or `bad_route`: the first history that breaks this rule;
 //! - `all`: all histories that break a rule;
 //! - `asking`: like `all`, but only histories with questions are played;
+//! - `fast`: like `all`, but only histories with fast suspicion are played;
 //! - `script`: the first history that breaks a rule, shortened and printed as a script.
 
 use std::error::Error;
@@ -29,11 +30,13 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let seeds = from.parse().map_err(|_| how)?..to.parse().map_err(|_| how)?;
     // The simulator reports a panic like any other broken rule, so do not print it here.
     std::panic::set_hook(Box::new(|_| ()));
-    let rule = wanted.as_deref().filter(|wanted| !["all", "asking", "script"].contains(wanted));
+    let rule = wanted.as_deref().filter(|wanted| !["all", "asking", "fast", "script"].contains(wanted));
     let is_found = AtomicBool::new(false);
     let first = first_seed(&seeds, |seed| {
         let history = History::draw(seed, SIZE);
-        if wanted.as_deref() == Some("asking") && !history.has_questions() {
+        if wanted.as_deref() == Some("asking") && !history.has_questions()
+            || wanted.as_deref() == Some("fast") && !history.features.has_fast_suspicion()
+        {
             return false;
         }
         let found = history.play(None).found;
@@ -42,7 +45,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         };
         println!("seed {seed} {violation}");
         is_found.store(true, Relaxed);
-        !matches!(wanted.as_deref(), Some("all" | "asking"))
+        !matches!(wanted.as_deref(), Some("all" | "asking" | "fast"))
     });
     if let Some(seed) = first.filter(|_| wanted.as_deref() == Some("script")) {
         let history = History::draw(seed, SIZE);

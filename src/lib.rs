@@ -125,9 +125,9 @@ pub mod wire;
 
 pub use averaging::{Aggregate, Estimate, Sketch};
 pub use config::{
-    ACCUSERS_MAX, Applicant, Config, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Identity, Limits,
-    Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule, RumorStart, SeenVoters, Sends, Standing, Voters,
-    VotersError, ZoneLink, ZoneLinks,
+    ACCUSERS_MAX, Applicant, Config, DIRECT_PINGS_MAX, FANOUT_MAX, FastSuspicion, HELPER_ROUNDS_MAX, HELPERS_MAX,
+    Identity, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule, RumorStart, SeenVoters, Sends,
+    Standing, Voters, VotersError, ZoneLink, ZoneLinks,
 };
 pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef};
 pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};

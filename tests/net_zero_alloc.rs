@@ -83,6 +83,7 @@ fn loopback() -> SocketAddr {
 fn params() -> Params {
     let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(64)).expect("a profile is consistent");
     let voters = Voters::new(NODES as u32).expect("not 0");
+    let params = params.with_fast_suspicion(bruit::FastSuspicion::default()).expect("it fits the profile");
     params.with_fence(voters, Duration::from_secs(5)).expect("longer than a probe interval")
 }
 

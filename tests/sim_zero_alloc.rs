@@ -21,6 +21,18 @@ fn random_histories_never_allocate() {
 }
 
 #[test]
+fn fast_suspicion_never_allocates() {
+    let histories = (0..1_000).map(|seed| History::draw(seed, Size { nodes: 6, acts: 12 }));
+    let mut counters = bruit::Counters::default();
+    for history in histories.filter(|history| history.features.has_fast_suspicion()).take(5) {
+        let played = history.play(Some(|| tally().allocations));
+        assert_eq!(played.found, [], "seed {}", history.setting.seed);
+        counters += played.coverage.counters();
+    }
+    assert!(counters.fast_suspicions > 0 && counters.fast_false_alarms > 0 && counters.fast_pushes > 0, "{counters:?}");
+}
+
+#[test]
 fn allocations_are_detected() {
     // Check the test itself: this closure is called while a node handles a call, and allocates memory. The test must
     // notice that.

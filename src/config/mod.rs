@@ -6,6 +6,7 @@
 
 mod admit;
 mod bounds;
+mod fast_suspicion;
 mod identity;
 mod limits;
 mod params;
@@ -20,9 +21,11 @@ pub(crate) use admit::AdmitRule;
 pub use admit::Applicant;
 pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
 pub(crate) use bounds::{DEGREE_MAX, SENDS_MAX};
+pub use fast_suspicion::FastSuspicion;
 pub use identity::Identity;
 pub use limits::Limits;
 pub(crate) use limits::PROFILE_BYTES_MAX;
+pub(crate) use params::FastParams;
 pub use params::Params;
 pub use question_limits::{QUESTION_PAYLOAD_MAX, QuestionLimits};
 pub use rule::Rule;

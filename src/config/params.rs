@@ -78,6 +78,7 @@ pub struct Params {
     pub(crate) zone_links: ZoneLinks,
     pub(crate) voters: Option<Voters>,
     pub(crate) fence: Option<FenceParams>,
+    pub(crate) fast: Option<FastParams>,
     pub(crate) sealing: Option<Sealing>,
     /// `None` if the node neither asks nor answers.
     pub(crate) questions: Option<QuestionLimits>,
@@ -99,6 +100,13 @@ pub struct Params {
 pub(crate) struct FenceParams {
     /// The time for which a member's vote for the fence counts, from the moment at which the node asked for the vote.
     pub ttl: Span,
+}
+
+/// The validated form of [`FastSuspicion`](crate::FastSuspicion).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FastParams {
+    pub interval: Span,
+    pub silence: Span,
 }
 
 impl Params {
@@ -126,7 +134,7 @@ impl Params {
     /// Removes everything that an event loop does not need if it handles only rumors.
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn handle_only_rumors(&mut self) {
-        (self.voters, self.fence, self.questions) = (None, None, None);
+        (self.voters, self.fence, self.questions, self.fast) = (None, None, None, None);
         self.limits = Limits {
             suspects: 1,
             book: 1,
@@ -202,6 +210,7 @@ impl Params {
             zone_links: ZoneLinks::default(),
             voters: None,
             fence: None,
+            fast: None,
             sealing: None,
             questions: Some(QuestionLimits::default()),
             accepted_cluster: None,

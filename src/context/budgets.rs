@@ -11,6 +11,8 @@ use crate::config::Params;
 /// The minimum rate per second of the budgets for acks to non-members and for data from non-members, whatever the
 /// configuration says. A new member pings, writes keys and publishes rumors before all members know it.
 const STRANGERS_MIN: u32 = 100;
+/// The number of fast pings that may be charged to an empty budget: one for each neighbour.
+const FAST_PINGS_AT_ONCE: u32 = 2;
 
 /// The rate limits for all messages except the immediate ones, such as probes and their answers. They delay
 /// updates, rumors and state, but lose none: these wait for a later gossip round, or for anti-entropy.
@@ -64,7 +66,7 @@ impl Context {
     /// Charges one request from a non-member to its [`StrangerBudget`]. Returns whether the request may be served.
     /// Answers to non-members may fill only half of the outbox, which leaves room for answers to members.
     pub(crate) fn admit_stranger(&mut self, stranger: SocketAddr) -> bool {
-        if self.outbox.len() >= self.params.limits.outbox as usize / 2 {
+        if !self.has_spare_outbox() {
             return false;
         }
         let spent = self.budgets.strangers.spend(self.now, stranger.ip());
@@ -102,6 +104,11 @@ impl Context {
         let (now, p) = (self.now, &self.params);
         self.budgets.bytes.covers(now, p.bytes_per_second / 10 + p.max_datagram as u32)
             && self.budgets.datagrams.covers(now, p.datagrams_per_second / 10 + 1)
+    }
+
+    /// Charges a fast ping to the datagram budget. The ping is never held back, so other datagrams wait in its place.
+    pub(crate) fn charge_fast_ping(&mut self) {
+        let _is_sent_anyway = self.budgets.datagrams.borrow(self.now, 1, FAST_PINGS_AT_ONCE);
     }
 
     /// Takes one token from the datagram budget. Returns `false` unless [`Self::has_budget`] holds.

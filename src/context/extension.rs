@@ -8,6 +8,8 @@ pub(crate) enum SendMode {
     /// Sent even if the budgets are used up or the driver is congested, with other content piggybacked: probes, their
     /// answers, leave messages, and votes for majority leases (fences).
     Immediate,
+    /// Sent like `Immediate`, but without other content: fast pings and their acks.
+    Bare,
     /// Sent within the budgets, with other content piggybacked.
     WithUpdates,
     /// Sent within the budgets, without other content. Choose this in three cases: the receiver may be no member, the

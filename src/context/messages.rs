@@ -66,6 +66,12 @@ messages! {
     PaddedPing { ping: PaddedPing } Alone,
     /// Answers a ping.
     Ack { nonce: u32 } Immediate,
+    /// A ping of fast suspicion.
+    FastPing { nonce: u32 } Bare,
+    /// Answers a ping of fast suspicion.
+    FastAck { nonce: u32 } Bare,
+    /// The latest suspicions and refutations, which a node with fast suspicion forwards at once.
+    FastClaims Alone,
     /// Asks a helper to ping the member at the slot `target`. The answer must arrive within the time `budget`.
     PingRequest { target: MemberSlot, nonce: u32, budget: Span } Immediate,
     /// Answers a ping request if the target did not answer, or if the helper could not ping it.
@@ -150,7 +156,7 @@ messages! {
 impl Message {
     /// Whether the message is sent even if the budgets are used up or the driver is congested.
     pub(crate) const fn is_immediate(&self) -> bool {
-        matches!(self.send_mode(), SendMode::Immediate)
+        matches!(self.send_mode(), SendMode::Immediate | SendMode::Bare)
     }
 
     /// Whether the message has low priority, because it belongs to a comparison or gossip round that is repeated

@@ -81,6 +81,11 @@ impl Context {
         if queued { Ok(()) } else { Err(DropReason::NoRoom) }
     }
 
+    /// Whether the outbox is less than half full. Messages that wait for this cannot crowd out probes and answers.
+    pub(crate) fn has_spare_outbox(&self) -> bool {
+        self.outbox.len() < self.params.limits.outbox as usize / 2
+    }
+
     /// Whether the outbox has room for `message`. During congestion, a quarter is reserved for immediate messages.
     fn has_room_for(&self, message: Message) -> bool {
         !self.congested || message.is_immediate() || self.outbox.len() < self.params.limits.outbox as usize * 3 / 4

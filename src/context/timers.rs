@@ -117,6 +117,8 @@ pub(crate) enum Timer {
     Fold,
     /// Repeat sections of questions that got no response, and end the questions whose deadline has come.
     Questions,
+    /// Ping the neighbours of fast suspicion, act on their silence, and forward suspicions and refutations.
+    FastWatch,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -145,7 +147,7 @@ macro_rules! fixed_timers {
 fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
-    Release Zones Predecessor Greet StateCheck Recall Fold Questions
+    Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch
 }
 
 impl Context {
@@ -203,6 +205,16 @@ impl Context {
     /// Returns the time at which the next timer is due.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.timers.first().map(|(due, _)| due)
+    }
+
+    /// Returns the time at which the next timer other than `timer` is due.
+    pub(crate) fn next_due_except(&mut self, timer: Timer) -> Option<Instant> {
+        let key = self.timer_keys.key(timer);
+        let Some(at) = self.timers.get(key) else { return self.next_due() };
+        self.timers.cancel(key);
+        let next = self.next_due();
+        self.timers.set(key, at);
+        next
     }
 
     /// Removes the earliest timer that is due, and returns it with its time.

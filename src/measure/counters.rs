@@ -272,6 +272,16 @@ counters! {
     /// Requests for votes about fences that this node refused, because the vote would contradict an earlier one or this
     /// node's own view of the members, or because this node was not a member.
     votes_refused,
+    /// Pings that [fast suspicion](crate::FastSuspicion) has sent to the two neighbours.
+    fast_pings,
+    /// How often fast suspicion asked helpers, because a neighbour was silent.
+    fast_silences,
+    /// Suspicions that this node began by fast suspicion.
+    fast_suspicions,
+    /// How often a neighbour refuted a suspicion or answered only a helper, so that this node doubled its patience.
+    fast_false_alarms,
+    /// Datagrams sent by fast suspicion to forward suspicions and refutations at once.
+    fast_pushes,
 }
 
 /// Prints only the counters that are not 0. There are some two hundred, and most of them never count anything.

@@ -47,6 +47,7 @@ use leave::absences::Absences;
 use leave::farewell::Farewell;
 use paths::length_search::Paths;
 use paths::reachability::ReachabilityChecks;
+use probes::fast_watch::FastWatch;
 use probes::in_flight::Probes;
 use probes::phase::ProbePhase;
 use probes::ping_margin::PingMargin;
@@ -59,6 +60,7 @@ use suspicion::records::Suspicions;
 use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
 use updates::apply::ClusterTiming;
 use updates::eager_push::PushGraph;
+use updates::fast_push::FastPush;
 use updates::queue::UpdateQueue;
 use updates::spread::Spread;
 use zones::repair_lottery::RepairLottery;
@@ -132,6 +134,8 @@ pub(crate) struct Members {
     /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
     claims_budget: TokenBucket,
     lottery: RepairLottery,
+    pub fast_watch: FastWatch,
+    fast_push: FastPush,
     phase_access: PhaseAccess,
 }
 
@@ -198,6 +202,8 @@ impl Members {
                 CLAIMS_BURST.saturating_mul(params.fanout as u32),
             ),
             lottery: RepairLottery::new(),
+            fast_watch: FastWatch::default(),
+            fast_push: FastPush::new(),
             phase_access,
         }
     }

@@ -6,13 +6,14 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::config::{AdmitRule, Applicant, Config, Identity, Params, Profile};
+use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Params, Profile};
 use crate::folder;
 use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
 use crate::net::host::Host;
 use crate::net::options::Options;
+use crate::net::scheduling::Scheduling;
 use crate::net::seeds::Resolver;
 use crate::net::seeds::of_builder::{FirstLookup, Lacks, first_seeds};
 use crate::net::system::address::{default_bind, source_towards};
@@ -56,6 +57,8 @@ pub struct Builder {
     /// The host of a network in memory on which the node runs, in place of a socket.
     pub(crate) host: Option<Arc<dyn Host>>,
     loops: Loops,
+    fast_suspicion: Option<FastSuspicion>,
+    scheduling: Scheduling,
     leaves: bool,
     views_from_start: bool,
     data_dir: Option<PathBuf>,
@@ -83,6 +86,8 @@ impl Builder {
             is_bound: false,
             host: None,
             loops: Loops::ONE,
+            fast_suspicion: None,
+            scheduling: Scheduling::default(),
             leaves: true,
             views_from_start: true,
             data_dir: None,
@@ -214,6 +219,27 @@ impl Builder {
         self
     }
 
+    /// Makes members suspect a silent host within tens of milliseconds. With [`FastSuspicion::default`] and the default
+    /// profile, the node has the settings of `bruit agent --profile realtime`. See [`Params::with_fast_suspicion`].
+    pub fn fast_suspicion(mut self, settings: FastSuspicion) -> Self {
+        self.fast_suspicion = Some(settings);
+        self
+    }
+
+    /// Gives the event loops a [real-time priority](Scheduling::realtime_priority) from 1 to 99. Default: 0, for none.
+    /// If the system refuses it, the node does not start.
+    pub fn realtime_priority(mut self, priority: u32) -> Self {
+        self.scheduling.realtime_priority = priority;
+        self
+    }
+
+    /// Sets whether to [lock the memory](Scheduling::lock_memory) that the whole process has when the node starts.
+    /// Default: no. If the system refuses it, the node does not start.
+    pub fn lock_memory(mut self, locks: bool) -> Self {
+        self.scheduling.lock_memory = locks;
+        self
+    }
+
     /// Sets the folder in which the node keeps its state, so that the state survives the restart of all members. The
     /// folder is created if it is missing. Default: none.
     ///
@@ -263,6 +289,10 @@ impl Builder {
             Some(params) => params.clone(),
             None => Params::try_from(Config::default())?,
         };
+        if let Some(settings) = self.fast_suspicion {
+            params = params.with_fast_suspicion(settings)?;
+        }
+        self.scheduling.check()?;
         let attributes = Early::of(params.limits(), &self.attributes)
             .map_err(|refusal| os("setting the attributes")(io::Error::new(io::ErrorKind::InvalidInput, refusal)))?;
         let tags: Vec<(&str, &str)> = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
@@ -297,7 +327,7 @@ impl Builder {
         if let Some(dir) = &self.data_dir {
             all[0].set_data_dir(dir)?;
         }
-        let handle = spawn((all, handle), |thread| {
+        let handle = spawn((all, handle), self.scheduling, |thread| {
             if let Some(host) = &self.host {
                 host.adopt(thread);
             }

@@ -47,6 +47,7 @@ mod lock_free;
 mod not_run;
 mod options;
 #[doc(hidden)]
+mod scheduling;
 pub mod seeds;
 mod socket;
 mod system;
@@ -65,6 +66,7 @@ pub use handle::{
     RumorReader, Shutdown, Waiter,
 };
 pub use options::{BATCH_MAX, Options};
+pub use scheduling::Scheduling;
 pub use system::address::{default_bind, reaches, source_towards};
 pub use values::answer::Answer;
 pub use values::delivery::{Delivery, Rumor};

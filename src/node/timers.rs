@@ -15,9 +15,7 @@ impl Node {
         let lag = now.since(due);
         self.cx.histograms.lateness.record(lag);
         if self.cx.params.lag_grace && lag > self.cx.params.lag_tolerance && !self.cx.division.only_rumors {
-            self.members.on_lag(&mut self.cx, lag);
-            self.report_changes();
-            self.members.probe_after_pause(&mut self.cx, lag);
+            self.on_late_timers();
         }
         // The bound guarantees termination. Few timers are due again at once, such as `Forget` with more work to do.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
@@ -25,6 +23,18 @@ impl Node {
             self.on_timer(due, timer);
         }
         debug_assert!(self.poll_timeout().is_none_or(|next| next > now), "no timer is due at once for ever");
+    }
+
+    /// Treats this node as short of processor time. The timer of fast suspicion does not count: it is due so often that
+    /// it would notice every short delay, and the node would slow its probes far more than without it.
+    fn on_late_timers(&mut self) {
+        let now = self.cx.now();
+        let lag = self.cx.next_due_except(Timer::FastWatch).map_or(Span::ZERO, |due| now.since(due));
+        if lag > self.cx.params.lag_tolerance {
+            self.members.on_lag(&mut self.cx, lag);
+            self.report_changes();
+            self.members.probe_after_pause(&mut self.cx, lag);
+        }
     }
 
     fn on_timer(&mut self, due: Instant, timer: Timer) {
@@ -69,6 +79,7 @@ impl Node {
             Timer::Suspicion(record) => self.members.on_suspicion_timer(&mut self.cx, record),
             Timer::Forget => self.members.on_forget_timer(&mut self.cx, due),
             Timer::Zones => self.on_zones_timer(),
+            Timer::FastWatch => self.members.on_fast_timer(&mut self.cx),
             Timer::Predecessor => self.members.on_predecessor_timer(&mut self.cx),
         }
         self.report_changes();

@@ -1,10 +1,10 @@
 //! The program that a host runs: how many event loops it has, which protocol versions it speaks, and whether it has a
-//! data folder.
+//! data folder and fast suspicion.
 
 use std::sync::Arc;
 
-use crate::config::Params;
-use crate::types::LOOPS_MAX;
+use crate::config::{FastParams, Params};
+use crate::types::{LOOPS_MAX, Span};
 use crate::wire::NEWEST_PROTOCOL;
 
 /// The program that a host runs. The default is this build with one event loop and no data folder.
@@ -13,11 +13,12 @@ pub struct Build {
     loops: u8,
     protocol: u8,
     folder: bool,
+    fast_interval: Option<Span>,
 }
 
 impl Default for Build {
     fn default() -> Self {
-        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false }
+        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None }
     }
 }
 
@@ -41,6 +42,19 @@ impl Build {
     #[must_use]
     pub const fn with_folder(self, folder: bool) -> Self {
         Self { folder, ..self }
+    }
+
+    /// Gives the node [fast suspicion](crate::FastSuspicion) with this interval and a silence of three intervals, unless
+    /// it has an older protocol version. An interval below 1 ms is replaced by that.
+    #[must_use]
+    pub fn with_fast_interval(self, interval: Option<Span>) -> Self {
+        Self { fast_interval: interval.map(|interval| interval.max(Span::millis(1))), ..self }
+    }
+
+    /// Returns the interval of fast suspicion, if this program adds it to the parameters of the node.
+    #[must_use]
+    pub const fn fast_interval(self) -> Option<Span> {
+        if self.protocol == NEWEST_PROTOCOL { self.fast_interval } else { None }
     }
 
     /// Returns whether the node has a data folder.
@@ -67,6 +81,8 @@ impl Build {
             return Arc::clone(params);
         }
         let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };
+        let added = self.fast_interval.map(|interval| FastParams { interval, silence: interval * 3 });
+        params.fast = if self.protocol == NEWEST_PROTOCOL { added.or(params.fast) } else { None };
         if self.loops > 1 {
             params.divide_budgets(self.loops.into());
         }

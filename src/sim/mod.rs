@@ -41,6 +41,7 @@ mod disk;
 pub mod experiment;
 mod flights;
 mod inserted;
+mod keys;
 mod link;
 mod lognormal;
 mod network;

@@ -334,7 +334,7 @@ impl fmt::Display for ConfigError {
 impl core::error::Error for ConfigError {}
 
 /// The configuration fields that hold durations.
-const DURATION_FIELDS: [&str; 21] = [
+const DURATION_FIELDS: [&str; 23] = [
     "probe_interval",
     "ack_floor",
     "ack_prior",
@@ -351,6 +351,8 @@ const DURATION_FIELDS: [&str; 21] = [
     "tombstone_retention",
     "down_retention",
     "fence_ttl",
+    "fast_interval",
+    "fast_silence",
     "options.spin",
     "stable_for",
     "gone_for",

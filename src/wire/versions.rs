@@ -38,3 +38,6 @@ pub(crate) const SHOWS_STATE_VERSION: u8 = 4;
 
 /// The first version whose members ask and answer questions.
 pub(crate) const QUESTIONS_VERSION: u8 = 4;
+
+/// The first version whose members add nothing to the ack of a fast ping.
+pub(crate) const FAST_PINGS_VERSION: u8 = 4;

@@ -89,10 +89,11 @@ impl Interpreter {
     }
 }
 
-/// Returns the program that the options `loops`, `protocol` and `folder` describe.
+/// Returns the program that the options `loops`, `protocol`, `folder` and `fast` describe.
 pub fn build(words: &[&str]) -> Result<Build, String> {
     let option = |name| after(words, name).map(small_number).transpose();
     let build = Build::default().with_folder(words.contains(&"folder"));
+    let build = build.with_fast_interval(after(words, "fast").map(span).transpose()?);
     Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
 }
 

@@ -34,6 +34,15 @@ fn departure(node: &Handle) -> Event {
 }
 
 #[test]
+fn fast_suspicion_and_the_priority_are_checked() {
+    let mut hasty = bruit::FastSuspicion::default();
+    hasty.silence = hasty.interval;
+    let refusal = |builder: Builder| builder.start().expect_err("out of range").to_string();
+    assert_eq!(refusal(builder("a", &[]).fast_suspicion(hasty)), "fast_silence is 10ms; it can be 30ms to 300ms");
+    assert_eq!(refusal(builder("a", &[]).realtime_priority(100)), "realtime_priority is 100; it can be 0 to 99");
+}
+
+#[test]
 fn a_builder_needs_only_a_name() {
     let seed = start("a", &[]);
     let few = Builder::new("b").expect("a name").cluster("builder").bind(loopback()).seed(seed.addr());

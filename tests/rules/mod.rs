@@ -8,6 +8,7 @@ mod admit;
 mod capacity;
 mod detection;
 mod families;
+mod fast_suspicion;
 mod full_size;
 pub mod graphs;
 mod histories;

@@ -80,7 +80,9 @@ const EXERCISED: [(&str, &str); 64] = [
 ];
 
 /// The features that some histories must have.
-const FEATURES: [&str; 22] = [
+const FEATURES: [&str; 24] = [
+    "all_fast",
+    "some_fast",
     "no_zones",
     "one_zone",
     "small_zones",

@@ -110,6 +110,7 @@ impl Members {
             let first = self.next_on_grid(now + cx.params.probe_interval);
             cx.arm(Timer::Predecessor, first);
         }
+        self.begin_fast_watch(cx);
         cx.arm(Timer::Reconnect, now + cx.params.revive_interval + offset);
         if self.zones.uses_bridges() {
             cx.arm_earlier(Timer::Zones, now);

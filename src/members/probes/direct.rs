@@ -225,6 +225,10 @@ impl Members {
         if let Some(slot) = sender.slot {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
+            if nonce::is_fast(nonce) {
+                self.fast_watch.is_in_datagram = true;
+                return cx.answer(sender, Message::FastAck { nonce });
+            }
             self.note_ping(cx, slot);
         } else if !cx.admit_ping_of_stranger(sender.addr) {
             return Err(DropReason::OverBudget);
@@ -248,6 +252,7 @@ impl Members {
             Nonce::Relay(index) => self.on_relay_ack(cx, slot, index, nonce),
             Nonce::SelfPing(index) => self.on_reachability_answer(cx, sender, index, Ok(())),
             Nonce::PaddedPing(number) => self.on_path_ack(cx, slot, number),
+            Nonce::Fast => self.on_fast_ack(cx, slot, nonce),
         }
     }
 
@@ -318,6 +323,7 @@ impl Members {
         let index = match nonce::decode(nonce) {
             Nonce::Probe(index, ProbeStep::Helpers) => index,
             Nonce::SelfPing(index) => return self.on_reachability_answer(cx, sender, index, Err(reason)),
+            Nonce::Fast => return self.on_fast_nack(cx, nonce, reason),
             Nonce::Probe(_, ProbeStep::Direct(_)) | Nonce::Relay(_) | Nonce::PaddedPing(_) => return,
         };
         if self.probes.nonce(index, ProbeStep::Helpers) != Some(nonce) {

@@ -4,12 +4,13 @@
 //! ```text
 //!  probe:  sequence (23 bits) | index (6 bits)  | phase (2 bits: 0, 1, 2 direct pings, 3 through helpers) | 0
 //!  relay:  sequence (19 bits) | index (12 bits) | 1
-//!  self:   0 (23 bits)        | 1 | index (7 bits) | 0      request to ping the sender itself, to check its address
+//!  fast:   0 (23 bits)        | 11 | number (6 bits) | 0    fast suspicion: a ping, or a request to a helper
+//!  self:   0 (23 bits)        | 10 | index (6 bits) | 0     request to ping the sender itself, to check its address
 //!  padded: 0 (23 bits)        | 0 | number (7 bits, not 0) | 0      padded ping, which measures a path
 //!  0       a ping that is only sent to get updates with its ack
 //! ```
 //!
-//! A nonce has a meaning only for the node that made it.
+//! A nonce has a meaning only for the node that made it, except that the receiver of a ping recognizes a fast one.
 
 use crate::config::DIRECT_PINGS_MAX;
 
@@ -50,8 +51,24 @@ pub const fn relay(sequence: u32, index: u32) -> u32 {
 /// is the position of the asked member in that check.
 #[must_use]
 pub const fn self_ping(index: u32) -> u32 {
-    debug_assert!(index < 1 << 7);
+    debug_assert!(index < 1 << 6);
     1 << 8 | index << 1
+}
+
+/// The highest number in the nonce of a fast ping.
+pub const FAST_NUMBER_MAX: u8 = 63;
+
+/// Returns a nonce of [fast suspicion](super::fast_watch). `number` is 0 if the answer need not be recognized.
+#[must_use]
+pub const fn fast(number: u8) -> u32 {
+    debug_assert!(number <= FAST_NUMBER_MAX);
+    0b11 << 7 | (number as u32) << 1
+}
+
+/// Whether a nonce belongs to fast suspicion.
+#[must_use]
+pub const fn is_fast(nonce: u32) -> bool {
+    nonce & !((FAST_NUMBER_MAX as u32) << 1) == fast(0)
 }
 
 /// Returns the nonce of a padded ping, which probes the path MTU.
@@ -72,6 +89,8 @@ pub enum Nonce {
     SelfPing(u32),
     /// A padded ping (a path MTU probe), with its sequence number.
     PaddedPing(u8),
+    /// A ping or a ping request of fast suspicion.
+    Fast,
 }
 
 /// Decodes any nonce except [`FOR_UPDATES`]. An ack may be late, and the probe or relay at the decoded index may be a
@@ -82,7 +101,7 @@ pub const fn decode(nonce: u32) -> Nonce {
         return Nonce::Relay((nonce >> 1) & 0xfff);
     }
     if nonce >> 8 == 1 {
-        return Nonce::SelfPing((nonce >> 1) & 0x7f);
+        return if is_fast(nonce) { Nonce::Fast } else { Nonce::SelfPing((nonce >> 1) & 0x3f) };
     }
     if nonce >> 8 == 0 {
         return Nonce::PaddedPing((nonce >> 1) as u8);
@@ -106,7 +125,8 @@ mod tests {
             }
         }
         assert_eq!(decode(relay((1 << 19) - 1, 4_095)), Nonce::Relay(4_095));
-        assert_eq!([0, 1, 127].map(|index| decode(self_ping(index))), [0, 1, 127].map(Nonce::SelfPing));
+        assert_eq!([0, 1, 63].map(|index| decode(self_ping(index))), [0, 1, 63].map(Nonce::SelfPing));
+        assert_eq!([0, 1, FAST_NUMBER_MAX].map(|number| decode(fast(number))), [Nonce::Fast; 3]);
         assert_eq!(decode(probe(1, 0, ProbeStep::Direct(0))), Nonce::Probe(0, ProbeStep::Direct(0)));
         for number in [1, 2, 127] {
             assert_eq!(decode(padded_ping(number)), Nonce::PaddedPing(number));

@@ -165,11 +165,21 @@ impl Members {
         if beyond == 0 { at } else { at + Span::nanos(grid - beyond) }
     }
 
-    /// Returns this node's neighbour in its ring: that of its zone, or that of all near members.
+    /// Returns the neighbour that this node probes regularly.
     fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
+        self.nearest_in_ring(cx, direction, |slot| self.can_watch(slot))
+    }
+
+    /// Returns the nearest member for which `wanted` holds in this node's ring: that of its zone, or of all near members.
+    pub(super) fn nearest_in_ring(
+        &self,
+        cx: &Context,
+        direction: Direction,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
         let has_own_ring = self.has_own_ring(cx);
         let is_in_ring = |slot: MemberSlot| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
-        neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && self.can_watch(slot))
+        neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && wanted(slot))
     }
 
     /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.

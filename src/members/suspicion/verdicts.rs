@@ -487,6 +487,9 @@ impl Members {
         self.table.get_mut(LOCAL_SLOT).incarnation = to;
         self.note_changed(LOCAL_SLOT);
         self.update_fingerprint(cx, LOCAL_SLOT);
+        if to.generation() == from.generation() {
+            self.push_fast(cx, LOCAL_SLOT);
+        }
         if to.generation() > from.generation() {
             // `Node::report_changes` rewrites this node's keys for the new generation, and then announces it.
             self.changes.note(MembershipChange::Raised(from.generation()));

@@ -436,6 +436,12 @@ impl Members {
         if was == State::Suspect && claim.state != State::Suspect {
             self.end_suspicion(cx, slot);
         }
+        if cx.params.fast.is_some() && was.is_up() && claim.state.is_up() {
+            self.push_fast(cx, slot);
+            if was == State::Suspect {
+                self.note_false_alarm(cx, slot);
+            }
+        }
         debug_assert_eq!(self.roster.is_up(slot), claim.state.is_up());
         debug_assert!(claim.state == State::Suspect || self.table.get(slot).suspicion.is_none());
         match claim.state {

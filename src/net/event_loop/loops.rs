@@ -12,9 +12,10 @@ use super::endpoint::rumor_loops::GroupedLoop;
 use crate::config::{Identity, Params};
 use crate::net::channels::deliveries;
 use crate::net::channels::loop_group::LoopGroup;
-use crate::net::error::{StartError, os};
+use crate::net::error::StartError;
 use crate::net::handle::Handle;
 use crate::net::options::Options;
+use crate::net::scheduling::Scheduling;
 use crate::types::{ConfigError, LOOPS_MAX, in_range};
 
 /// How many event loops work for a node, and on which processor cores.
@@ -164,7 +165,7 @@ pub fn start_with(
     seeds: &[SocketAddr],
     options: &Options,
 ) -> Result<Handle, StartError> {
-    spawn(Loop::divided(loops, params, identity, seeds, options)?, drop)
+    spawn(Loop::divided(loops, params, identity, seeds, options)?, Scheduling::default(), drop)
 }
 
 /// Starts a node like [`start_with`], with a [data folder](crate::net::Builder::data_dir).
@@ -181,18 +182,21 @@ pub fn start_with_data_dir(
 ) -> Result<Handle, StartError> {
     let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
     all[0].set_data_dir(dir)?;
-    spawn((all, handle), drop)
+    spawn((all, handle), Scheduling::default(), drop)
 }
 
 /// Runs each event loop of a node on a new thread, and passes that thread to `adopt`.
-pub(crate) fn spawn((all, handle): (Vec<Loop>, Handle), adopt: impl Fn(JoinHandle<()>)) -> Result<Handle, StartError> {
+pub(crate) fn spawn(
+    (all, handle): (Vec<Loop>, Handle),
+    scheduling: Scheduling,
+    adopt: impl Fn(JoinHandle<()>),
+) -> Result<Handle, StartError> {
     for event_loop in all {
         let run = move || {
             event_loop.run().expect("waiting for a socket that is open, on a selector that is open, does not fail")
         };
         // If a thread cannot be started, the handle is dropped, which ends the event loops that run already.
-        let thread = thread::Builder::new().name(handle.name().to_string());
-        adopt(thread.spawn(run).map_err(os("starting the thread of the loop"))?);
+        adopt(scheduling.spawn(&handle.name().to_string(), run)?);
     }
     Ok(handle)
 }

@@ -116,3 +116,13 @@ pub(crate) fn deliver_by(_socket: &UdpSocket, _at: u32) -> io::Result<()> {
 pub(crate) fn pin(_core: usize) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+/// Refuses to give this thread a real-time priority.
+pub(crate) fn set_realtime_priority(_priority: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Refuses to lock the memory of this process.
+pub(crate) fn lock_memory() -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

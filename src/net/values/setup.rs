@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::config::{Config, Limits, Params, Voters, ZoneLink, ZoneLinks};
+use crate::config::{Config, FastSuspicion, Limits, Params, Voters, ZoneLink, ZoneLinks};
 use crate::net::options::Options;
 use crate::types::Name;
 
@@ -24,6 +24,8 @@ pub struct Setup {
     pub voters: Option<Voters>,
     /// The time for which a vote for the fence counts, if the node has a fence.
     pub fence_ttl: Option<Duration>,
+    /// The settings of fast suspicion, if the node has it.
+    pub fast_suspicion: Option<FastSuspicion>,
 }
 
 impl Setup {
@@ -36,6 +38,7 @@ impl Setup {
             zone_links: params.zone_links.clone(),
             voters: params.voters.clone(),
             fence_ttl: params.fence.as_ref().map(|fence| fence.ttl.into()),
+            fast_suspicion: params.fast_suspicion(),
         }
     }
 

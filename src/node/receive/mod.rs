@@ -52,7 +52,10 @@ impl Node {
         let Some(sections) = opened else { return Ok(()) };
         self.members.admit_sender(&mut self.cx, &datagram, (&sender, counter), sections)?;
         self.dispatch(&datagram, &mut sender, sections);
-        self.compare(&sender, counter, sections.begin_with(Kind::Ack), &datagram.header);
+        // Repairs and probes are paced for a few datagrams a second from a neighbour, so fast pings take no part in them.
+        if !core::mem::take(&mut self.members.fast_watch.is_in_datagram) {
+            self.compare(&sender, counter, sections.begin_with(Kind::Ack), &datagram.header);
+        }
         Ok(())
     }
 

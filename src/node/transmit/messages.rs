@@ -10,14 +10,19 @@ impl Node {
     /// Writes the main content of a datagram. `unknown` is set if the receiver may not know this node.
     pub(super) fn write_message(&mut self, outgoing: &Outgoing, unknown: bool, writer: &mut Writer<'_>) {
         match outgoing.message {
-            Message::Ping { nonce } => self.members.write_ping(&mut self.cx, outgoing, nonce, unknown, writer),
+            Message::Ping { nonce } | Message::FastPing { nonce } => {
+                self.members.write_ping(&mut self.cx, outgoing, nonce, unknown, writer)
+            }
             Message::PingForUpdates => self.cx.put(writer, Kind::Ping, &RawPing { nonce: nonce::FOR_UPDATES.into() }),
             Message::PaddedPing { ping } => self.members.write_padded_ping(&mut self.cx, ping, writer),
-            Message::Ack { nonce } => self.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() }),
+            Message::Ack { nonce } | Message::FastAck { nonce } => {
+                self.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() })
+            }
             Message::PingRequest { target, nonce, budget } => {
                 self.members.write_ping_request(&mut self.cx, (target, nonce, budget), writer)
             }
             Message::Nack { nonce, reason } => self.cx.put(writer, Kind::Nack, &RawNack::new(nonce, reason)),
+            Message::FastClaims => self.members.write_fast_claims(&mut self.cx, writer),
             Message::Gossip { .. } => {}
             Message::Leave { nonce } => {
                 let leave = RawLeave::new(self.members.table.get(LOCAL_SLOT).incarnation, nonce);

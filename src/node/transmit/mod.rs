@@ -147,7 +147,7 @@ impl Node {
             return match nonce::decode(nonce) {
                 Nonce::Probe(index, step) => self.members.probes.nonce(index, step) != Some(nonce),
                 Nonce::Relay(index) => !self.members.relays.has_nonce(index, nonce),
-                Nonce::SelfPing(_) | Nonce::PaddedPing(_) => false,
+                Nonce::SelfPing(_) | Nonce::PaddedPing(_) | Nonce::Fast => false,
             };
         }
         false

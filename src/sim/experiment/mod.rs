@@ -10,6 +10,7 @@ pub mod detect;
 mod distribution;
 pub mod false_death;
 mod false_death_count;
+pub mod fast_suspicion;
 pub mod join_storm;
 mod known_changes;
 pub mod lifeguard;

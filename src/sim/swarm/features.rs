@@ -8,6 +8,8 @@ use crate::wire::NEWEST_PROTOCOL;
 
 /// The fewest members of a large zone.
 const LARGE_ZONE: usize = 3;
+/// One in this many histories has fast suspicion.
+const FAST_ONE_IN: u32 = 16;
 
 /// The features of a cluster that its [`Plan`] does not describe. The default adds nothing to the plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +64,23 @@ impl Features {
         self.builds.iter_mut().for_each(|build| *build = build.with_folder(rng.below(4) < of_four));
     }
 
+    /// Sometimes gives fast suspicion to all hosts or to some. Its interval is long, since each ping takes time to simulate.
+    pub(super) fn draw_fast_suspicion(&mut self, rng: &mut Rng, plan: &Plan) {
+        if rng.below(FAST_ONE_IN) == 0 {
+            let interval = Span::from(plan.config.probe_interval) / one_of(rng, &[5, 5, 10]);
+            let of_four = one_of(rng, &[2, 4]);
+            for build in &mut self.builds {
+                *build = build.with_fast_interval((rng.below(4) < of_four).then_some(interval));
+            }
+        }
+    }
+
+    /// Returns whether any host has fast suspicion.
+    #[must_use]
+    pub fn has_fast_suspicion(&self) -> bool {
+        self.builds.iter().any(|build| build.fast_interval().is_some())
+    }
+
     /// Returns whether any host has a data folder.
     pub(super) fn has_folders(&self) -> bool {
         self.builds.iter().any(|build| build.has_folder())
@@ -101,6 +120,7 @@ impl Features {
         };
         let speaks = |version| self.builds.iter().any(|build| build.protocol() == version);
         let lacks_folder = self.builds.iter().any(|build| !build.has_folder());
+        let all_are_fast = self.builds.iter().all(|build| build.fast_interval().is_some());
         let default = crate::config::Config::new(plan.profile);
         let features = [
             (zones, true),
@@ -116,6 +136,8 @@ impl Features {
             ("protocol_3", speaks(3)),
             ("all_folders", self.has_folders() && !lacks_folder),
             ("some_folders", self.has_folders() && lacks_folder),
+            ("all_fast", self.has_fast_suspicion() && all_are_fast),
+            ("some_fast", self.has_fast_suspicion() && !all_are_fast),
             ("crowded_stores", self.is_crowded),
             ("one_seed", self.seeds == Some(1)),
         ];

@@ -18,6 +18,10 @@ use crate::wire::Mode;
 
 /// Makes the random numbers of a history differ from those of its plan.
 const SALT: u64 = 0x0068_6973_746f_7279;
+/// Gives fast suspicion random numbers of its own.
+const FAST_SALT: u64 = 0x6661_7374;
+/// The first seed that may have fast suspicion. The traces of lower ones show that nodes without it do not change.
+const FAST_FROM_SEED: u64 = 50;
 /// One in this many histories consists of scenes alone.
 const SCENES_ONLY_ONE_IN: u64 = 3;
 /// One in this many histories has scenes about shared keys, unless it tests stricter rules.
@@ -91,6 +95,9 @@ impl History {
             history.leave_room_for_shared_keys();
         }
         history.draw_questions(&mut Rng::from_seed(!seed ^ SALT));
+        if seed >= FAST_FROM_SEED {
+            history.features.draw_fast_suspicion(&mut Rng::from_seed(seed ^ FAST_SALT << 32), &history.setting);
+        }
         history.steps.sort_by_key(|(at, _)| *at);
         history
     }

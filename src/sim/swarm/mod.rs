@@ -4,8 +4,8 @@
 //! addresses, are paused, or get too little processor time. Links are cut and lose datagrams. Nodes join, leave, take
 //! the names of others, publish rumors, write keys and receive forged datagrams.
 //!
-//! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops and
-//! members of older versions. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
+//! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops, fast
+//! suspicion and members of older versions. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
 //! search plays histories.
 //!
 //! Some rules of [`check`](super::check) must always hold, and are checked after each step. After the last action, all
@@ -33,6 +33,7 @@ mod shrink;
 mod stage;
 mod step;
 
+pub use super::keys::numbered_keys;
 pub use act::{Act, Deed, SharedDeed, value_of, value_within};
 pub use features::Features;
 pub use forge::{NOBODY as JUNK_FROM, junk};
@@ -41,7 +42,7 @@ pub use plan::{Plan, Size, Timed};
 pub use play::{Played, play};
 pub use share::Share;
 pub use shrink::shorter;
-pub use stage::{Load, Stage, VOTER_TAG, numbered_keys, tagged_voters};
+pub use stage::{Load, Stage, VOTER_TAG, tagged_voters};
 pub use step::{Step, Ways};
 
 use std::ops::Range;

@@ -134,7 +134,8 @@ pub(super) fn build_options(build: Build) -> String {
     let option =
         |name, of: fn(Build) -> u8| (of(build) != of(Build::default())).then(|| format!(" {name} {}", of(build)));
     let folder = build.has_folder().then(|| " folder".to_owned());
-    [option("loops", Build::loops), option("protocol", Build::protocol), folder].into_iter().flatten().collect()
+    let fast = build.fast_interval().map(|interval| format!(" fast {}", time(interval)));
+    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast].into_iter().flatten().collect()
 }
 
 /// Returns a list of numbers as a script writes it.

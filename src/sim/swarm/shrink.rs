@@ -17,7 +17,8 @@ use crate::wire::Mode;
 type Change = fn(&mut History);
 
 /// The changes that simplify features, parameters and topology, in the order in which they are tried.
-const SIMPLIFICATIONS: [Change; 19] = [
+const SIMPLIFICATIONS: [Change; 20] = [
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_fast_interval(None)),
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),

@@ -7,7 +7,6 @@ use super::quiz::{PATIENCE, Quiz};
 use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
-use crate::seal::Sealing;
 use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unfolded, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::{SharedOp, SharedWrite, Stamp, Write};
@@ -242,23 +241,4 @@ impl Stage {
 #[must_use]
 pub fn tagged_voters(count: u32) -> Option<Voters> {
     Some(Voters::new(count)?.with_tag(VOTER_TAG.0, VOTER_TAG.1))
-}
-
-/// Returns the keys with these numbers, of which the first one encrypts. Keys with different numbers have different
-/// ids. Returns `None` if the numbers make no keyring, or if the library was built without the feature `seal`.
-#[must_use]
-pub fn numbered_keys(numbers: &[u8]) -> Option<Sealing> {
-    #[cfg(feature = "seal")]
-    {
-        use crate::seal::Key;
-        use crate::seal::Keyring;
-        let candidate = |n: u32| Key::from_bytes(&core::array::from_fn(|at| n.to_le_bytes()[at % 4]));
-        let key = |number: &u8| (0..1 << 16).map(candidate).find(|key| key.id().get() == *number);
-        Keyring::new(numbers.iter().map(key).collect::<Option<Vec<_>>>()?).ok().map(Sealing::new)
-    }
-    #[cfg(not(feature = "seal"))]
-    {
-        let _ = numbers;
-        None
-    }
 }

@@ -4,6 +4,7 @@ mod aggregate;
 mod churn;
 mod detect;
 mod false_death;
+mod fast_suspicion;
 mod join_storm;
 mod lifeguard;
 mod loss;

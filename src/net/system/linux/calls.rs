@@ -348,6 +348,24 @@ pub(crate) fn pin(nth: usize) -> io::Result<()> {
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
+/// Gives this thread the policy `SCHED_FIFO` with a priority.
+pub(crate) fn set_realtime_priority(priority: u32) -> io::Result<()> {
+    // SAFETY: a struct of integers, for which all zero bytes are a valid value.
+    let mut param: libc::sched_param = unsafe { mem::zeroed() };
+    param.sched_priority = c_int::try_from(priority).unwrap_or(c_int::MAX);
+    // SAFETY: the thread is the calling one, and the pointer describes `param`, which lives until the call returns.
+    let error = unsafe { libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_FIFO, &raw const param) };
+    if error == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(error)) }
+}
+
+/// Loads and locks the pages that this process has now. Later ones stay unlocked, so that no allocation fails at the
+/// limit on locked memory.
+pub(crate) fn lock_memory() -> io::Result<()> {
+    // SAFETY: the call takes no pointer, and changes no content of the memory.
+    let done = unsafe { libc::mlockall(libc::MCL_CURRENT) };
+    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 #[cfg(test)]
 pub(crate) mod sandbox {
     //! Restrictions for one thread of a test, so that the kernel refuses it some operations.

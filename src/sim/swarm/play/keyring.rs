@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{Player, ProcessState};
 use crate::node::Node;
 use crate::seal::KEYS_MAX;
-use crate::sim::swarm::numbered_keys;
+use crate::sim::keys::numbered_keys;
 use crate::sim::swarm::script::numbers;
 use crate::types::Phase;
 

@@ -1,0 +1,322 @@
+//! Fast suspicion: pings the two neighbours in the [ring](crate::members::table::ring) every few milliseconds, and
+//! suspects one that falls silent. [`fast_push`](crate::members::updates::fast_push) then tells the other members.
+//!
+//! A fast suspicion names no accuser, so it is no step towards a death. That takes ordinary probes, with their timeouts.
+//!
+//! Three rules keep a busy host or a bad network from causing many suspicions:
+//! - Silence counts only while this node's own timer is punctual, and only if a helper reports silence too.
+//! - The [patience](super::patience) with a neighbour doubles after each false alarm.
+//! - A suspect stays the neighbour until it is dead, and a new neighbour is watched only once it has answered. So a node
+//!   that is cut off does not suspect one member after the other.
+//!
+//! Fast pings and their acks carry nothing else. Each update and rumor is sent only a few times, and would otherwise
+//! spend all of these on the same two neighbours. Members below protocol version 4 fill every ack, so they are skipped.
+
+use super::nonce;
+use super::patience::Patience;
+use crate::bounded::MemberSlot;
+use crate::config::{FastParams, HELPERS_MAX};
+use crate::context::{Context, Message, Timer};
+use crate::members::Members;
+use crate::members::table::{Direction, Introduction, LOCAL_SLOT};
+use crate::types::{BootId, Instant, Phase, Span};
+use crate::wire::{Claim, FAST_PINGS_VERSION, NackReason, State};
+
+/// The successor is pinged in every interval. The predecessor usually pings this node, and is pinged only if it does not.
+const DIRECTIONS: [Direction; 2] = [Direction::Forward, Direction::Backward];
+/// The predecessor is pinged after a silence of this many thousandths of an interval.
+const PREDECESSOR_AFTER_PERMILLE: u64 = 1_500;
+
+/// The progress of watching one neighbour.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// The neighbour has not yet answered a ping within an interval.
+    Testing(Request),
+    /// The neighbour answers. Silence before `since` does not count.
+    Watching { since: Instant },
+    /// The neighbour is silent, and helpers were asked to ping it.
+    Asking(Request),
+    /// The neighbour is suspected. This node may probe it again at `probe_at`.
+    Suspected { probe_at: Instant },
+}
+
+/// A ping or a ping request that waits for its answer.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    nonce: u32,
+    sent_at: Instant,
+    /// The time after which the request is repeated. It doubles each time.
+    wait: Span,
+}
+
+impl Request {
+    fn repeat_at(&self) -> Instant {
+        self.sent_at + self.wait
+    }
+}
+
+/// One neighbour that this node watches closely.
+#[derive(Clone, Copy, Debug)]
+struct Neighbour {
+    slot: MemberSlot,
+    boot: BootId,
+    stage: Stage,
+    patience: Patience,
+}
+
+/// The state of fast suspicion. It stays empty if the parameters have none.
+#[derive(Debug, Default)]
+pub(crate) struct FastWatch {
+    /// The neighbours in [`DIRECTIONS`].
+    neighbours: [Option<Neighbour>; 2],
+    /// The version of the membership for which the neighbours were chosen, and the time at which they are chosen anew.
+    chosen: (u32, Instant),
+    /// The time at which the next pings are due.
+    pings_at: Instant,
+    /// The number in the nonce of the last [`Request`].
+    number: u8,
+    /// Whether the current datagram is a fast ping or its ack.
+    pub is_in_datagram: bool,
+}
+
+impl FastWatch {
+    fn request(&mut self, cx: &Context, wait: Span) -> Request {
+        self.number = self.number % nonce::FAST_NUMBER_MAX + 1;
+        Request { nonce: nonce::fast(self.number), sent_at: cx.now(), wait: wait.min(cx.params.probe_interval) }
+    }
+}
+
+impl Members {
+    /// Starts fast suspicion, if the parameters have it.
+    pub(in crate::members) fn begin_fast_watch(&mut self, cx: &mut Context) {
+        if let Some(params) = cx.params.fast {
+            self.fast_watch = FastWatch { pings_at: cx.now() + params.interval, ..FastWatch::default() };
+            cx.arm(Timer::FastWatch, self.fast_watch.pings_at);
+        }
+    }
+
+    /// Pings the neighbours if that is due, acts on their silence, and forwards new suspicions and refutations.
+    pub(crate) fn on_fast_timer(&mut self, cx: &mut Context) {
+        let Some(params) = cx.params.fast.filter(|_| cx.phase() == Phase::Joined) else { return };
+        let (now, due, is_late) = (cx.now(), self.fast_watch.pings_at, self.is_fast_timer_late(cx, params));
+        if due <= now {
+            self.fast_watch.pings_at = if now < due + params.interval { due } else { now } + params.interval;
+        }
+        self.choose_fast_neighbours(cx, params);
+        cx.arm(Timer::FastWatch, self.fast_watch.pings_at);
+        for (at, direction) in DIRECTIONS.into_iter().enumerate() {
+            let Some(mut neighbour) = self.fast_watch.neighbours[at] else { continue };
+            neighbour.stage = self.current_stage(cx, &neighbour, is_late);
+            if due <= now {
+                self.ping_neighbour(cx, &mut neighbour, direction, params);
+            }
+            let lacks_helpers = self.watch_silence(cx, &mut neighbour, params);
+            self.fast_watch.neighbours[at] = Some(neighbour);
+            if lacks_helpers {
+                self.suspect_neighbour(cx, neighbour.slot);
+            }
+        }
+        self.push_changed_members(cx);
+    }
+
+    /// Whether this node has missed a whole interval, so that a silence may be its own fault.
+    fn is_fast_timer_late(&self, cx: &Context, params: FastParams) -> bool {
+        cx.now().since(self.fast_watch.pings_at) > params.interval
+    }
+
+    /// Finds the neighbours again if the membership has changed, and otherwise once in a probe interval.
+    fn choose_fast_neighbours(&mut self, cx: &Context, params: FastParams) {
+        let (now, (version, until)) = (cx.now(), self.fast_watch.chosen);
+        if version == self.graph.version() && now < until {
+            return;
+        }
+        self.fast_watch.chosen = (self.graph.version(), now + cx.params.probe_interval);
+        let can_watch = |slot: MemberSlot| {
+            let member = self.table.get(slot);
+            let answers = member.protocol.1 >= FAST_PINGS_VERSION && member.introduction != Introduction::InVain;
+            slot != LOCAL_SLOT && member.state.is_up() && answers
+        };
+        let [successor, predecessor] = DIRECTIONS.map(|direction| self.nearest_in_ring(cx, direction, can_watch));
+        let before = self.fast_watch.neighbours;
+        let neighbour = |slot: MemberSlot| {
+            let boot = self.table.get(slot).boot;
+            let known = before.into_iter().flatten().find(|known| (known.slot, known.boot) == (slot, boot));
+            known.unwrap_or(Neighbour {
+                slot,
+                boot,
+                stage: untested(now),
+                patience: Patience::new(now, params.silence),
+            })
+        };
+        let predecessor = if predecessor == successor { None } else { predecessor };
+        self.fast_watch.neighbours = [successor.map(neighbour), predecessor.map(neighbour)];
+    }
+
+    /// Returns the stage of a neighbour, after all that has happened since the last call.
+    fn current_stage(&self, cx: &Context, neighbour: &Neighbour, is_late: bool) -> Stage {
+        let (now, member) = (cx.now(), self.table.get(neighbour.slot));
+        match neighbour.stage {
+            Stage::Testing(_) => neighbour.stage,
+            // The neighbour has forgotten this node, and answers it only within its budget for strangers.
+            Stage::Watching { .. } if member.needs_introduction() => untested(now),
+            Stage::Suspected { .. } if member.state == State::Suspect => neighbour.stage,
+            Stage::Watching { .. } | Stage::Asking(_) if member.state == State::Suspect => {
+                Stage::Suspected { probe_at: now }
+            }
+            Stage::Suspected { .. } => Stage::Watching { since: now },
+            Stage::Watching { .. } | Stage::Asking(_) if is_late => Stage::Watching { since: now },
+            Stage::Asking(request) if member.heard_at >= request.sent_at => Stage::Watching { since: member.heard_at },
+            Stage::Watching { .. } | Stage::Asking(_) => neighbour.stage,
+        }
+    }
+
+    /// Sends a neighbour the ping of this interval, if it needs one.
+    fn ping_neighbour(
+        &mut self,
+        cx: &mut Context,
+        neighbour: &mut Neighbour,
+        direction: Direction,
+        params: FastParams,
+    ) {
+        let now = cx.now();
+        let silence = now.since(self.table.get(neighbour.slot).heard_at);
+        let is_quiet = silence >= params.interval.permille(PREDECESSOR_AFTER_PERMILLE);
+        let nonce = match neighbour.stage {
+            Stage::Testing(last) if now < last.repeat_at() => return,
+            Stage::Testing(last) => {
+                let request = self.fast_watch.request(cx, last.wait.max(params.interval) * 2);
+                neighbour.stage = Stage::Testing(request);
+                request.nonce
+            }
+            Stage::Watching { .. } if direction == Direction::Backward && !is_quiet => return,
+            Stage::Watching { .. } | Stage::Asking(_) | Stage::Suspected { .. } => nonce::fast(0),
+        };
+        if cx.has_spare_outbox() {
+            cx.counters.fast_pings += 1;
+            cx.charge_fast_ping();
+            cx.push(self.outgoing(neighbour.slot, Message::FastPing { nonce }));
+        }
+    }
+
+    /// Asks helpers if a neighbour has been silent for too long, and probes it if it is suspected. Returns `true` if
+    /// helpers are needed, and there are none.
+    fn watch_silence(&mut self, cx: &mut Context, neighbour: &mut Neighbour, params: FastParams) -> bool {
+        let (now, slot) = (cx.now(), neighbour.slot);
+        let heard_at = self.table.get(slot).heard_at;
+        let wait = match neighbour.stage {
+            Stage::Watching { since } => {
+                let since = since.max(heard_at);
+                neighbour.patience.note_silence(now, now.since(since), params.silence);
+                let deadline = since + neighbour.patience.get();
+                if now < deadline {
+                    cx.arm_earlier(Timer::FastWatch, deadline);
+                    return false;
+                }
+                params.silence
+            }
+            Stage::Asking(last) if now >= last.repeat_at() => last.wait * 2,
+            Stage::Suspected { probe_at } if now >= probe_at => {
+                neighbour.stage = Stage::Suspected { probe_at: now + params.silence };
+                self.probe_suspected_neighbour(cx, slot, heard_at + params.silence > now);
+                return false;
+            }
+            Stage::Testing(_) | Stage::Asking(_) | Stage::Suspected { .. } => return false,
+        };
+        let request = self.fast_watch.request(cx, wait);
+        neighbour.stage = Stage::Asking(request);
+        !self.ask_fast_helpers(cx, slot, request.nonce, params.interval)
+    }
+
+    /// Asks random helpers to ping a silent neighbour, and to answer within `budget`. Returns whether there are any.
+    fn ask_fast_helpers(&mut self, cx: &mut Context, target: MemberSlot, nonce: u32, budget: Span) -> bool {
+        let mut helpers = [MemberSlot::NONE; HELPERS_MAX];
+        let wanted = cx.params.helpers;
+        let found = self.roster.sample(&mut cx.rng, &mut helpers[..wanted], |slot| self.can_help(slot, target));
+        cx.counters.fast_silences += 1;
+        for helper in &helpers[..found] {
+            cx.counters.ping_requests += 1;
+            cx.push(self.outgoing(*helper, Message::PingRequest { target, nonce, budget }));
+        }
+        found > 0
+    }
+
+    /// Begins an ordinary probe of a suspected neighbour if that can achieve something. Its ping tells a suspect that
+    /// answers again of the suspicion. Its failure is the evidence for a death, which nobody else collects: the ordinary
+    /// ring skips suspects.
+    fn probe_suspected_neighbour(&mut self, cx: &mut Context, slot: MemberSlot, answers: bool) {
+        if answers {
+            self.note_proof_of_life(cx, slot);
+        }
+        if answers || !self.accuses(cx, slot) && !self.has_enough_accusers(cx, slot) {
+            self.probe(cx, slot);
+        }
+    }
+
+    /// Suspects a neighbour, without an accuser.
+    fn suspect_neighbour(&mut self, cx: &mut Context, slot: MemberSlot) {
+        debug_assert_eq!(self.table.get(slot).state, State::Alive);
+        let claim = Claim { state: State::Suspect, ..self.table.get(slot).claim() };
+        cx.counters.fast_suspicions += 1;
+        cx.counters.claims_news += 1;
+        self.apply_member_state(cx, slot, &claim, cx.now());
+        self.announce_suspicion(cx, slot, None);
+    }
+
+    /// Returns the neighbour for which `wanted` holds, with its index, unless it has gone or restarted.
+    fn find_neighbour(&self, cx: &Context, wanted: impl Fn(&Neighbour) -> bool) -> Option<(usize, Neighbour)> {
+        let is_present = |it: &Neighbour| self.table.at(it.slot).is_some_and(|member| member.boot == it.boot);
+        let mut all = (0..DIRECTIONS.len()).filter_map(|at| Some((at, self.fast_watch.neighbours[at]?)));
+        all.find(|(_, neighbour)| cx.phase() == Phase::Joined && is_present(neighbour) && wanted(neighbour))
+    }
+
+    /// Handles the ack to a fast ping, or the ack of a helper that has reached a silent neighbour.
+    pub(super) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
+        self.fast_watch.is_in_datagram = true;
+        let now = cx.now();
+        let Some(params) = cx.params.fast else { return };
+        let is_answered = |neighbour: &Neighbour| match neighbour.stage {
+            Stage::Testing(ping) => {
+                ping.nonce == nonce && neighbour.slot == sender && now.since(ping.sent_at) <= params.interval
+            }
+            Stage::Asking(request) => request.nonce == nonce,
+            Stage::Watching { .. } | Stage::Suspected { .. } => false,
+        };
+        let Some((at, neighbour)) = self.find_neighbour(cx, is_answered) else { return };
+        self.fast_watch.neighbours[at] = Some(Neighbour { stage: Stage::Watching { since: now }, ..neighbour });
+        if neighbour.slot == sender {
+            self.note_ack(cx, sender, None);
+        } else {
+            self.note_false_alarm(cx, neighbour.slot);
+        }
+    }
+
+    /// Handles the nack of a helper. It shows that this node's network works, and that the neighbour is silent
+    /// towards a second member.
+    pub(super) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
+        let Some(params) = cx.params.fast else { return };
+        let is_silent = |neighbour: &Neighbour| {
+            let member = self.table.get(neighbour.slot);
+            let Stage::Asking(request) = neighbour.stage else { return false };
+            request.nonce == nonce && member.heard_at < request.sent_at && member.state == State::Alive
+        };
+        let Some((_, neighbour)) = self.find_neighbour(cx, is_silent) else { return };
+        // If this node is late, an ack of the neighbour may wait in the socket behind this nack.
+        if reason != NackReason::Unknown && !self.is_fast_timer_late(cx, params) {
+            self.suspect_neighbour(cx, neighbour.slot);
+        }
+    }
+
+    /// Doubles the patience with a member that has turned out to be alive, if it is a neighbour.
+    pub(in crate::members) fn note_false_alarm(&mut self, cx: &mut Context, slot: MemberSlot) {
+        let Some((at, mut neighbour)) = self.find_neighbour(cx, |neighbour| neighbour.slot == slot) else { return };
+        // A member that pauses for longer is suspected by the ordinary probes anyway.
+        neighbour.patience.double(cx.now(), cx.params.pause_to_forgive * 2);
+        cx.counters.fast_false_alarms += 1;
+        self.fast_watch.neighbours[at] = Some(neighbour);
+    }
+}
+
+/// Returns the stage of a neighbour that was not pinged yet.
+const fn untested(now: Instant) -> Stage {
+    Stage::Testing(Request { nonce: nonce::FOR_UPDATES, sent_at: now, wait: Span::ZERO })
+}
