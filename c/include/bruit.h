@@ -224,7 +224,8 @@ typedef struct {
   const char *seeds;
   // The zone of the node, for example its site. Default: none.
   const char *zone;
-  // The kind of network: "lan", "wan", or "local" for a single host. Default: "lan".
+  // The kind of network: "lan", "wan", or "local" for a single host. "realtime" is "lan" with suspicions within tens
+  // of milliseconds. Default: "lan".
   const char *profile;
   // The maximum number of members in the cluster. Default: 1024.
   uint32_t members;

@@ -5,7 +5,7 @@ use std::mem::{MaybeUninit, offset_of};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use engine::{Config, Limits, Params, Profile};
+use engine::{Config, FastSuspicion, Limits, Params, Profile};
 
 use crate::arguments::optional_text;
 use crate::failure::{bruit_status, fail};
@@ -40,7 +40,8 @@ pub struct bruit_config {
     pub seeds: *const c_char,
     /// The zone of the node, for example its site. Default: none.
     pub zone: *const c_char,
-    /// The kind of network: "lan", "wan", or "local" for a single host. Default: "lan".
+    /// The kind of network: "lan", "wan", or "local" for a single host. "realtime" is "lan" with suspicions within tens
+    /// of milliseconds. Default: "lan".
     pub profile: *const c_char,
     /// The maximum number of members in the cluster. Default: 1024.
     pub members: u32,
@@ -126,11 +127,17 @@ pub(crate) unsafe fn settings<'a>(config: *const bruit_config) -> Result<Setting
     let one = |what: &str, at| text(what, at)?.map(|text| address(what, text)).transpose();
     let seeds = text("config.seeds", config.seeds)?.unwrap_or_default();
     let seeds = seeds.split(',').map(str::trim).filter(|seed| !seed.is_empty());
-    let profile = text("config.profile", config.profile)?.map(str::parse::<Profile>).transpose();
-    let profile = profile.map_err(|error| fail(BRUIT_INVALID, error))?.unwrap_or(Profile::Lan);
+    let profile = text("config.profile", config.profile)?;
+    let is_realtime = profile == Some("realtime");
+    let profile = profile.filter(|_| !is_realtime).map(str::parse::<Profile>).transpose();
+    let profile =
+        profile.map_err(|error| fail(BRUIT_INVALID, format_args!("{error} or realtime")))?.unwrap_or(Profile::Lan);
     let limits = if config.members == 0 { Limits::default() } else { Limits::for_members(config.members) };
     let invalid = |error| fail(BRUIT_INVALID, error);
     let mut params = Params::new(&Config::new(profile), &limits).map_err(invalid)?;
+    if is_realtime {
+        params = params.with_fast_suspicion(FastSuspicion::default()).map_err(invalid)?;
+    }
     if let Some(sealing) = sealing(text("config.key_file", config.key_file)?, text("config.key", config.key)?)? {
         params = params.with_sealing(sealing).map_err(invalid)?;
     }

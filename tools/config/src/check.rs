@@ -1,6 +1,7 @@
 //! Checks the values that an agent would run with. Each mistake is reported with the place where the value was set and
 //! a remedy.
 
+use bruit::net::Scheduling;
 use bruit::{ConfigError, NAME_MAX};
 
 use super::settings::described;
@@ -45,6 +46,10 @@ pub fn mistakes(resolved: &Resolved, file: &str, is_complete: bool) -> Vec<(usiz
     let (bytes, [min, max]) = (settings.subscriber_buffer, SUBSCRIBER_BUFFER);
     if !(min..=max).contains(&bytes) {
         add(&["subscriber_buffer"], format!("subscriber_buffer is {bytes}; it can be {min} to {max}"));
+    }
+    let (priority, max) = (settings.realtime_priority, Scheduling::PRIORITY_MAX);
+    if priority > max {
+        add(&["realtime_priority"], format!("realtime_priority is {priority}; it can be 0 to {max}"));
     }
     if let Err(wrong) = settings.zones.links() {
         add(&["zones.links"], wrong);
@@ -164,7 +169,7 @@ mod tests {
 
     #[test]
     fn shown_defaults_can_be_parsed() {
-        for profile in [Profile::Lan, Profile::Wan, Profile::Local] {
+        for profile in crate::AgentProfile::ALL {
             let defaults = Settings::of(profile);
             for key in KEYS {
                 let shown = (key.show)(&defaults);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bruit::{Limits, Profile};
 
-use super::{KEYS, Settings};
+use super::{AgentProfile, KEYS, Settings};
 
 /// The keys at the top of the file that should be the same at all members.
 const TOP: [&str; 5] = ["profile", "voters", "voter_tag", "minority_writes", "fence_ttl"];
@@ -43,7 +43,7 @@ pub fn compared(settings: &Settings) -> Compared {
 /// Returns the compared settings of a node with this profile and the limits of the library. Agents of all versions tell
 /// each other how they differ from these.
 #[must_use]
-pub fn compared_defaults(profile: Profile) -> Compared {
+pub fn compared_defaults(profile: impl Into<AgentProfile>) -> Compared {
     compared(&Settings { limits: Limits::default(), ..Settings::of(profile) })
 }
 

@@ -129,7 +129,11 @@ impl Resolved {
     /// Returns the place where the configuration key with this path was set, such as a flag. If it was not set, returns
     /// whether its value comes from the profile or is the built-in default.
     pub fn origin(&self, path: &str) -> &Origin {
-        let unset = if path.starts_with("protocol.") { &Origin::Profile } else { &Origin::Default };
+        let unset = if path.starts_with("protocol.") || path.starts_with("fast_") {
+            &Origin::Profile
+        } else {
+            &Origin::Default
+        };
         self.origins.get(path).unwrap_or(unset)
     }
 }

@@ -3,13 +3,14 @@
 use bruit::net::{Handle, Loops, Setup};
 use bruit::{Profile, ZoneLink};
 
-use super::{Setting as _, Settings, ZoneSettings, compared, compared_defaults};
+use super::{AgentProfile, Setting as _, Settings, ZoneSettings, compared, compared_defaults};
 
 impl Settings {
     /// Returns the settings with which an agent would run this node. The profile is the one that needs the fewest changes.
     #[must_use]
     pub fn of_node(node: &Handle) -> Self {
         let (info, setup) = (node.info(), node.setup());
+        let fast = setup.fast_suspicion.unwrap_or_default();
         let mut settings = Self {
             name: info.name.to_string(),
             bind: info.local_addr,
@@ -20,6 +21,9 @@ impl Settings {
             voter_tag: setup.voter_tag().map(|(key, value)| format!("{key}={value}")),
             fence_ttl: setup.fence_ttl,
             loops: Loops::new(setup.loops).unwrap_or(Loops::ONE),
+            fast_suspicion: setup.fast_suspicion.is_some(),
+            fast_interval: fast.interval,
+            fast_silence: fast.silence,
             zones: zones(&setup),
             protocol: setup.config,
             limits: setup.limits,
@@ -30,7 +34,10 @@ impl Settings {
         let changes = |profile: &Profile| {
             compared_defaults(*profile).iter().filter(|(key, value)| *key != "profile" && own[*key] != **value).count()
         };
-        settings.profile = Profile::ALL.into_iter().min_by_key(changes).unwrap_or(Profile::Lan);
+        settings.profile = match Profile::ALL.into_iter().min_by_key(changes).unwrap_or(Profile::Lan) {
+            Profile::Lan if settings.fast_suspicion => AgentProfile::Realtime,
+            profile @ (Profile::Lan | Profile::Wan | Profile::Local) => profile.into(),
+        };
         settings
     }
 }

@@ -5,11 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bruit::net::{Loops, Options};
-use bruit::{Config, ConfigError, Limits, Params, Profile, Voters};
+use bruit::net::{Loops, Options, Scheduling};
+use bruit::{Config, ConfigError, FastSuspicion, Limits, Params, Voters};
 use bruit_terminal::failure::{Code, Failure};
 
-use super::{DEFAULT_PORT, HttpAddr, KEYS, LogFormat, MinorityWrites, Setting as _, ZoneSettings, key_value};
+use super::{
+    AgentProfile, DEFAULT_PORT, HttpAddr, KEYS, LogFormat, MinorityWrites, Setting as _, ZoneSettings, key_value,
+};
 
 /// The label of the cluster if the configuration has none.
 pub const DEFAULT_CLUSTER: &str = "default";
@@ -37,7 +39,7 @@ pub struct Settings {
     /// Tags that the other members see.
     pub tags: BTreeMap<String, String>,
     /// The profile that the protocol's parameters come from.
-    pub profile: Profile,
+    pub profile: AgentProfile,
     /// The path of the control socket. The default is a file in the runtime folder, named after the node.
     pub control: Option<PathBuf>,
     /// The address at which the agent answers HTTP requests. Without it, the agent does not listen for HTTP requests.
@@ -81,6 +83,16 @@ pub struct Settings {
     pub pin_loops: bool,
     /// The most bytes of rumors that wait for one subscriber of the control socket.
     pub subscriber_buffer: usize,
+    /// Whether the node watches its neighbours closely. The profile `realtime` turns this on.
+    pub fast_suspicion: bool,
+    /// The time between two pings of fast suspicion.
+    pub fast_interval: Duration,
+    /// The silence after which fast suspicion asks helpers.
+    pub fast_silence: Duration,
+    /// The real-time priority of the event loops, or 0 for none.
+    pub realtime_priority: u32,
+    /// Whether the agent locks the memory that it has when its node starts.
+    pub lock_memory: bool,
     /// The protocol's parameters.
     pub protocol: Config,
     /// The capacities of the node's tables and queues.
@@ -93,7 +105,8 @@ pub struct Settings {
 
 impl Settings {
     /// Returns the built-in settings with the parameters of a profile.
-    pub(crate) fn of(profile: Profile) -> Self {
+    pub(crate) fn of(profile: impl Into<AgentProfile>) -> Self {
+        let (profile, fast) = (profile.into(), FastSuspicion::default());
         Self {
             name: gethostname::gethostname().to_string_lossy().into_owned(),
             bind: SocketAddr::from(([0, 0, 0, 0], DEFAULT_PORT)),
@@ -123,7 +136,12 @@ impl Settings {
             loops: Loops::ONE,
             pin_loops: false,
             subscriber_buffer: 8 << 20,
-            protocol: Config::new(profile),
+            fast_suspicion: profile == AgentProfile::Realtime,
+            fast_interval: fast.interval,
+            fast_silence: fast.silence,
+            realtime_priority: 0,
+            lock_memory: false,
+            protocol: Config::new(profile.base()),
             limits: Limits {
                 rumors: BURST,
                 rumor_bytes: 64 * BURST,
@@ -155,6 +173,14 @@ impl Settings {
         })
     }
 
+    /// Returns how the operating system is to treat the event loops.
+    #[must_use]
+    pub fn scheduling(&self) -> Scheduling {
+        let mut scheduling = Scheduling::default();
+        (scheduling.realtime_priority, scheduling.lock_memory) = (self.realtime_priority, self.lock_memory);
+        scheduling
+    }
+
     /// Checks the parameters and limits, and returns them in the form that the library needs.
     ///
     /// # Errors
@@ -170,6 +196,11 @@ impl Settings {
         let mut params = Params::new(&self.protocol, &self.limits)?;
         if let Ok(links) = self.zones.links() {
             params = params.with_zone_links(links)?;
+        }
+        if self.fast_suspicion {
+            let mut fast = FastSuspicion::default();
+            (fast.interval, fast.silence) = (self.fast_interval, self.fast_silence);
+            params = params.with_fast_suspicion(fast)?;
         }
         match (self.voters(), self.fence_ttl) {
             (Some(voters), Some(ttl)) => params.with_fence(voters, ttl),
@@ -222,6 +253,8 @@ pub(crate) fn described(error: &ConfigError) -> (Vec<String>, String) {
 
 #[cfg(test)]
 mod tests {
+    use bruit::Profile;
+
     use super::*;
 
     #[test]

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::net::Loops;
-use bruit::{Mode, Profile, Rule, RumorStart, Sends};
+use bruit::{Mode, Rule, RumorStart, Sends};
 use toml::de::DeValue;
 
 use super::address::{DEFAULT_PORT, HttpAddr, socket_addr};
+use super::profile::AgentProfile;
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -210,8 +211,8 @@ impl Setting for PathBuf {
     }
 }
 
-impl Setting for Profile {
-    const KIND: &'static str = "\"lan\", \"wan\" or \"local\"";
+impl Setting for AgentProfile {
+    const KIND: &'static str = "\"lan\", \"wan\", \"local\" or \"realtime\"";
 
     fn from_text(text: &str) -> Result<Self, String> {
         Self::from_name(text.trim()).ok_or_else(|| format!("{} is expected, not `{text}`", Self::KIND))

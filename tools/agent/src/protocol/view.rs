@@ -171,7 +171,7 @@ pub struct Info {
     pub bind: String,
     /// The agent's zone.
     pub zone: String,
-    /// The profile (`lan`, `wan` or `local`) that the protocol's parameters come from.
+    /// The profile (`lan`, `wan`, `local` or `realtime`) that the protocol's parameters come from.
     pub profile: String,
     /// The phase that the agent is in: `idle`, `joining`, `joined`, `leaving` or `left`.
     pub phase: String,

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 
-use bruit::Profile;
 use bruit::net::seeds::Seeds;
+use bruit_config::AgentProfile;
 
 use crate::protocol::names::Names;
 use crate::running::clients::quotas::Connections;
@@ -27,7 +27,7 @@ use crate::running::threads::locked;
 /// The data that the threads of the agent share.
 pub struct Shared {
     pub cx: Context,
-    pub profile: Profile,
+    pub profile: AgentProfile,
     /// How many event loops work for the node.
     pub loops: usize,
     /// The size of the receive buffer that the settings ask for.

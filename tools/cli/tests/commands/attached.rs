@@ -246,6 +246,9 @@ fn settings_are_read_from_the_node() {
     let node = builder("n").params(params.expect("valid").with_voters(voters(3))).start().expect("it starts");
     node.set_voters(voters(5)).expect("it runs");
     let settings = Settings::of_node(&node);
-    assert_eq!((settings.profile, &settings.protocol, settings.voters()), (Profile::Wan, &config, Some(voters(5))));
+    assert_eq!(
+        (settings.profile, &settings.protocol, settings.voters()),
+        (Profile::Wan.into(), &config, Some(voters(5)))
+    );
     assert_eq!(settings.zones.links, ["eu us interval=1m30s"]);
 }

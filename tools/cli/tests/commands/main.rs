@@ -32,6 +32,7 @@ mod power_cuts;
 mod programs;
 mod questions;
 mod readme;
+mod realtime;
 mod restarts;
 mod rumors;
 mod scrape;

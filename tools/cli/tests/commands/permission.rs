@@ -34,11 +34,7 @@ impl Place {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = command_of(&self.0.join("bruit"), args);
-        if fs::metadata("/proc/self").expect("this process").uid() == 0 {
-            command.uid(NOBODY).gid(NOBODY);
-        }
-        command
+        as_nobody(command_of(&self.0.join("bruit"), args))
     }
 
     /// Runs an agent that is expected to fail at its start. `control` is the name of its control socket.
@@ -52,6 +48,13 @@ impl Drop for Place {
         // If this fails, the files remain in the temporary folder.
         let _ = fs::remove_dir_all(&self.0);
     }
+}
+
+fn as_nobody(mut command: Command) -> Command {
+    if fs::metadata("/proc/self").expect("this process").uid() == 0 {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    command
 }
 
 /// Asserts that a command failed with this exit code, and that its error message contains both `lines`.
@@ -81,6 +84,19 @@ fn permission_errors_include_a_remedy() {
             );
             assert!(!Path::new(&place.path("x.sock")).exists(), "nothing is left behind");
         }
+    }
+
+    // The limits of the user are lowered first, so that the system refuses whatever they were.
+    place.allow("", 0o777);
+    let refusals = [
+        ("--realtime-priority=1", ["cannot start: setting the real-time priority: ", "LimitRTPRIO"]),
+        ("--lock-memory", ["cannot start: locking the memory: ", "LimitMEMLOCK=infinity"]),
+    ];
+    for (flag, lines) in refusals {
+        let (bruit, control) = (place.path("bruit"), place.path("x.sock"));
+        let limited =
+            ["--rtprio=0", "--memlock=0", &bruit, "agent", "--bind", "127.0.0.1:0", "--control", &control, flag];
+        assert_refused(&run(as_nobody(command_of(Path::new("prlimit"), &limited)), ""), 1, lines);
     }
 
     fs::create_dir(place.path("sealed")).expect("a folder in ours");

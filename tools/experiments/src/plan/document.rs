@@ -4,6 +4,7 @@ use bruit::plan::cost::Traffic;
 use bruit::plan::{Answer, Binding, Coverage, Milestone};
 use serde::Serialize;
 
+use super::fast::FastFigures;
 use super::figures::{Figures, Times};
 use super::inputs::{Demands, Inputs, Timing};
 use super::zones::ZoneFigures;
@@ -109,6 +110,9 @@ impl InputsDoc {
 pub struct PlanDoc {
     spread: SpreadDoc,
     detect: DetectDoc,
+    /// Missing unless the profile has fast suspicion.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fast_suspicion: Option<FastFigures>,
     false_positives_per_node_hour: f64,
     bytes_per_node_s: f64,
     bytes_cluster_s: f64,
@@ -126,6 +130,7 @@ impl PlanDoc {
         Self {
             spread: SpreadDoc::new(timing, figures),
             detect: DetectDoc::new(figures),
+            fast_suspicion: figures.fast,
             false_positives_per_node_hour: figures.detection.false_suspicions_per_hour(),
             bytes_per_node_s: traffic.bytes,
             bytes_cluster_s: traffic.bytes * f64::from(figures.members),

@@ -2,7 +2,9 @@
 
 use bruit::plan::cost::{self, Fragmented, Pages, Rates, Traffic};
 use bruit::plan::{Coverage, Detection, EventTime, GOALS, Mode, Model, PlanError, Rounds, Scenario, Watch};
+use bruit_config::AgentProfile;
 
+use super::fast::FastFigures;
 use super::inputs::{Inputs, Timing};
 
 /// If an update takes at most this many rounds or intervals to spread, the coverage (the share of informed nodes) is
@@ -47,6 +49,8 @@ pub struct Spread {
 pub struct Figures {
     pub spread: Spread,
     pub detection: Detection,
+    /// The figures of fast suspicion, if the profile has it. `rates` includes its traffic.
+    pub fast: Option<FastFigures>,
     pub rates: Rates,
     pub repair: Traffic,
     pub members: u32,
@@ -72,9 +76,14 @@ impl Figures {
         let max_datagram = watch.config.max_datagram;
         let detection = Detection::of(watch)?;
         let piggyback_s = piggyback_seconds(detection.watch()).ok();
+        let spread = spread(inputs, model)?;
+        let fast = if inputs.profile == AgentProfile::Realtime { FastFigures::of(detection.watch()) } else { None };
+        let mut rates = Rates::of(model, &detection, inputs.interval().into(), inputs.payload, inputs.news_per_second);
+        rates.quiet = fast.map_or(rates.quiet, |fast| rates.quiet.plus(fast.traffic()));
         Ok(Self {
-            spread: spread(inputs, model)?,
-            rates: Rates::of(model, &detection, inputs.interval().into(), inputs.payload, inputs.news_per_second),
+            spread,
+            fast,
+            rates,
             repair: cost::one_repair(model.living(), max_datagram),
             members: model.living(),
             piggyback_s,

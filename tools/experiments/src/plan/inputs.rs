@@ -6,7 +6,7 @@ use bruit::plan::{
     Answer, Demand, Detect, Fixed, Ground, Milestone, Mode, Model, PlanError, Scenario, Watch, with_probe_interval,
 };
 use bruit::{Config, FANOUT_MAX, Profile};
-use bruit_config::named;
+use bruit_config::{AgentProfile, named};
 use clap::ValueEnum;
 
 /// The default fanout: the number of peers that a node contacts in each gossip round. Small clusters use less.
@@ -78,9 +78,9 @@ pub struct Inputs {
     /// The MTU of the path in bytes: 68 to 65535. It determines how IP fragments a payload that is sent in one datagram
     #[arg(long, value_name = "BYTES", default_value = "1500", value_parser = mtu)]
     pub mtu: u32,
-    /// The profile that provides the parameters of failure detection: lan, wan or local
-    #[arg(long, default_value = "lan", value_parser = named(&Profile::ALL, Profile::name), hide_possible_values = true)]
-    pub profile: Profile,
+    /// The profile that provides the parameters of failure detection: lan, wan, local or realtime
+    #[arg(long, default_value = "lan", value_parser = named(&AgentProfile::ALL, AgentProfile::name), hide_possible_values = true)]
+    pub profile: AgentProfile,
     /// The time between two probes of a node, at least --interval [default: the profile's, 1s lan, 5s wan, 500ms local;
     /// or as a demand requires]
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -118,7 +118,7 @@ impl Inputs {
     /// Returns the parameters for failure detection. The intervals and the fanout are those of the profile, even if
     /// there are flags for them.
     fn watch_of_profile(&self, model: &Model) -> Watch {
-        let mut config = Config::new(self.profile);
+        let mut config = Config::new(self.profile.base());
         config.helpers = self.helpers.unwrap_or(config.helpers);
         let least = self.interval.map_or(Duration::ZERO, Duration::from);
         config.pause_to_forgive = self.pause_to_forgive.map_or(config.pause_to_forgive.max(least), Duration::from);
@@ -127,7 +127,7 @@ impl Inputs {
 
     fn probe_interval(&self) -> Duration {
         let least = self.interval.map_or(Duration::ZERO, Duration::from);
-        self.probe_interval.map_or_else(|| Config::new(self.profile).probe_interval.max(least), Duration::from)
+        self.probe_interval.map_or_else(|| Config::new(self.profile.base()).probe_interval.max(least), Duration::from)
     }
 
     /// Returns the starting point for the search for the cheapest parameters that meet a demand. The search keeps the
@@ -172,14 +172,14 @@ impl Inputs {
     /// Returns the interval between two gossip rounds.
     pub fn interval(&self) -> humantime::Duration {
         let most = [self.probe_interval, self.pause_to_forgive].into_iter().flatten().map(Duration::from);
-        let of_profile = || most.fold(Config::new(self.profile).gossip_interval, Duration::min).into();
+        let of_profile = || most.fold(Config::new(self.profile.base()).gossip_interval, Duration::min).into();
         self.interval.unwrap_or_else(of_profile)
     }
 
     /// Returns the latency of a datagram in one direction.
     pub fn latency(&self) -> Duration {
         self.latency.map_or_else(
-            || match self.profile {
+            || match self.profile.base() {
                 Profile::Lan => Duration::from_micros(250),
                 Profile::Wan => Duration::from_millis(25),
                 Profile::Local => Duration::from_micros(20),

@@ -2,6 +2,7 @@
 
 mod demand;
 mod document;
+mod fast;
 mod figures;
 pub mod inputs;
 mod picture;
@@ -12,6 +13,7 @@ mod zones;
 use std::path::PathBuf;
 
 use bruit::plan::{self, Answer, Demand, PlanError};
+use bruit_config::AgentProfile;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, Paint};
 use bruit_terminal::plot;
@@ -73,6 +75,10 @@ fn describe(args: &Args) -> Result<(), Failure> {
         let figures = Figures::of(&args.inputs).map_err(input_failure)?;
         return show(args, &args.inputs, &figures, None);
     };
+    if args.inputs.profile == AgentProfile::Realtime && args.demands.max_bytes_per_node.is_some() {
+        let failure = Failure::new(Code::Usage, "--max-bytes-per-node cannot limit the pings of the profile realtime");
+        return Err(failure.advise("plan with --profile lan, and add the traffic of `bruit plan --profile realtime`"));
+    }
     let answer = plan::solve(&args.inputs.ground(&model), &demand).map_err(input_failure)?;
     let inputs = args.inputs.with_answer(&answer);
     let figures =

@@ -2,6 +2,7 @@
 
 use bruit::plan::Milestone;
 use bruit::plan::cost::{self, Traffic, UDP_MAX};
+use bruit_config::AgentProfile;
 use bruit_terminal::output::{Cell, DIM, Paint, Table, bytes, three_digits};
 use libm::pow;
 
@@ -33,6 +34,7 @@ pub fn plan(inputs: &Inputs, figures: &Figures, paint: Paint) -> String {
         spread(inputs, figures).render(paint),
         coverage(inputs, figures).render(paint),
         detection(figures).render(paint),
+        too_slow_for_fast_suspicion(inputs, figures),
         traffic(inputs, figures).render(paint),
         payload(inputs, figures),
         assumptions(inputs, figures, paint),
@@ -99,12 +101,25 @@ fn coverage(inputs: &Inputs, figures: &Figures) -> Table {
 
 fn detection(figures: &Figures) -> Table {
     let mut table = Table::new(&["a host that falls silent is", ">p50", ">p99"]);
-    let names = ["suspected by a member", "declared dead by a member", "known to be dead by all"];
+    if let Some(fast) = &figures.fast {
+        let [p50, p99] = [fast.all_suspect_p50_s, fast.all_suspect_p99_s].map(|time| Cell::from(seconds(time)));
+        table.row(["suspected by all, without loss".into(), p50, p99]);
+    }
+    let first = if figures.fast.is_some() { "accused by an ordinary probe" } else { "suspected by a member" };
+    let names = [first, "declared dead by a member", "known to be dead by all"];
     for (name, milestone) in names.into_iter().zip(Milestone::ALL) {
         let at = |chance| Cell::from(seconds(figures.detection.quantile(milestone, chance)));
         table.row([name.into(), at(0.5), at(0.99)]);
     }
     table
+}
+
+fn too_slow_for_fast_suspicion(inputs: &Inputs, figures: &Figures) -> String {
+    if inputs.profile != AgentProfile::Realtime || figures.fast.is_some() {
+        return String::new();
+    }
+    "Fast suspicion has no effect, because a round trip takes longer than its interval. Raise fast_interval.\n"
+        .to_owned()
 }
 
 fn traffic(inputs: &Inputs, figures: &Figures) -> Table {

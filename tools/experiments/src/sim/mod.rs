@@ -10,6 +10,7 @@ mod common;
 mod detect;
 mod document;
 mod false_death;
+mod fast_suspicion;
 mod heading;
 mod help_defaults;
 mod join_storm;
@@ -64,6 +65,7 @@ enum Experiment {
     Loss(loss::Args),
     Lifeguard(lifeguard::Args),
     FalseDeath(false_death::Args),
+    FastSuspicion(fast_suspicion::Args),
     Zones(zones::Args),
 }
 
@@ -95,6 +97,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         Experiment::Loss(args) => run!(loss, args, |all| picture::group(all).svg()),
         Experiment::Lifeguard(args) => lifeguard::run(args),
         Experiment::FalseDeath(args) => run!(false_death, args, |all| picture::false_deaths(all).svg()),
+        Experiment::FastSuspicion(args) => fast_suspicion::run(args),
         Experiment::Zones(args) => zones::run(args),
     }
 }

@@ -15,6 +15,7 @@ pub mod scrape;
 mod soak;
 mod storm;
 pub mod strangers;
+mod suspect;
 
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub enum Command {
     Kill(kill::Args),
     /// Stop an agent (SIGSTOP) and continue it (SIGCONT): who declared it dead, and time until all see it alive again
     Pause(pause::Args),
+    /// Run agents with fast suspicion: their processor time and false suspicions, and time until all suspect a stopped one
+    Suspect(suspect::Args),
     /// Run hosts in network namespaces (needs root): join and run under loss, then cut one host off and connect it
     /// again
     Namespaces(namespaces::Args),
@@ -83,6 +86,7 @@ impl Command {
             Self::Storm(args) => storm::run(&args),
             Self::Kill(args) => kill::run(&args),
             Self::Pause(args) => pause::run(&args),
+            Self::Suspect(args) => suspect::run(&args),
             Self::Namespaces(args) => namespaces::run(&args),
             Self::Hosts(args) => hosts::run(&args),
             Self::Rumor(args) => rumor::run(&args),

@@ -211,7 +211,7 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
 }
 
 /// Makes a file with a new key, and returns its path and the key. `options` are those of `bruit keygen`.
-fn make_key(binary: &Path, file: &Path, options: &[&str]) -> Result<(String, Keyring), Failure> {
+pub(super) fn make_key(binary: &Path, file: &Path, options: &[&str]) -> Result<(String, Keyring), Failure> {
     let made = Command::new(binary).arg("keygen").arg(file).args(options).output();
     let made = made.map_err(Failure::doing("making a key"))?;
     if !made.status.success() {

@@ -28,6 +28,10 @@ pub enum Feature {
     Rolling,
     /// Members and voters are added and removed, as the manual says
     Resizing,
+    /// All agents have fast suspicion
+    Realtime,
+    /// Every second agent has fast suspicion
+    SomeRealtime,
 }
 
 /// How the agents are divided into zones.
@@ -81,11 +85,14 @@ impl Features {
     }
 
     /// Turns on the features in `on`, and each other one with a probability of one half. Without a `layout`, draws one.
+    /// Fast suspicion has random numbers of its own, and is on for one seed in sixteen.
     #[must_use]
     pub fn drawn(seed: u64, on: &[Feature], layout: Option<Layout>) -> Self {
         let mut rng = Rng::from_seed(seed);
-        let all = Feature::value_variants().iter().copied();
-        let on: Vec<Feature> = all.filter(|feature| rng.below(2) == 0 || on.contains(feature)).collect();
+        let fast = [Feature::Realtime, Feature::SomeRealtime];
+        let all = Feature::value_variants().iter().copied().filter(|feature| !fast.contains(feature));
+        let mut on: Vec<Feature> = all.filter(|_| rng.below(2) == 0).chain(on.iter().copied()).collect();
+        on.extend(fast.get(Rng::from_seed(!seed).below(32) as usize));
         let drawn = [Layout::Large, Layout::Small, Layout::Mixed][rng.below(3) as usize];
         Self::new(&on, layout.or(on.contains(&Feature::Zones).then_some(drawn)))
     }
@@ -121,7 +128,7 @@ mod tests {
 
     #[test]
     fn seeds_draw_every_feature_and_layout() {
-        let drawn: Vec<Features> = (0..64).map(|seed| Features::drawn(seed, &[], None)).collect();
+        let drawn: Vec<Features> = (0..256).map(|seed| Features::drawn(seed, &[], None)).collect();
         for feature in Feature::value_variants() {
             let on = drawn.iter().filter(|features| features.has(*feature)).count();
             assert!(0 < on && on < drawn.len(), "{feature:?} is on {on} times");

@@ -216,6 +216,9 @@ impl<'a> Fleet<'a> {
         if features.has(Feature::Encryption) {
             settings.push(("key_file", json!(self.file(seat, "key").to_string_lossy())));
         }
+        if features.has(Feature::Realtime) || features.has(Feature::SomeRealtime) && seat % 2 == 0 {
+            settings.push(("fast_suspicion", json!(true)));
+        }
         if agent.is_voter {
             settings.push(("tags.role", json!("voter")));
         }

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bruit::Profile;
 use bruit::net::Handle;
+use bruit_config::AgentProfile;
 use bruit_config::{Compared, Settings};
 
 use super::older::exchange::TURN;
@@ -31,7 +31,7 @@ const LONG_BYTES: usize = 1_024;
 pub struct Examiner {
     pub handle: Handle,
     pub surveys: Arc<Surveys>,
-    pub profile: Profile,
+    pub profile: AgentProfile,
     own: Mutex<Arc<OwnSettings>>,
     pub max_datagram: u32,
     pub long_bytes: usize,

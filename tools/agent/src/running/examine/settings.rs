@@ -1,7 +1,7 @@
 //! The form in which an agent describes its settings, and their comparison.
 
-use bruit::{NodeId, Profile};
-use bruit_config::{Compared, are_both_defaults, compared_defaults};
+use bruit::NodeId;
+use bruit_config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
 use bruit_terminal::output;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,7 @@ pub struct Reply {
 
 impl Reply {
     /// Describes settings in at most `room` bytes of JSON, if the fingerprint and the profile fit.
-    pub fn new(settings: &Compared, profile: Profile, room: usize) -> Self {
+    pub fn new(settings: &Compared, profile: AgentProfile, room: usize) -> Self {
         let defaults = compared_defaults(profile);
         let mut changed = settings.clone();
         changed.retain(|key, value| defaults.get(key) != Some(value));
@@ -49,10 +49,10 @@ impl Reply {
     }
 
     /// Returns how the settings in this reply differ from `own`, which are based on `own_profile`.
-    pub fn compare(&self, members: Vec<String>, own: &Compared, own_profile: Profile) -> Group {
+    pub fn compare(&self, members: Vec<String>, own: &Compared, own_profile: AgentProfile) -> Group {
         let own_defaults = compared_defaults(own_profile);
         // A reply that was cut does not show which settings have their default values.
-        let profile = Profile::from_name(&self.profile).filter(|_| !self.cut);
+        let profile = AgentProfile::from_name(&self.profile).filter(|_| !self.cut);
         let mut theirs = profile.map(compared_defaults).unwrap_or_default();
         theirs.insert("profile".to_owned(), self.profile.clone());
         theirs.extend(self.changed.clone());
@@ -77,6 +77,8 @@ impl Reply {
 
 #[cfg(test)]
 mod tests {
+    use bruit::Profile;
+
     use super::*;
 
     #[test]
@@ -84,7 +86,8 @@ mod tests {
         let own = compared_defaults(Profile::Lan);
         let mut theirs = compared_defaults(Profile::Wan);
         theirs.extend([("voters".to_owned(), "5".to_owned()), ("zones.links".to_owned(), "x".repeat(300))]);
-        let compare = |room| Reply::new(&theirs, Profile::Wan, room).compare(Vec::new(), &own, Profile::Lan);
+        let compare =
+            |room| Reply::new(&theirs, Profile::Wan.into(), room).compare(Vec::new(), &own, Profile::Lan.into());
         let find = |group: &Group, key: &str| {
             let found = group.differences.iter().find(|difference| difference.key == key)?;
             Some((format!("{}/{}", found.here, found.there), found.from_profile))

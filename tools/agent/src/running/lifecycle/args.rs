@@ -3,9 +3,8 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use bruit::Profile;
 use bruit::net::Loops;
-use bruit_config::{Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
+use bruit_config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
 use bruit_terminal::failure::Failure;
 
 /// Run one node in the foreground
@@ -44,9 +43,10 @@ pub struct Args {
     /// A tag, visible to all members; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     tag: Vec<(String, String)>,
-    /// The profile that provides the protocol's parameters: lan, wan or local [default: lan]
-    #[arg(long, value_parser = named(&Profile::ALL, Profile::name), hide_possible_values = true)]
-    profile: Option<Profile>,
+    /// The profile that provides the protocol's parameters: lan, wan, local, or realtime, which is lan with suspicions
+    /// within tens of milliseconds [default: lan]
+    #[arg(long, value_parser = named(&AgentProfile::ALL, AgentProfile::name), hide_possible_values = true)]
+    profile: Option<AgentProfile>,
     /// The path of the control socket [default: bruit-NAME.sock in $XDG_RUNTIME_DIR or the temporary folder]
     #[arg(long, value_name = "PATH")]
     control: Option<PathBuf>,
@@ -113,6 +113,12 @@ pub struct Args {
     /// Give each event loop a processor core of its own [default: false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pin_loops: Option<bool>,
+    /// Run the event loops with this real-time priority (SCHED_FIFO), from 1 to 99. Linux only [default: 0, for none]
+    #[arg(long, value_name = "N")]
+    realtime_priority: Option<u32>,
+    /// Keep the memory of the node in RAM, so that the event loops never wait for a page. Linux only [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    lock_memory: Option<bool>,
 }
 
 impl Args {
@@ -164,6 +170,8 @@ impl Args {
         flag!(send_unsealed, self.send_unsealed);
         flag!(loops, self.loops);
         flag!(pin_loops, self.pin_loops);
+        flag!(realtime_priority, self.realtime_priority);
+        flag!(lock_memory, self.lock_memory);
         flags
     }
 }

@@ -1,11 +1,11 @@
 //! Runs a node on threads of its own, as the library does, but also counts its allocations.
 
+use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::{io, thread};
 
-use bruit::net::{Handle, Loop, Loops, Options, StartError};
+use bruit::net::{Handle, Loop, Loops, Options, Scheduling, StartError};
 use bruit::{Identity, Params};
 
 /// Starts a node. `ended` is called on the thread of the node's first event loop when this loop has ended, for whatever
@@ -14,13 +14,14 @@ use bruit::{Identity, Params};
 /// # Errors
 /// If the node cannot start. The error says what to change.
 pub fn start(
-    loops: Loops,
+    (loops, scheduling): (Loops, Scheduling),
     params: Params,
     identity: &Identity<'_>,
     seeds: &[SocketAddr],
     (options, data_dir): (&Options, Option<&Path>),
     ended: impl FnOnce(io::Result<()>) + Send + 'static,
 ) -> Result<Handle, StartError> {
+    scheduling.check()?;
     let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
     if let (Some(dir), Some(first)) = (data_dir, all.first_mut()) {
         first.set_data_dir(dir)?;
@@ -38,10 +39,7 @@ pub fn start(
                 ended(result);
             }
         };
-        thread::Builder::new()
-            .name(identity.name.to_string())
-            .spawn(work)
-            .map_err(|error| StartError::Os { doing: "starting the loop's thread", error })?;
+        scheduling.spawn(&identity.name.to_string(), work)?;
     }
     Ok(handle)
 }

@@ -185,7 +185,14 @@ fn start_node(
         let _ = main.send(Message::Ended(result));
     };
     let loops = if settings.pin_loops { settings.loops.pinned() } else { settings.loops };
-    let started = runner::start(loops, params, &identity, seeds, (&options, settings.data_dir()), at_end);
+    let started = runner::start(
+        (loops, settings.scheduling()),
+        params,
+        &identity,
+        seeds,
+        (&options, settings.data_dir()),
+        at_end,
+    );
     let handle = started.map_err(not_started)?;
     Ok(Context { handle, log: log.clone(), subscribers: Arc::default(), ended, tap: None })
 }

@@ -3,6 +3,7 @@
 mod agent;
 mod host;
 mod network;
+mod scheduler;
 mod settings;
 
 use std::time::Duration;
@@ -95,6 +96,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             }
         }
         checks.extend(host::checks(&info));
+        checks.extend(scheduler::checks(&info));
     }
     let severity = checks.iter().map(|check| check.severity).max().unwrap_or(Severity::Ok);
     let failed = checks.iter().filter(|check| check.severity == Severity::Critical).count();

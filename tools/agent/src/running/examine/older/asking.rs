@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn stale_replies_are_ignored() {
         let id = NodeId::from_u64(1);
-        let reply = || BTreeMap::from([(id, Reply::new(&compared_defaults(Profile::Lan), Profile::Lan, 500))]);
+        let reply = || BTreeMap::from([(id, Reply::new(&compared_defaults(Profile::Lan), Profile::Lan.into(), 500))]);
         let holds = Holders { hold: [id].into(), ..Holders::default() };
         let lacks = Holders { lack: [id].into(), ..Holders::default() };
         let silent = Holders::default();
