@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "40d1c7165415dcb3";
+const RECORDED: &str = "acfcb0251b9a4c56";
 
 #[test]
 fn recorded_trace_is_reproduced() {

@@ -63,6 +63,7 @@ impl<S: Slot> SlotSet<S> {
     }
 
     /// Whether the set has a slot.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn contains(&self, slot: S) -> bool {
         let at = slot.to_number() as usize;
