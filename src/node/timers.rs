@@ -136,7 +136,7 @@ impl Node {
         if members.zones.unreachable_len() == 0 && !members.zones.is_any_unreachable() {
             return;
         }
-        let mut room = cx.params.limits.events / EVENTS_PART;
+        let mut room = (cx.params.limits.events / EVENTS_PART).min(EVENTS_AT_ONCE_MAX);
         for slot in members.table.used_slots(MemberSlot::FIRST) {
             if members.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
                 continue;
@@ -162,6 +162,8 @@ impl Node {
 /// When a zone becomes unreachable or reachable, the events about its members come in batches. A batch is at most the
 /// capacity of the event queue divided by this number.
 const EVENTS_PART: u32 = 4;
+/// The longest such batch. The queue of the driver behind a long event queue may be shorter.
+const EVENTS_AT_ONCE_MAX: u32 = 256;
 
 /// The delay between two batches of events about a zone's members, so that the program can drain the queue.
 const EVENTS_APART: Span = Span::millis(10);
