@@ -14,7 +14,8 @@ mod support;
 use std::collections::BTreeMap;
 
 use bruit::{
-    Class, Input, Order, Phase, Publication, Question, QuestionEvent, SharedOp, SharedWrite, Span, Topic, Write,
+    Class, FastSuspicion, Input, Order, Phase, Publication, Question, QuestionEvent, SharedOp, SharedWrite, Span,
+    Topic, Write,
 };
 
 use bruit::wire::MAX_MAX_DATAGRAM;
@@ -69,9 +70,10 @@ const BEYOND_INPUTS: &str = "counter state_sums_mended";
 
 #[test]
 fn inputs_allocate_nothing() {
-    let clusters = SEEDS.map(|seed| std::thread::spawn(move || play(seed, INPUTS / SEEDS.len() as u64)));
+    let clusters = SEEDS.map(|seed| std::thread::spawn(move || play(Hosts::new(seed), INPUTS / SEEDS.len() as u64)));
+    let fast = std::thread::spawn(|| play(Hosts::with(SEEDS[0], Some(FastSuspicion::default())), INPUTS / 4));
     let mut seen = play_folds(SEEDS[0]);
-    for cluster in clusters {
+    for cluster in clusters.into_iter().chain([fast]) {
         for (what, times) in cluster.join().expect("no node allocates") {
             *seen.entry(what).or_default() += times;
         }
@@ -131,8 +133,7 @@ fn questions_allocate_nothing() {
 
 /// Gives the nodes of one cluster this many inputs. Returns how often each kind of event, fault, command and dropped
 /// datagram has occurred.
-fn play(seed: u64, inputs: u64) -> BTreeMap<String, u64> {
-    let mut all = Hosts::new(seed);
+fn play(mut all: Hosts, inputs: u64) -> BTreeMap<String, u64> {
     while all.inputs < inputs {
         match all.dice.below(1_000) {
             0..60 => inject(&mut all),

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use bruit::extensions::ExtensionKind;
 use bruit::wire::{Datagram, Kind, OVERHEAD, OVERHEAD_INTRO, Sections};
 use bruit::{
-    BootId, Config, DropReason, Event, Identity, Incarnation, Input, Instant, Limits, Mode, Name, Node, NodeId, Order,
-    Params, Phase, Profile, Refusal, Rng, Span, Voters,
+    BootId, Config, DropReason, Event, FastSuspicion, Identity, Incarnation, Input, Instant, Limits, Mode, Name, Node,
+    NodeId, Order, Params, Phase, Profile, Refusal, Rng, Span, Voters,
 };
 
 use super::forge::{LABEL, Party};
@@ -54,6 +54,8 @@ pub struct Hosts {
     /// All nodes that forged datagrams can mention: first the real ones, then the members that do not run.
     pub parties: Vec<Party>,
     queue: VecDeque<Packet>,
+    /// The fast suspicion of all nodes, if they have it.
+    fast: Option<FastSuspicion>,
     /// The number of inputs that all nodes have received.
     pub inputs: u64,
     /// How often each kind of event, fault, command and dropped datagram has occurred, by its description.
@@ -118,6 +120,10 @@ fn addr_of(host: usize, port: u16) -> SocketAddr {
 
 impl Hosts {
     pub fn new(seed: u64) -> Self {
+        Self::with(seed, None)
+    }
+
+    pub fn with(seed: u64, fast: Option<FastSuspicion>) -> Self {
         let mut dice = Rng::from_seed(seed);
         let hosts: Vec<Host> = (0..HOSTS)
             .map(|i| {
@@ -145,6 +151,7 @@ impl Hosts {
             hosts,
             parties,
             queue: VecDeque::new(),
+            fast,
             inputs: 0,
             seen: BTreeMap::new(),
         };
@@ -173,7 +180,11 @@ impl Hosts {
         let h = &mut self.hosts[host];
         let identity =
             Identity { name: h.name, cluster: LABEL, addr: h.addr, boot, zone: "z", tags: &[("role", "db")] };
-        let node = Node::new(params(host), &identity, self.dice.next_u64(), self.now).expect("a usable identity");
+        let params = match self.fast {
+            Some(fast) => params(host).with_fast_suspicion(fast).expect("in range"),
+            None => params(host),
+        };
+        let node = Node::new(params, &identity, self.dice.next_u64(), self.now).expect("a usable identity");
         h.node = Some(node);
         (h.deaf_until, h.idle_until) = (self.now, self.now);
         self.parties[host] = Party { boot, addr: h.addr, counter: 0, ..self.parties[host].clone() };
