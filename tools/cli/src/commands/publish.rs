@@ -71,9 +71,11 @@ fn publish_lines(args: &Args) -> Result<(), Failure> {
         Frame::Publish { topic: &args.topic, class: args.class.into(), payload: &line }.write(&mut frames);
         lines += 1;
         if lines - answers.lines == TOGETHER_MAX || !stdin.buffer().contains(&b'\n') {
-            sender.send(&frames)?;
+            if let Err(no) = sender.send(&frames).and_then(|()| answers.read(&mut client, lines)) {
+                let next = answers.lines + 1;
+                return Err(no.advise(format_args!("line {next} and the later ones may not have been published")));
+            }
             frames.clear();
-            answers.read(&mut client, lines)?;
         }
     }
     if answers.refused == 0 {
@@ -92,9 +94,18 @@ fn read_line(stdin: &mut impl BufRead, line: &mut Vec<u8>, number: u64) -> Resul
     }
     if line.len() > input::MAX {
         return Err(Failure::because(format_args!("line {number} has more than {} bytes", input::MAX))
-            .advise("send only the location of the data, and let the receivers fetch it"));
+            .advise("it and all later lines were not published; send only the location of such data"));
     }
     Ok(read > 0)
+}
+
+/// Prints ids. If their reader has gone, the remaining lines must still be published.
+fn print_ids(ids: &str) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    match out.write_all(ids.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        printed => printed,
+    }
 }
 
 /// The agent's answers to the lines.
@@ -122,7 +133,7 @@ impl Answers {
                 self.take(Frame::parse(frame)?, &mut ids)?;
             }
             received.drain(..received.len() - rest.len());
-            output::print(&ids)?;
+            print_ids(&ids)?;
             ids.clear();
         }
         Ok(())

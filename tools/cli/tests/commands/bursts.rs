@@ -213,6 +213,17 @@ fn lines_go_from_one_pipe_to_another() {
 }
 
 #[test]
+fn lines_are_published_although_nobody_reads_their_ids() {
+    let [a] = cluster(&scratch("burst-unread"));
+    let mut publish = command(&["publish", "t", "--lines", "--control", &a.control]);
+    let mut publisher = publish.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the binary runs");
+    drop(publisher.stdout.take());
+    publisher.stdin.take().expect("a pipe").write_all("x\n".repeat(2_000).as_bytes()).expect("it reads");
+    assert_eq!(end_of(&mut publisher, PATIENCE), Some(0));
+    until("all are counted", || a.ask(&["stat", "--json"]).json()["io"]["rumors_taken"] == 2_000);
+}
+
+#[test]
 fn the_lab_counts_both_framings() {
     #[derive(Parser)]
     struct Lab {
