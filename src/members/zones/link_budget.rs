@@ -26,12 +26,13 @@ impl Zones {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now + ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES)))
     }
 
-    /// Returns the time from which this node has at least half of its burst left on the link to a member's zone.
+    /// Returns the time from which this node has three quarters of its burst left on the link to a member's zone. All
+    /// members of a zone may ask at once, so the part of the burst that questions take must be small.
     #[must_use]
     pub fn spare_at(&self, slot: MemberSlot) -> Instant {
         let Some(zone) = self.get(slot).filter(|_| self.is_far(slot)) else { return Instant::ZERO };
         let burst = ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES));
-        Instant::ZERO + zone.busy_until.since(Instant::ZERO + burst / 2)
+        Instant::ZERO + zone.busy_until.since(Instant::ZERO + burst / 4)
     }
 
     /// Whether this node is within its share of the link to a member's zone. Anti-entropy begins only then, which
