@@ -152,7 +152,7 @@ def memory(setup: Setup) -> str:
             return int(bruit.ask(agent, "info")["memory_bytes"])
 
     both = (True, False)
-    rows = [["a node with the default limits", "", *(size(allocated(encrypted)) for encrypted in both)]]
+    rows = [["the node of an agent with the default limits", "", *(size(allocated(encrypted)) for encrypted in both)]]
     for title, limit, low, high in LIMITS:
         steps = [allocated(encrypted, **{limit: high}) - allocated(encrypted, **{limit: low}) for encrypted in both]
         rows.append([title, f"`{limit}` from {low:,} to {high:,}", *(size(step / (high - low)) for step in steps)])
