@@ -39,7 +39,8 @@ impl Division {
 
     /// Whether this event loop needs a timer.
     pub(crate) const fn needs(&self, timer: Timer) -> bool {
-        !self.only_rumors || matches!(timer, Timer::Gossip | Timer::Rumors | Timer::RumorWalk | Timer::RumorPush)
+        use Timer::{Gossip, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails};
+        !self.only_rumors || matches!(timer, Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails)
     }
 
     /// Whether this event loop emits `event`. Only the first loop emits events about members.
@@ -67,6 +68,8 @@ const fn is_about_rumors(message: &Message) -> bool {
         Message::Gossip { .. }
             | Message::Rumors
             | Message::RumorWants { .. }
+            | Message::StreamWants { .. }
+            | Message::StreamTails
             | Message::RumorSupply { .. }
             | Message::RumorFeedback { .. }
             | Message::RumorSync

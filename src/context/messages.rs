@@ -113,6 +113,10 @@ messages! {
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
     RumorWants { origin: OriginSlot } WithUpdates,
+    /// Requests certain rumors of a stream, and with them its later ones. `base` and `which` are as in `RumorSupply`.
+    StreamWants { origin: OriginSlot, base: u64, which: u64 } Alone,
+    /// A tail loss probe: the digests of the streams that this node pushes to the receiver, and that have paused.
+    StreamTails Alone,
     /// Requested rumors of one publisher. Bit `n` of `which` stands for the sequence number `base + 1 + n`.
     RumorSupply { origin: OriginSlot, base: u64, which: u64 } Alone,
     /// Tells a sender which of its rumors were duplicates. `base` and `which` are as in `RumorSupply`.

@@ -88,6 +88,10 @@ pub(crate) enum Timer {
     Averages,
     /// Send rumors that a rate limit has delayed.
     RumorPush,
+    /// Request the rumors that are missing from urgent streams.
+    StreamHoles,
+    /// Send tail loss probes for the urgent streams that have paused.
+    StreamTails,
     /// Ask other members whether their member tables have room for this node, or try again to join.
     Admission,
     /// Renew this node's fence (its proof that it belongs to the majority of the voters), and report if it has expired.
@@ -147,7 +151,7 @@ macro_rules! fixed_timers {
 fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
-    Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch
+    Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
 }
 
 impl Context {

@@ -54,6 +54,8 @@ impl Node {
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
             Timer::CatchUp => self.members.on_catch_up_timer(&mut self.cx),
             Timer::Rumors => self.rumors.on_rumors_timer(&mut self.cx, &self.members),
+            Timer::StreamHoles => self.rumors.on_holes_timer(&mut self.cx, &self.members),
+            Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             Timer::StateAges => self.states.on_state_ages_timer(&mut self.cx, &self.members),
             Timer::StateWalk => {

@@ -42,9 +42,11 @@ use origins::{ForgottenOrigins, FreshOrigins, Origins};
 use publish::own_history::OwnHistory;
 use repair::deferred_losses::DeferredLosses;
 use repair::ends::EndRounds;
+use repair::holes::Holes;
 use repair::walk::{RumorWalk, WalkPace};
 use spread::peer_loops::PeerLoops;
 use spread::push_queue::PushQueue;
+use spread::tails::Tails;
 use store::RumorStore;
 
 /// The capacity of the queue for eager push. The rate limit permits about as many short rumors in a few gossip
@@ -79,6 +81,8 @@ pub(crate) struct Rumors {
     push_queue: PushQueue,
     /// Whether a rumor in `push_queue` must not wait for the next gossip round.
     push_now: bool,
+    tails: Tails,
+    holes: Holes,
     /// The number of event loops of each peer that has several.
     pub peer_loops: PeerLoops,
     /// The anti-entropy session in progress, if any.
@@ -148,6 +152,8 @@ impl Rumors {
             push_queue: PushQueue::new(rumors.min(PUSH_QUEUE_MAX)),
             next_checks: Deadlines::new(origins),
             push_now: false,
+            tails: Tails::default(),
+            holes: Holes::new(),
             peer_loops: PeerLoops::new(),
             published: None,
             history: OwnHistory::new(),
@@ -180,6 +186,7 @@ impl Rumors {
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)
             + FreshOrigins::memory_bytes(origins)
             + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
+            + Holes::MEMORY_BYTES
             + OwnHistory::memory_bytes()
             + Deadlines::memory_bytes(origins)
             + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })

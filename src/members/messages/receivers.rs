@@ -31,4 +31,9 @@ impl Members {
         debug_assert_ne!(slot, LOCAL_SLOT, "no node sends to itself");
         Outgoing { to: self.table.addr(slot), receiver: Receiver::Member(slot, self.table.get(slot).boot), message }
     }
+
+    /// Whether a slot holds a member that is up, and is not this node. The slot may be free.
+    pub(crate) fn is_other_up(&self, slot: MemberSlot) -> bool {
+        slot != LOCAL_SLOT && self.table.at(slot).is_some_and(|member| member.state.is_up())
+    }
 }

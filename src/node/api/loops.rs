@@ -16,7 +16,7 @@ use core::net::SocketAddr;
 use core::sync::atomic::AtomicU64;
 use std::sync::Arc;
 
-use crate::context::{Division, Sender, Timer};
+use crate::context::{Division, Sender};
 use crate::members::MemberView;
 use crate::node::Node;
 use crate::rumors::messages::loops::RawLoops;
@@ -66,11 +66,7 @@ impl Node {
         self.members.set_phase(&mut self.cx, phase);
         match phase {
             Phase::Joined => self.rumors.begin_receiving_rumors(&mut self.cx, &self.members),
-            Phase::Left => {
-                for timer in [Timer::Gossip, Timer::Rumors, Timer::RumorWalk, Timer::RumorPush] {
-                    self.cx.disarm(timer);
-                }
-            }
+            Phase::Left => self.cx.disarm_all(),
             Phase::Idle | Phase::Joining | Phase::Leaving => {}
         }
     }

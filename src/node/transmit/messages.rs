@@ -70,7 +70,17 @@ impl Node {
             Message::OwnDigest => self.rumors.write_own_digest(&mut self.cx, writer),
             Message::RumorWants { .. } => self.rumors.write_rumor_wants(&mut self.cx, outgoing, writer),
             Message::RumorSupply { .. } => self.rumors.write_supply(&mut self.cx, outgoing, writer),
-            Message::RumorFeedback { .. } => self.rumors.write_rumor_feedback(&mut self.cx, outgoing, writer),
+            Message::StreamWants { .. } => {
+                self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorWants, outgoing, writer)
+            }
+            Message::RumorFeedback { .. } => {
+                self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorFeedback, outgoing, writer)
+            }
+            Message::StreamTails => {
+                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                    self.rumors.write_tails(&mut self.cx, &self.members, slot, writer);
+                }
+            }
             Message::RumorSync => self.rumors.write_rumor_sync(&mut self.cx, writer),
             Message::RumorPage { nonce, from } => {
                 self.rumors.write_rumor_page(&mut self.cx, &self.members, nonce, from, writer)

@@ -82,6 +82,8 @@ pub struct Origin {
     is_used: bool,
     /// Whether this node knows for certain which rumors of the origin were published before it joined.
     pub start: Start,
+    /// The number of tail loss probes that are still to follow the last rumor that this node has forwarded.
+    pub probes_left: u8,
     /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
     pub held: u32,
     /// The Plumtree links for this origin, used while it publishes steadily.
@@ -277,6 +279,7 @@ impl Origins {
             is_used: true,
             is_fresh: false,
             start: Start::Awaited,
+            probes_left: 0,
             retained: 0,
             held: 0,
             last_arrival,

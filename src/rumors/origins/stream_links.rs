@@ -16,6 +16,8 @@ pub const LINKS_MAX: usize = 8;
 const STREAM_AFTER: u8 = 8;
 /// A node's parent in the Plumtree is replaced when more than this many rumors in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
+/// A new parent is grafted up to this many times, because a graft can be lost.
+const GRAFTS_OF_NEW_PARENT: u8 = 3;
 
 /// A Plumtree link to one peer. The low bits hold the peer's slot plus one, and the top bit is [`StreamLink::LAZY`]. 0
 /// means no link.
@@ -52,6 +54,8 @@ struct Parent {
     hops: u8,
     /// The number of rumors in a row that arrived first from other peers.
     misses: u8,
+    /// How many more prunes of other links come with a graft of this one.
+    grafts_left: u8,
     /// The time since which this peer has been the parent.
     since: Instant,
 }
@@ -59,7 +63,7 @@ struct Parent {
 impl Default for Parent {
     /// Returns no parent. The next rumor from a member replaces it.
     fn default() -> Self {
-        Self { slot: MemberSlot::NONE, hops: 0, misses: PARENT_MISSES_MAX, since: Instant::ZERO }
+        Self { slot: MemberSlot::NONE, hops: 0, misses: PARENT_MISSES_MAX, grafts_left: 0, since: Instant::ZERO }
     }
 }
 
@@ -108,8 +112,24 @@ impl StreamLinks {
         } else if self.parent.misses < PARENT_MISSES_MAX {
             self.parent.misses += 1;
         } else {
-            self.parent = Parent { slot, hops, misses: 0, since: now };
+            let grafts_left = if self.is_stream() { GRAFTS_OF_NEW_PARENT } else { 0 };
+            self.parent = Parent { slot, hops, misses: 0, grafts_left, since: now };
         }
+    }
+
+    /// Returns the slot of the peer from which the rumors usually arrive first. That peer may have gone since.
+    #[must_use]
+    pub fn parent(&self) -> Option<MemberSlot> {
+        Some(self.parent.slot).filter(|slot| *slot != MemberSlot::NONE)
+    }
+
+    /// Returns the parent if this node must graft it, because it prunes another link.
+    ///
+    /// A peer can become the parent by rumors that it sent before a prune reached it. Without the graft, no link would
+    /// be left.
+    pub fn take_parent_to_graft(&mut self) -> Option<MemberSlot> {
+        self.parent.grafts_left = self.parent.grafts_left.checked_sub(1)?;
+        Some(self.parent.slot)
     }
 
     /// Whether this node may prune the link from the peer `from`, whose duplicate has arrived after `hops` hops.
@@ -192,14 +212,17 @@ impl StreamLinks {
     }
 
     /// Makes the link to a peer eager, adding it if necessary, because the peer has requested a missing rumor. Does
-    /// nothing if the origin is not a stream.
+    /// nothing if the origin is not a stream. If there is no room, the new link replaces a lazy one.
     pub fn graft(&mut self, slot: MemberSlot) {
         if !self.is_stream() {
             return;
         }
-        match self.link_to(slot) {
-            Some(link) => *link = StreamLink::eager(slot),
-            None => self.add(StreamLink::eager(slot)),
+        if let Some(link) = self.link_to(slot) {
+            *link = StreamLink::eager(slot);
+        } else if usize::from(self.len) < LINKS_MAX {
+            self.add(StreamLink::eager(slot));
+        } else if let Some(lazy) = self.list.iter_mut().rfind(|link| link.is_lazy()) {
+            (*lazy, self.has_other_peers) = (StreamLink::eager(slot), true);
         }
         self.count_eager();
     }
@@ -272,6 +295,25 @@ mod tests {
         assert!(links.has_other_peers() && !stream(MemberSlot::new(5)).has_other_peers());
         links.prune(MemberSlot::new(12));
         assert!((0..50).filter(|slot| links.is_eager(MemberSlot::new(*slot))).eq([10, 11, 40]));
+    }
+
+    #[test]
+    fn lazy_links_make_room_for_grafts() {
+        let mut links = stream(MemberSlot::new(5));
+        for slot in (20..60).map(MemberSlot::new) {
+            links.graft(slot);
+            assert!(links.is_eager(slot), "{slot:?}");
+            links.prune(slot);
+        }
+        assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12].map(MemberSlot::new));
+    }
+
+    #[test]
+    fn only_a_later_parent_is_grafted() {
+        let mut links = stream(MemberSlot::new(5));
+        assert_eq!(links.take_parent_to_graft(), None);
+        (0..=PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(6), 2))));
+        assert!(core::iter::from_fn(|| links.take_parent_to_graft()).take(9).eq([MemberSlot::new(6); 3]));
     }
 
     #[test]

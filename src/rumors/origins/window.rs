@@ -148,6 +148,20 @@ impl SequenceWindow {
         (0..64).fold(0, |seen, i| seen | u64::from(self.has(bits, base + 1 + i)) << i)
     }
 
+    /// Returns the missing rumors after the sequence number `after`, up to `last`, in groups of 64 numbers. A group is a
+    /// base and a bitmap, as in [`Self::arrived_after`]. Groups without a missing rumor are left out.
+    pub fn missing_groups<'a>(
+        &'a self,
+        bits: &'a [u64],
+        after: u64,
+        last: u64,
+    ) -> impl Iterator<Item = (u64, u64)> + 'a {
+        let last = last.min(self.highest);
+        let groups = (after.max(self.complete)..last).step_by(64);
+        let missing = move |base: u64| !self.arrived_after(bits, base) & u64::MAX >> (64 - (last - base).min(64));
+        groups.map(move |base| (base, missing(base))).filter(|(_, which)| *which != 0)
+    }
+
     /// Clears the bitmap, so that another origin can use it.
     pub fn clear(bits: &mut [u64]) {
         bits.fill(0);

@@ -105,6 +105,11 @@ impl Rumors {
             let message = Message::RumorFeedback { origin, base, which };
             let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
             cx.counters.budget_held += u64::from(!queued);
+            let parent = self.origins.get_mut(origin).links.take_parent_to_graft();
+            if let Some(parent) = parent.filter(|slot| members.is_other_up(*slot) && !members.is_far(*slot)) {
+                // A graft is a request, so it must name a rumor.
+                cx.push(members.outgoing(parent, Message::StreamWants { origin, base, which: 1 }));
+            }
         }
     }
 
@@ -156,6 +161,7 @@ impl Rumors {
         }
         let Some(origin) = self.origin_of(cx, members, rumor.id) else { return };
         let sequence = rumor.id.sequence;
+        let was_missing = sequence <= self.origins.get(origin).window.highest();
         match self.admit_rumor(cx, members, origin, &rumor, age) {
             Some(Marked::Known) => {
                 cx.counters.rumors_known += 1;
@@ -164,7 +170,10 @@ impl Rumors {
                     self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
                 }
             }
-            Some(Marked::New) => self.retain_rumor(cx, members, sender, origin, &rumor, age),
+            Some(Marked::New) => {
+                self.note_overtaken(cx, members, origin, sender.slot, sequence);
+                self.retain_rumor(cx, members, sender, origin, &rumor, (age, was_missing));
+            }
             None => {}
         }
     }
@@ -303,6 +312,7 @@ impl Rumors {
     }
 
     /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
+    /// `was_missing` is set if this node knew of the rumor before.
     fn retain_rumor(
         &mut self,
         cx: &mut Context,
@@ -310,7 +320,7 @@ impl Rumors {
         sender: &Sender,
         origin: OriginSlot,
         rumor: &Rumor<'_>,
-        age: Span,
+        (age, was_missing): (Span, bool),
     ) {
         let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now();
@@ -326,7 +336,7 @@ impl Rumors {
             payload: rumor.payload,
         };
         let index = self.store.push_into(room, &draft);
-        self.note_rumor(cx, members, &draft);
+        self.note_rumor(cx, members, &draft, was_missing);
         self.deliver_rumor(cx, members, index, &draft, age);
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
         cx.counters.rumors_new += 1;
@@ -335,11 +345,13 @@ impl Rumors {
 
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a
     /// gossip round follows.
-    fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>) {
+    fn note_rumor(&mut self, cx: &mut Context, members: &Members, rumor: &NewRumor<'_>, was_missing: bool) {
         let (now, origin) = (cx.now(), rumor.origin);
         let pause_cutoff = now - stream_pause_max(cx);
         let record = self.origins.get_mut(origin);
-        record.note_rumor(now, rumor.published_at, pause_cutoff, rumor.sender.map(|slot| (slot, rumor.hops)));
+        // A member that only supplies missing rumors does not become the parent in a stream's tree.
+        let from = rumor.sender.filter(|_| !was_missing).map(|slot| (slot, rumor.hops));
+        record.note_rumor(now, rumor.published_at, pause_cutoff, from);
         let lacks_none = record.lacks_none();
         let amount = self.fresh_origins.add(origin, record);
         self.subtract_from_fingerprint(now, amount);

@@ -62,7 +62,7 @@ impl Rumors {
     }
 
     /// Returns the digest of an origin.
-    fn digest_of(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
+    pub(in crate::rumors) fn digest_of(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
         update_supplied_after(cx, self.origins.get_mut(origin), origin, &self.store);
         digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
     }

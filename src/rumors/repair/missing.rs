@@ -95,6 +95,7 @@ impl Rumors {
         }
         if highest > record.window.highest() {
             self.note_if_start_is_past(origin);
+            self.note_shown(cx, members, origin, sender.slot, highest);
         }
         let starting = self.starting;
         let record = self.origins.get_mut(origin);
@@ -142,6 +143,7 @@ impl Rumors {
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
         // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
         let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
+        let can_help = can_help && !self.holes.covers(origin, complete + 1);
         if record.requests.expects_answer(now, sender.slot) {
             // The digest may be part of an answer that lacked requested rumors. Its bitmap `seen` may then show rumors
             // that the sender has evicted, so it must not cause another request to the same member.
@@ -381,9 +383,10 @@ impl Rumors {
         if now < requests.due() {
             return requests.due();
         }
-        // If a rate limit or a full outbox prevents the request, retry soon without increasing the backoff.
+        // If a rate limit or a full outbox prevents the request, retry soon without increasing the backoff. Do the same
+        // while the first missing rumor is requested as a hole.
         let try_again_at = now + cx.params.gossip_interval / CHECKS_IN_AN_INTERVAL;
-        if !cx.has_budget() {
+        if !cx.has_budget() || self.holes.covers(origin, record.window.complete() + 1) {
             return try_again_at;
         }
         let is_its_turn = requests.turn() % 4 == 3;

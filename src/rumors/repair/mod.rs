@@ -4,6 +4,7 @@ mod before_join;
 pub(crate) mod deferred_losses;
 mod digests;
 pub(crate) mod ends;
+pub(crate) mod holes;
 pub(crate) mod losses;
 pub(crate) mod missing;
 mod start;

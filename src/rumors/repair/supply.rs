@@ -1,5 +1,7 @@
 //! Writes requests for missing rumors, and answers the requests of other members. `missing` decides what to request.
 
+use core::mem::discriminant;
+
 use super::missing::RUNS_MAX;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
@@ -38,19 +40,12 @@ impl Rumors {
     /// successive sequence numbers.
     fn write_wants_of(&mut self, cx: &mut Context, origin: OriginSlot, writer: &mut Writer<'_>) {
         let Some(record) = self.origins.at(origin) else { return };
-        let bits = self.origins.bits(origin);
-        let (mut base, highest) = (record.window.complete(), record.window.highest());
-        for _ in 0..RUNS_MAX {
-            if base >= highest {
-                return;
-            }
-            let published = u64::MAX >> (64 - (highest - base).min(64));
-            let which = !record.window.arrived_after(bits, base) & published;
+        let after = record.window.complete();
+        for (base, which) in
+            record.window.missing_groups(self.origins.bits(origin), after, after + RUNS_MAX as u64 * 64)
+        {
             let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
-            if which != 0 && writer.push(Kind::RumorWants, &RawRumorIds::new(&ids)) {
-                cx.counters.sent_one(Kind::RumorWants);
-            }
-            base += 64;
+            cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
         }
     }
 
@@ -140,18 +135,18 @@ impl Rumors {
         0
     }
 
-    /// Writes feedback: the rumors of an origin that this node already had when the receiver sent them. Adds the next
-    /// feedback in the outbox as long as it is for the same receiver and there is room.
-    pub(crate) fn write_rumor_feedback(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+    /// Writes a message that names rumors in a section of this kind: a request for a hole, or feedback about duplicates.
+    /// Adds the next such messages in the outbox as long as they are for the same receiver and there is room.
+    pub(crate) fn write_rumor_ids(&self, cx: &mut Context, kind: Kind, outgoing: &Outgoing, writer: &mut Writer<'_>) {
         let mut next = outgoing.message;
-        while let Message::RumorFeedback { origin, base, which } = next {
+        while let Message::RumorFeedback { origin, base, which } | Message::StreamWants { origin, base, which } = next {
             if let Some(record) = self.origins.at(origin) {
                 let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
-                cx.put(writer, Kind::RumorFeedback, &RawRumorIds::new(&ids));
+                cx.put(writer, kind, &RawRumorIds::new(&ids));
             }
-            let fits = writer.room(Kind::RumorFeedback) >= size_of::<RawRumorIds>();
+            let fits = writer.room(kind) >= size_of::<RawRumorIds>();
             let Some(other) = self.next_to_same_receiver(cx, outgoing).filter(|_| fits) else { return };
-            if !matches!(other, Message::RumorFeedback { .. }) {
+            if discriminant(&other) != discriminant(&next) {
                 return;
             }
             next = other;

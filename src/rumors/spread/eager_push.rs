@@ -9,14 +9,14 @@ use super::routes::has_fixed_links;
 use crate::bounded::MemberSlot;
 use crate::config::DEGREE_MAX;
 use crate::context::{Context, Timer};
-use crate::members::{LOCAL_SLOT, Members};
+use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::origins::Origin;
-use crate::types::{Instant, NodeId, Part, RumorId};
+use crate::types::{Class, Instant, NodeId, Part, RumorId};
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
 /// While a rate limit blocks eager push, the node retries this many times in a gossip interval.
-const PUSHES_IN_AN_INTERVAL: u32 = 16;
+const PUSHES_IN_AN_INTERVAL: u32 = 64;
 
 /// The maximum number of rumors that wait in the push queue for the next gossip round. Reaching it pushes them earlier.
 const COLLECTED_MAX: usize = 256;
@@ -59,8 +59,13 @@ impl Rumors {
         // The Plumtree links of most origins lead only to the usual peers, which get the batch in any case.
         let mut has_other_peers = false;
         for index in self.push_queue.waiting() {
-            let links = &mut origins.get_mut(store.get(*index).origin).links;
-            if links.is_stream() {
+            let entry = store.get(*index);
+            let record = origins.get_mut(entry.origin);
+            if record.links.is_stream() {
+                if entry.class == Class::Urgent {
+                    self.tails.note_push(cx, entry.origin, record);
+                }
+                let links = &mut record.links;
                 if !links.is_up_to_date(version) {
                     links.update(version, &eager_peers, is_up);
                 }
@@ -176,7 +181,7 @@ impl Rumors {
     /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
     fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
         let Some((_, batch)) = self.push_queue.next() else { return };
-        let up = peer != LOCAL_SLOT && members.table.at(peer).is_some_and(|member| member.state.is_up());
+        let up = members.is_other_up(peer);
         let peer = self.push_peer(cx, members, peer);
         let skipped = batch.iter().take_while(|index| !up || !self.needs(cx, **index, &peer)).count();
         self.push_queue.advance(skipped);

@@ -6,3 +6,4 @@ mod gossip;
 pub(crate) mod peer_loops;
 pub(crate) mod push_queue;
 pub(crate) mod routes;
+pub(crate) mod tails;

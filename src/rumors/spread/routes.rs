@@ -124,7 +124,7 @@ impl Rumors {
 }
 
 /// An origin stops being a [stream](crate::rumors#terms) if it publishes nothing for this many gossip intervals.
-const STREAM_PAUSE_INTERVALS: u32 = 10;
+const STREAM_PAUSE_INTERVALS: u32 = 20;
 
 /// Returns the longest pause between two rumors with which their origin still counts as publishing steadily.
 pub(in crate::rumors) fn stream_pause_max(cx: &Context) -> Span {

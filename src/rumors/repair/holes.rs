@@ -1,0 +1,229 @@
+//! Requests the rumors that are missing from an urgent stream within round trips.
+//!
+//! A stream has one path to each member, so each lost datagram leaves a *hole*: successive sequence numbers that a
+//! later rumor or a digest shows. Each hole has timers of its own, so it does not wait for the answer about another.
+//! After a few requests, a hole is left to `missing`, which searches the cluster with a growing backoff.
+//!
+//! Loss can also mean overload, which more requests would make worse. So the requests have a retry budget: a share of
+//! the rumors that arrive.
+
+use arrayvec::ArrayVec;
+
+use super::missing::RUNS_MAX;
+use crate::bounded::{MemberSlot, OriginSlot};
+use crate::context::{Context, Message, Timer};
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::rumors::spread::tails::quiet_time;
+use crate::types::{Class, Instant, Span};
+
+/// The maximum number of holes that are tracked, in all streams together.
+const HOLES_MAX: usize = 32;
+/// The maximum number of rumors in a hole.
+const HOLE_LEN_MAX: u64 = RUNS_MAX as u64 * 64;
+/// The wait after each request for a hole, in timeouts.
+const WAITS: [u32; 4] = [1, 1, 2, 4];
+/// While a stream keeps arriving, a hole from the digest of another member than the parent waits up to this many timeouts.
+/// That member is usually just nearer to the origin. Requests would graft many links to it, and overload it.
+const PATIENCE: u8 = 16;
+/// The retry budget permits a request for one rumor whenever this many new ones have arrived.
+const ARRIVALS_PER_REQUEST: u64 = 4;
+/// The retry budget saves up requests for at most this many rumors.
+const SAVED_MAX: u64 = 2 * HOLE_LEN_MAX;
+/// A round trip that is not measured counts as a gossip interval divided by this number.
+const UNKNOWN_ROUND_TRIP_PART: u32 = 16;
+
+/// Successive rumors of a stream that were missing when this node learned of them.
+#[derive(Clone, Copy, Debug)]
+struct Hole {
+    origin: OriginSlot,
+    /// The member whose rumor or digest has shown the hole.
+    witness: MemberSlot,
+    /// The sequence number before the first rumor.
+    after: u64,
+    /// The sequence number of the last rumor.
+    last: u64,
+    /// How many more times the first request is put off, because the stream keeps arriving.
+    patience: u8,
+    /// The number of requests so far.
+    requests: u8,
+    /// The time of the next request.
+    due: Instant,
+}
+
+/// The holes that this node is requesting, and their retry budget.
+#[derive(Debug)]
+pub(in crate::rumors) struct Holes {
+    list: Box<ArrayVec<Hole, HOLES_MAX>>,
+    budget: RetryBudget,
+}
+
+impl Holes {
+    /// The number of bytes that [`Holes::new`] allocates.
+    pub const MEMORY_BYTES: usize = size_of::<ArrayVec<Hole, HOLES_MAX>>();
+
+    pub fn new() -> Self {
+        Self { list: Box::default(), budget: RetryBudget::default() }
+    }
+
+    /// Whether a rumor belongs to a hole that is being requested.
+    pub fn covers(&self, origin: OriginSlot, sequence: u64) -> bool {
+        self.list.iter().any(|hole| hole.origin == origin && hole.after < sequence && sequence <= hole.last)
+    }
+}
+
+/// A token bucket that fills with the number of new rumors, and not with time.
+#[derive(Clone, Copy, Debug, Default)]
+struct RetryBudget {
+    /// The number of new rumors at which the bucket is full again.
+    full_at: u64,
+}
+
+impl RetryBudget {
+    /// Whether `rumors` may be requested, if `arrived` new rumors have arrived since the start.
+    const fn covers(self, arrived: u64, rumors: u64) -> bool {
+        self.full_at.saturating_sub(arrived) + rumors * ARRIVALS_PER_REQUEST <= SAVED_MAX * ARRIVALS_PER_REQUEST
+    }
+
+    fn take(&mut self, arrived: u64, rumors: u64) {
+        self.full_at = self.full_at.max(arrived) + rumors * ARRIVALS_PER_REQUEST;
+    }
+}
+
+impl Rumors {
+    /// Notes the missing rumors right before the new one with this sequence number, which `sender` has sent.
+    pub(in crate::rumors) fn note_overtaken(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        sender: Option<MemberSlot>,
+        sequence: u64,
+    ) {
+        let (window, bits) = (&self.origins.get(origin).window, self.origins.bits(origin));
+        let arrived = (0..sequence).rev().take(HOLE_LEN_MAX as usize + 1).find(|n| window.has(bits, *n));
+        if let Some(after) = arrived.filter(|after| after + 1 < sequence) {
+            self.note_hole(cx, members, origin, sender, (after, sequence - 1), 0);
+        }
+    }
+
+    /// Notes that a digest of `sender` shows new rumors, up to the sequence number `last`.
+    pub(super) fn note_shown(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        sender: Option<MemberSlot>,
+        last: u64,
+    ) {
+        let record = self.origins.get(origin);
+        let patience = if record.links.parent() == sender { 0 } else { PATIENCE };
+        self.note_hole(cx, members, origin, sender, (record.window.highest(), last), patience);
+    }
+
+    /// Notes that `witness` has shown that the rumors after the sequence number `after` exist, up to `last`.
+    /// Does nothing unless they belong to an urgent stream and the witness is near.
+    fn note_hole(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origin: OriginSlot,
+        witness: Option<MemberSlot>,
+        (after, last): (u64, u64),
+        patience: u8,
+    ) {
+        let Some(witness) = witness.filter(|slot| can_ask(members, *slot)) else { return };
+        let is_small = last - after <= HOLE_LEN_MAX && self.holes.budget.covers(cx.counters.rumors_new, last - after);
+        if !is_small || !cx.params.rumor_digests || !self.is_urgent_stream(origin) {
+            return;
+        }
+        let round_trip = self.round_trip(cx, members, origin, witness);
+        let is_parent = self.origins.get(origin).links.parent() == Some(witness);
+        // Datagrams of the parent can only overtake each other.
+        let due = cx.now() + if is_parent { round_trip / 8 } else { round_trip };
+        if self.holes.list.try_push(Hole { origin, witness, after, last, patience, requests: 0, due }).is_ok() {
+            cx.arm_earlier(Timer::StreamHoles, due);
+        }
+    }
+
+    /// Whether an origin publishes steadily, and its last rumor before the first gap is urgent.
+    fn is_urgent_stream(&self, origin: OriginSlot) -> bool {
+        let record = self.origins.get(origin);
+        let is_urgent = |index| self.store.get(index).class == Class::Urgent;
+        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_urgent)
+    }
+
+    /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
+    fn round_trip(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
+        let parent = self.origins.get(origin).links.parent().filter(|slot| can_ask(members, *slot));
+        let travel_time = members.travel_time(slot).or_else(|| members.travel_time(parent?));
+        travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
+    }
+
+    /// Requests the holes that are due.
+    pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
+        let mut at = 0;
+        while let Some(&hole) = self.holes.list.get(at) {
+            match if hole.due <= cx.now() { self.request_hole(cx, members, hole) } else { Some(hole) } {
+                Some(hole) => (self.holes.list[at], at) = (hole, at + 1),
+                None => drop(self.holes.list.remove(at)),
+            }
+        }
+        if let Some(due) = self.holes.list.iter().map(|hole| hole.due).min() {
+            cx.arm(Timer::StreamHoles, due);
+        }
+    }
+
+    /// Requests the rumors of a hole that are still missing: in turn from its witness, and from the parent in the
+    /// stream's tree. Returns the hole with the time of its next request, or `None` if it needs or gets no more.
+    fn request_hole(&mut self, cx: &mut Context, members: &Members, hole: Hole) -> Option<Hole> {
+        let Hole { origin, witness, after, last, patience, requests, .. } = hole;
+        let (record, wait) = (self.origins.at(origin)?, *WAITS.get(usize::from(requests))?);
+        let groups: ArrayVec<(u64, u64), RUNS_MAX> =
+            record.window.missing_groups(self.origins.bits(origin), after, last).collect();
+        let missing: u64 = groups.iter().map(|(_, which)| u64::from(which.count_ones())).sum();
+        if missing == 0 || !can_ask(members, witness) {
+            return None;
+        }
+        let pause = self.timeout(cx, members, origin, witness);
+        if patience > 0 && cx.now() < record.last_arrival + pause {
+            return Some(Hole { patience: patience - 1, due: record.last_arrival + pause, ..hole });
+        }
+        if !self.holes.budget.covers(cx.counters.rumors_new, missing) || !cx.has_budget() {
+            return None;
+        }
+        let slot = record.links.parent().filter(|slot| requests % 2 == 1 && can_ask(members, *slot)).unwrap_or(witness);
+        for (base, which) in groups {
+            cx.push(members.outgoing(slot, Message::StreamWants { origin, base, which }));
+        }
+        self.holes.budget.take(cx.counters.rumors_new, missing);
+        cx.counters.rumors_asked += 1;
+        let due = cx.now() + self.timeout(cx, members, origin, slot) * wait;
+        Some(Hole { patience: 0, requests: requests + 1, due, ..hole })
+    }
+
+    /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
+    /// a second copy.
+    fn timeout(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
+        self.round_trip(cx, members, origin, slot).permille(1_125).max(quiet_time(cx))
+    }
+}
+
+/// Whether the slot holds another member that is up and not [far](Members::is_far).
+fn can_ask(members: &Members, slot: MemberSlot) -> bool {
+    members.is_other_up(slot) && !members.is_far(slot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_retry_budget_is_a_share_of_the_arrivals() {
+        let mut budget = RetryBudget::default();
+        assert!(budget.covers(1_000_000, SAVED_MAX) && !budget.covers(1_000_000, SAVED_MAX + 1), "it saves little");
+        budget.take(1_000_000, SAVED_MAX);
+        assert!(!budget.covers(1_000_003, 1));
+        assert!(budget.covers(1_000_040, 10) && !budget.covers(1_000_040, 11));
+    }
+}
