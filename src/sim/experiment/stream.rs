@@ -11,16 +11,18 @@ use crate::sim::{HostId, Observer, Passing, World};
 use crate::types::{Class, Instant, RumorId, Span, Topic};
 use crate::wire::{Kind, Section};
 
-/// The number of rumors at the beginning of each stream that are not measured. While these spread, the nodes form the
-/// tree along which they send the later rumors.
+/// The least number of rumors at the beginning of each stream that are not measured. While these spread, the nodes form
+/// the tree along which they send the later rumors.
 const WARM_UP: u32 = 100;
-/// The number of measured rumors in a stream.
+/// The least number of measured rumors in a stream.
 const RUNS_A_WORLD: u32 = 25;
-/// The time between two rumors, in gossip intervals.
+/// The time between two rumors in [`run`], in gossip intervals.
 const GAP_INTERVALS: u32 = 2;
+/// The most rumors in a second.
+const RATE_MAX: u32 = 20_000;
 /// The number of gossip intervals for which the last rumor is observed.
 const WATCHED_INTERVALS: u32 = 40;
-/// The number of rumors that a node retains.
+/// The least number of rumors that a node retains.
 const RETAINED: u32 = 256;
 
 /// The spread of one rumor.
@@ -86,20 +88,48 @@ impl Observer for Watch {
 /// # Errors
 /// If the setup is invalid, or if the simulation exceeds one of its capacities.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Row, SetupError> {
+    run_with_gap(setup, Span::from(setup.base.config.gossip_interval) * GAP_INTERVALS, progress)
+}
+
+/// Like [`run`], but publishes `rate` rumors in a second instead of one in two gossip intervals.
+///
+/// # Errors
+/// As [`run`], and if the rate is not between 1 and 20,000.
+pub fn run_at(setup: &Setup, rate: u32, progress: Progress<'_>) -> Result<Row, SetupError> {
+    if !(1..=RATE_MAX).contains(&rate) {
+        return Err(SetupError::OutOfRange { field: "rate", got: rate.into(), min: 1.0, max: RATE_MAX.into() });
+    }
+    run_with_gap(setup, Span::secs(1) / rate, progress)
+}
+
+/// How a stream is published.
+#[derive(Clone, Copy)]
+struct Pace {
+    /// The time between two rumors.
+    gap: Span,
+    /// The number of rumors that are not measured.
+    warm_up: u32,
+}
+
+fn run_with_gap(setup: &Setup, gap: Span, progress: Progress<'_>) -> Result<Row, SetupError> {
     setup.base.check_nodes(3)?;
     setup.runs.check()?;
-    let bytes = RETAINED * setup.payload.max(16);
-    let retained = Retained { origins: 1, window: 2 * RETAINED, rumors: RETAINED, bytes };
+    // A dense stream is measured for a gossip interval, after a warm-up of two.
+    let in_interval = Span::from(setup.base.config.gossip_interval).as_nanos() / gap.as_nanos().max(1);
+    let in_interval = in_interval.min(RATE_MAX.into()) as u32;
+    let pace = Pace { gap, warm_up: WARM_UP.max(2 * in_interval) };
+    let rumors = RETAINED.max(4 * in_interval).next_power_of_two();
+    let retained = Retained { origins: 1, window: 2 * rumors, rumors, bytes: rumors * setup.payload.max(16) };
     let params = setup.base.publishing(0, retained)?;
     let need = setup.base.memory_need(&params)?;
-    let streams = setup.runs.play_in_clusters(RUNS_A_WORLD, need, progress, |seed, count, ended| {
+    let streams = setup.runs.play_in_clusters(RUNS_A_WORLD.max(in_interval), need, progress, |seed, count, ended| {
         let mut world = setup.base.watched(seed, 0, Watch::default());
         let hosts = world.form(&setup.base.specs(&params))?;
         world.run_for(Span::secs(10));
         for host in &hosts {
             world.subscribe(*host, None, Order::Arrival).expect("there is room for one topic");
         }
-        play(setup, &mut world, &hosts, count, ended);
+        play(setup, &mut world, &hosts, (pace, count), ended);
         check_capacities(&world)?;
         Ok(core::mem::take(&mut world.observer))
     });
@@ -108,17 +138,16 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Row, SetupError> {
 }
 
 /// Publishes one stream, and observes its last `count` rumors.
-fn play(setup: &Setup, world: &mut World<Watch>, hosts: &[HostId], count: u32, ended: RunEnded<'_>) {
-    let interval = Span::from(setup.base.config.gossip_interval);
+fn play(setup: &Setup, world: &mut World<Watch>, hosts: &[HostId], (pace, count): (Pace, u32), ended: RunEnded<'_>) {
     let source = hosts[world.rng().below(hosts.len() as u32) as usize];
     let payload = vec![7; setup.payload as usize];
-    for nth in 0..WARM_UP + count {
-        world.run_for(interval * GAP_INTERVALS);
-        if let Some(measured) = nth.checked_sub(WARM_UP) {
+    for nth in 0..pace.warm_up + count {
+        world.run_for(pace.gap);
+        if let Some(measured) = nth.checked_sub(pace.warm_up) {
             if measured == 0 {
                 let boot = world.node(source).expect("nobody crashes here").me().boot.tag();
                 world.observer.first =
-                    Some(RumorId { origin: world.id(source), boot, sequence: u64::from(WARM_UP) + 1 });
+                    Some(RumorId { origin: world.id(source), boot, sequence: u64::from(pace.warm_up) + 1 });
             }
             // The first copies leave during the publication, so the observer must know of the rumor beforehand.
             let published_at = world.now();
@@ -126,9 +155,10 @@ fn play(setup: &Setup, world: &mut World<Watch>, hosts: &[HostId], count: u32, e
             ended();
         }
         let publication = Publication { topic: Topic::new("news"), class: Class::Urgent, payload: &payload };
+        // The store holds all rumors of a dense stream, and the budgets permit a sparse one.
         world.publish(source, publication).expect("a member with room for its origin publishes");
     }
-    world.run_for(interval * WATCHED_INTERVALS);
+    world.run_for(Span::from(setup.base.config.gossip_interval) * WATCHED_INTERVALS);
 }
 
 fn row(setup: &Setup, streams: &[Watch]) -> Row {

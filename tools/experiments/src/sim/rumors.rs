@@ -6,7 +6,7 @@ use bruit::sim::experiment::rumors::{self, Report, Setup};
 use bruit::sim::experiment::stream;
 use bruit::{Class, Profile, Rule};
 use bruit_config::{RumorClass, Setting};
-use bruit_terminal::failure::Failure;
+use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{Cell, Paint, Table, bytes, micros, three_digits};
 use bruit_terminal::progress::Line;
 use serde::Serialize;
@@ -37,6 +37,9 @@ pub struct Args {
     /// The length of the payload in bytes, at most 1024
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(..=1_024))]
     size: u32,
+    /// The rumors in a second of the steady stream, for the class urgent [default: one in two gossip intervals]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    rate: Option<u32>,
     /// Draw the share of nodes left to repair against the copies of each rule into this SVG file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
@@ -49,11 +52,17 @@ pub struct Results {
     /// The figures of an additional run, in which one node publishes a steady stream of urgent rumors. `None` if the
     /// experiment has another class of rumors.
     pub stream: Option<rumors::Row>,
+    /// The rumors in a second of that stream, unless it has the default rate.
+    pub rate: Option<u32>,
 }
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let mut setup = Setup::new(args.class.into(), args.common.profile);
+    if args.rate.is_some() && setup.class != Class::Urgent {
+        let failure = Failure::new(Code::Usage, "--rate is for the steady stream, which only urgent rumors have");
+        return Err(failure.advise("add --class urgent"));
+    }
     args.common.apply(&mut setup.base, &mut setup.runs);
     if !args.rule.is_empty() {
         setup.rules.clone_from(&args.rule);
@@ -62,11 +71,14 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     let line = Line::new("rumors");
     let report = rumors::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
     let stream = (setup.class == Class::Urgent)
-        .then(|| stream::run(&setup, &|done, of| line.runs(done, of)))
+        .then(|| match args.rate {
+            Some(rate) => stream::run_at(&setup, rate, &|done, of| line.runs(done, of)),
+            None => stream::run(&setup, &|done, of| line.runs(done, of)),
+        })
         .transpose()
         .map_err(setup_failure)?;
     line.end(args.common.json);
-    Ok(Results { setup, report, stream })
+    Ok(Results { setup, report, stream, rate: args.rate })
 }
 
 /// The results of the experiment, as its JSON document shows them.
@@ -81,6 +93,7 @@ pub struct Figures {
 
 #[derive(Serialize)]
 struct Stream {
+    rate: Option<u32>,
     copies_per_node: DistributionFigures,
     bytes_per_node: DistributionFigures,
     nearly_all_ms: DistributionFigures,
@@ -120,7 +133,7 @@ impl From<[f64; 2]> for Quantiles {
 
 /// Returns the results as a JSON document.
 pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report, stream } = results;
+    let Results { setup, report, stream, rate } = results;
     let row = |row: &rumors::Row| Row {
         rule: (setup.class != Class::Urgent).then(|| row.rule.show()),
         residue: row.residue.into(),
@@ -134,6 +147,7 @@ pub fn document(results: &Results) -> Document<'static, Figures> {
     let planned = report.planned.map(|p| Planned { nearly_all_ms: p.nearly_ms.into(), all_ms: p.all_ms.into() });
     let rows = report.rows.iter().map(row).collect();
     let stream = stream.as_ref().map(|row| Stream {
+        rate: *rate,
         copies_per_node: row.copies.into(),
         bytes_per_node: row.bytes.into(),
         nearly_all_ms: row.nearly_ms.into(),
@@ -160,13 +174,14 @@ pub fn text(results: &Results, paint: Paint) -> String {
 }
 
 fn body(results: &Results, paint: Paint) -> String {
-    let Results { setup, report, stream } = results;
+    let Results { setup, report, stream, rate } = results;
     let titles =
         ["rule", ">left", ">sent", ">copies", ">bytes", ">99.9 % p50", ">p99", ">all p50", ">p99", ">most", ">missed"];
     let mut table = Table::new(&titles);
     let planned_time = |ms: f64| Cell::from(micros((ms * 1e3).round() as u64));
     let rows = report.rows.iter().map(|row| (rule_of(setup, row), row));
-    for (rule, row) in rows.chain(stream.iter().map(|row| ("in a steady stream".to_owned(), row))) {
+    let of_stream = rate.map_or("in a steady stream".to_owned(), |rate| format!("in a stream of {rate}/s"));
+    for (rule, row) in rows.chain(stream.iter().map(|row| (of_stream.clone(), row))) {
         let is_known = row.told.count > 0;
         table.row([
             rule.into(),
