@@ -76,7 +76,7 @@ fn measure(rate: u32, runs: u32, loss_permille: u32) -> rumors::Row {
     let mut setup = rumors::Setup::new(Class::Urgent, Profile::Lan);
     (setup.base.nodes, setup.runs.count) = (100, runs);
     (setup.base.link.latency, setup.base.link.loss_permille) = (Latency::Constant(Span::millis(2)), loss_permille);
-    stream::run_at(&setup, rate, &|_, _| ()).expect("a good setup")
+    stream::run_at(&setup, rate, &|_, _| ()).expect("a good setup").0
 }
 
 #[test]

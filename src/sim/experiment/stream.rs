@@ -3,7 +3,7 @@
 
 use super::distribution::Distribution;
 use super::rumors::{Row, Setup};
-use super::runs::{Progress, RunEnded};
+use super::runs::{Progress, RunEnded, trace_of};
 use super::{Retained, SetupError, check_capacities, millis};
 use crate::events::Event;
 use crate::rumors::{Order, Publication};
@@ -88,14 +88,15 @@ impl Observer for Watch {
 /// # Errors
 /// If the setup is invalid, or if the simulation exceeds one of its capacities.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Row, SetupError> {
-    run_with_gap(setup, Span::from(setup.base.config.gossip_interval) * GAP_INTERVALS, progress)
+    run_with_gap(setup, Span::from(setup.base.config.gossip_interval) * GAP_INTERVALS, progress).map(|(row, _)| row)
 }
 
-/// Like [`run`], but publishes `rate` rumors in a second instead of one in two gossip intervals.
+/// Like [`run`], but publishes `rate` rumors in a second instead of one in two gossip intervals. Also returns a hash
+/// over all datagrams.
 ///
 /// # Errors
 /// As [`run`], and if the rate is not between 1 and 20,000.
-pub fn run_at(setup: &Setup, rate: u32, progress: Progress<'_>) -> Result<Row, SetupError> {
+pub fn run_at(setup: &Setup, rate: u32, progress: Progress<'_>) -> Result<(Row, u64), SetupError> {
     if !(1..=RATE_MAX).contains(&rate) {
         return Err(SetupError::OutOfRange { field: "rate", got: rate.into(), min: 1.0, max: RATE_MAX.into() });
     }
@@ -111,7 +112,7 @@ struct Pace {
     warm_up: u32,
 }
 
-fn run_with_gap(setup: &Setup, gap: Span, progress: Progress<'_>) -> Result<Row, SetupError> {
+fn run_with_gap(setup: &Setup, gap: Span, progress: Progress<'_>) -> Result<(Row, u64), SetupError> {
     setup.base.check_nodes(3)?;
     setup.runs.check()?;
     // A dense stream is measured for a gossip interval, after a warm-up of two.
@@ -131,10 +132,10 @@ fn run_with_gap(setup: &Setup, gap: Span, progress: Progress<'_>) -> Result<Row,
         }
         play(setup, &mut world, &hosts, (pace, count), ended);
         check_capacities(&world)?;
-        Ok(core::mem::take(&mut world.observer))
+        Ok((core::mem::take(&mut world.observer), world.trace()))
     });
-    let streams: Vec<Watch> = streams.into_iter().collect::<Result<_, SetupError>>()?;
-    Ok(row(setup, &streams))
+    let (streams, traces): (Vec<Watch>, Vec<u64>) = streams.into_iter().collect::<Result<_, SetupError>>()?;
+    Ok((row(setup, &streams), trace_of(traces)))
 }
 
 /// Publishes one stream, and observes its last `count` rumors.

@@ -37,8 +37,8 @@ pub struct Args {
     /// The length of the payload in bytes, at most 1024
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(..=1_024))]
     size: u32,
-    /// The rumors in a second of the steady stream, for the class urgent [default: one in two gossip intervals]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    /// Measure only a steady stream of urgent rumors, with this many in a second
+    #[arg(long, value_name = "N", conflicts_with = "svg", value_parser = clap::value_parser!(u32).range(1..=20_000))]
     rate: Option<u32>,
     /// Draw the share of nodes left to repair against the copies of each rule into this SVG file
     #[arg(long, value_name = "FILE")]
@@ -69,14 +69,15 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     }
     setup.payload = args.size;
     let line = Line::new("rumors");
-    let report = rumors::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    let stream = (setup.class == Class::Urgent)
-        .then(|| match args.rate {
-            Some(rate) => stream::run_at(&setup, rate, &|done, of| line.runs(done, of)),
-            None => stream::run(&setup, &|done, of| line.runs(done, of)),
-        })
-        .transpose()
-        .map_err(setup_failure)?;
+    let progress = &|done, of| line.runs(done, of);
+    let (report, stream) = if let Some(rate) = args.rate {
+        let (row, trace_hash) = stream::run_at(&setup, rate, progress).map_err(setup_failure)?;
+        (Report { rows: Vec::new(), planned: None, trace_hash }, Some(row))
+    } else {
+        let report = rumors::run(&setup, progress).map_err(setup_failure)?;
+        let stream = (setup.class == Class::Urgent).then(|| stream::run(&setup, progress));
+        (report, stream.transpose().map_err(setup_failure)?)
+    };
     line.end(args.common.json);
     Ok(Results { setup, report, stream, rate: args.rate })
 }

@@ -30,6 +30,11 @@ const BY_LINK: &str = "rumors --class urgent --latency 10ms..50ms";
 /// The figures of iroh-gossip there: the time until all nodes have a rumor in milliseconds, and the copies per node.
 const IROH: (f64, f64) = (629.0, 1.53);
 
+/// The command for streams under loss.
+const STREAM: &str = "rumors --class urgent -n 100 --latency 2ms";
+/// The rates of those streams, each with the number of its rumors.
+const RATES: [(u32, u32); 5] = [(1, 1_000), (10, 1_000), (100, 1_000), (1_000, 3_000), (10_000, 10_000)];
+
 /// Runs the experiments with one rumor at a time.
 pub fn fill(section: &mut Section) -> Result<(), Failure> {
     let mut all = Vec::new();
@@ -51,6 +56,7 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
     section.set("iroh", format!("{} | {}", millis(IROH.0), IROH.1));
     section.claim("sooner", beside().all(|(_, row)| row.all_ms.p50 < IROH.0));
     section.claim("fewer", by_link.stream.iter().all(|row| row.copies.mean < IROH.1));
+    streams_under_loss(section)?;
     let rows = || all.iter().chain(&urgent).flat_map(|of| &of.report.rows);
     section.claim("nobody", rows().all(|row| row.missed == 0));
     let default = |of: &Results| of.report.rows.iter().find(|row| row.rule == of.setup.base.config.rumor_rule).cloned();
@@ -75,10 +81,33 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
     Ok(())
 }
 
+fn streams_under_loss(section: &mut Section) -> Result<(), Failure> {
+    let mut rows = Vec::new();
+    for (rate, runs) in RATES {
+        // Without loss, the rumors hardly differ.
+        let calm = one(section, &format!("{STREAM} --rate {rate} --runs {}", runs / 5))?;
+        let lossy = one(section, &format!("{STREAM} --rate {rate} --runs {runs} --loss 0.01"))?;
+        rows.extend(calm.stream.zip(lossy.stream).map(|(calm, lossy)| (rate, runs, calm, lossy)));
+    }
+    let cells = |(rate, runs, calm, lossy): &(u32, u32, Row, Row)| {
+        let times = [calm.all_ms.p99, lossy.all_ms.p50, lossy.all_ms.p99, lossy.all_ms.max].map(millis);
+        let counts = [rate, runs].map(|count| grouped((*count).into()));
+        counts.into_iter().chain(times).chain([three_digits(lossy.copies.mean)]).collect()
+    };
+    section.rows("streams", rows.iter().map(cells));
+    let is_short = |(.., calm, lossy): &(u32, u32, Row, Row)| {
+        lossy.all_ms.p99 <= 3.0 * calm.all_ms.p99 && lossy.copies.mean <= 1.5 && lossy.missed == 0
+    };
+    section.claim("short tail", rows.iter().all(is_short));
+    Ok(())
+}
+
 fn commands() -> String {
     let normal = CLUSTERS.map(|cluster| format!("`{cluster}`")).join(", ");
     let rounds = format!("`bruit sim rumors --runs {RUNS} --latency 100us --rule {RULES}` with {normal}");
-    format!("{rounds}; `bruit sim {URGENT}`, also with `--loss 0.1`; `bruit sim {BY_LINK}`")
+    format!(
+        "{rounds}; `bruit sim {URGENT}`, also with `--loss 0.1`; `bruit sim {BY_LINK}`; `bruit sim {STREAM} --rate RATE --runs RUMORS --loss 0.01`, also without loss for a fifth of the rumors"
+    )
 }
 
 fn one(section: &mut Section, line: &str) -> Result<Results, Failure> {
