@@ -1,20 +1,18 @@
 //! Runs the benchmarks for replicated state with chitchat: two servers on one thread, which exchange messages through
 //! memory instead of sockets.
 //!
-//! Messages are encoded and decoded as in chitchat's own UDP transport. Gossip begins only on request. The cost of the
-//! async runtime is included: a few polls for each message.
+//! They use chitchat's `ChannelTransport`, which encodes and decodes each message, and compares the result with the
+//! original. Gossip begins only on request. The cost of the async runtime is included: a few polls for each message.
 
-use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chitchat::transport::{Socket, Transport};
+use chitchat::transport::{ChannelTransport, RecvOutcome, SendOutcome, Socket, Transport};
 use chitchat::{
-    ChitchatConfig, ChitchatHandle, ChitchatId, ChitchatMessage, DeletionStatus, Deserializable, FailureDetectorConfig,
-    Serializable, VersionedValue, spawn_chitchat,
+    ChitchatConfig, ChitchatEnvelope, ChitchatHandle, ChitchatId, DeletionStatus, FailureDetectorConfig,
+    ProtocolVersion, VersionedValue, spawn_chitchat,
 };
 use tokio::runtime::{Builder, Runtime};
 
@@ -25,69 +23,58 @@ use crate::support::state::key_of;
 /// The number of messages in an exchange: syn, syn-ack, ack.
 const MESSAGES: u64 = 3;
 
-/// The last message to one of the two servers. `full` means that it has not been read.
-#[derive(Default)]
-struct Mailbox {
-    bytes: Vec<u8>,
-    full: bool,
-    /// The task that waits for a message; `None` while it handles earlier messages.
-    reader: Option<Waker>,
-}
-
-/// Both mailboxes, and the number of messages sent through them.
+/// The progress of an exchange.
 #[derive(Default)]
 struct Post {
-    mailboxes: [Mailbox; 2],
     sent: Sent,
+    received: u64,
+    /// Whether each server waits for a message, and does not handle an earlier one.
+    is_waiting: [bool; 2],
 }
 
-/// One end of the connection between the two servers.
-#[derive(Clone)]
-struct End {
+/// A transport or a socket of one of the two servers, which notes the progress.
+struct Counted<T> {
+    inner: T,
     post: Arc<Mutex<Post>>,
     own: usize,
 }
 
-impl End {
+impl<T> Counted<T> {
     fn post(&self) -> MutexGuard<'_, Post> {
         self.post.lock().expect("one thread")
     }
 }
 
 #[async_trait]
-impl Transport for End {
-    async fn open(&self, _: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        Ok(Box::new(self.clone()))
+impl Transport for Counted<ChannelTransport> {
+    async fn open(&self, addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
+        Ok(Box::new(Counted { inner: self.inner.open(addr).await?, post: Arc::clone(&self.post), own: self.own }))
     }
 }
 
 #[async_trait]
-impl Socket for End {
-    async fn send(&mut self, _: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        let mut post = self.post();
-        let mailbox = &mut post.mailboxes[1 - self.own];
-        mailbox.bytes.clear();
-        message.serialize(&mut mailbox.bytes);
-        mailbox.full = true;
-        let len = mailbox.bytes.len();
-        if let Some(reader) = mailbox.reader.take() {
-            reader.wake();
-        }
-        post.sent.count(len);
-        Ok(())
+impl Socket for Counted<Box<dyn Socket>> {
+    fn local_addr(&self) -> anyhow::Result<SocketAddr> {
+        self.inner.local_addr()
     }
 
-    async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
-        let from = addr_of(1 - self.own);
-        poll_fn(|context| {
-            let mailbox = &mut self.post().mailboxes[self.own];
-            if !std::mem::take(&mut mailbox.full) {
-                mailbox.reader = Some(context.waker().clone());
-                return Poll::Pending;
-            }
-            Poll::Ready(ChitchatMessage::deserialize(&mut mailbox.bytes.as_slice()).map(|message| (from, message)))
-        })
-        .await
+    async fn send(&mut self, to: SocketAddr, envelope: ChitchatEnvelope) -> anyhow::Result<SendOutcome> {
+        // In its first round, a server also gossips with members that exist only in its state.
+        if to != addr_of(1 - self.own) {
+            return Ok(SendOutcome { num_bytes_sent: 0 });
+        }
+        let outcome = self.inner.send(to, envelope).await?;
+        self.post().sent.count(outcome.num_bytes_sent);
+        Ok(outcome)
+    }
+
+    async fn recv(&mut self) -> anyhow::Result<RecvOutcome> {
+        self.post().is_waiting[self.own] = true;
+        let outcome = self.inner.recv().await;
+        let mut post = self.post();
+        post.is_waiting[self.own] = false;
+        post.received += 1;
+        outcome
     }
 }
 
@@ -145,6 +132,7 @@ impl States for ChitchatStates {
     fn in_step(members: usize) -> Self {
         let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
         let post = Arc::new(Mutex::new(Post::default()));
+        let channels = ChannelTransport::default();
         let handles = [0, 1].map(|own| {
             let config = ChitchatConfig {
                 chitchat_id: id_of(own),
@@ -156,9 +144,11 @@ impl States for ChitchatStates {
                 marked_for_deletion_grace_period: Duration::from_secs(3_600),
                 catchup_callback: None,
                 extra_liveness_predicate: None,
+                // This version compresses digests.
+                protocol_version: ProtocolVersion::V1,
             };
             let keys = (0..KEYS).map(|key| (key_of(key), value_of(0))).collect();
-            let end = End { post: Arc::clone(&post), own };
+            let end = Counted { inner: channels.clone(), post: Arc::clone(&post), own };
             runtime.block_on(spawn_chitchat(config, keys, &end)).expect("a server")
         });
         let keys = vec![std::array::from_fn(|key| (0, key as u64 + 1)); members];
@@ -177,7 +167,10 @@ impl States for ChitchatStates {
     fn exchange(&mut self) -> Cost {
         let Self { runtime, handles, post, .. } = self;
         let post = || post.lock().expect("one thread");
-        let idle = || post().mailboxes.iter().all(|mailbox| mailbox.reader.is_some() && !mailbox.full);
+        let idle = || {
+            let post = post();
+            post.is_waiting == [true; 2] && post.received == post.sent.datagrams
+        };
         let until = |done: &dyn Fn() -> bool| {
             runtime.block_on(async {
                 while !done() {
@@ -186,7 +179,7 @@ impl States for ChitchatStates {
             });
         };
         until(&idle);
-        post().sent = Sent::default();
+        *post() = Post { is_waiting: [true; 2], ..Post::default() };
         let mut cost = measured(|_| {
             handles[0].gossip(addr_of(1)).expect("it runs");
             until(&|| post().sent.datagrams >= MESSAGES && idle());

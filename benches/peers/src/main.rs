@@ -164,6 +164,10 @@ fn main() -> std::process::ExitCode {
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--json" => json = true,
+            "--version" => {
+                println!("foca {} and chitchat {}", locked_version("foca"), locked_version("chitchat"));
+                return std::process::ExitCode::SUCCESS;
+            }
             "--state" => state_alone = true,
             "--repetitions" => match args.next().and_then(|n| n.parse().ok()).filter(|n| (1..=10_000).contains(n)) {
                 Some(n) => repetitions = n,
@@ -183,7 +187,13 @@ fn main() -> std::process::ExitCode {
     std::process::ExitCode::SUCCESS
 }
 
+/// Returns the version of a package with which this program was built.
+fn locked_version(package: &str) -> &'static str {
+    let entry = include_str!("../../../Cargo.lock").split_once(&format!("name = \"{package}\"\nversion = \""));
+    entry.and_then(|(_, rest)| rest.split('"').next()).unwrap_or("?")
+}
+
 fn usage(why: &str) -> std::process::ExitCode {
-    eprintln!("peers: {why}\nusage: peers [--json] [--state] [--repetitions R]");
+    eprintln!("peers: {why}\nusage: peers [--version] [--json] [--state] [--repetitions R]");
     std::process::ExitCode::from(2)
 }
