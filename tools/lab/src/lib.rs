@@ -6,6 +6,7 @@
 //! views      the table of how each member sees the others, built from the members' reports
 //! soak/      a long test with random requests and faults, which checks rumors, deaths and agreement
 //! burst/     clients that send and count a burst of messages
+//! race/      bruit beside other systems, and the tables of the documents that compare them
 //! guest      a member that records the datagrams that it sends
 //! network    hosts in network namespaces that lose datagrams and can be cut off
 //! delay      a switch that delays datagrams, for kernels without netem
@@ -29,7 +30,7 @@ pub mod guest;
 pub mod interrupt;
 pub mod machine;
 pub mod network;
-pub mod reference;
+mod race;
 pub mod report;
 pub mod rumor_spread;
 pub mod scenario;

@@ -6,19 +6,22 @@
 //!   NAME-1 eth0 ──veth── h1 ├ br0 in NAME-sw         NAME = bl<process id>; 10.77.0.<host + 1>/24
 //!   NAME-2 eth0 ──veth── h2 ┘
 //! ```
-//! Nothing is created in the namespace of the machine itself. Datagrams are lost at the receivers: nft drops the given
-//! share of UDP datagrams at random, and counts them. To cut off a host, its interface at the switch is taken down.
+//! Nothing is created in the namespace of the machine itself. Packets are lost at the receivers: nft drops the given
+//! share of the UDP and TCP packets from other hosts at random, and counts them. To cut off a host, its interface at the
+//! switch is taken down.
 //!
 //! `netem` delays datagrams on their way from the switch to a host. Many kernels are built without it. Then a thread of
 //! this process takes the place of the bridge ([`Switch`]).
 
+use std::fs::File;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use bruit_terminal::failure::Failure;
+use nix::sched::{CloneFlags, setns};
 
 use crate::delay::Switch;
 
@@ -136,6 +139,30 @@ impl Network {
         nft(&self.namespace(0), &format!("flush chain inet lab in\n{}", links.iter().map(rule).collect::<String>()))
     }
 
+    /// Changes the share of packets that each host loses, and sets the count of [`Network::lost`] to 0.
+    ///
+    /// # Errors
+    /// If `nft` fails.
+    pub fn set_loss(&self, share: f64) -> Result<(), Failure> {
+        let rules = format!("flush chain inet lab in\n{}", drop_rules(share));
+        (0..self.hosts()).try_for_each(|host| nft(&self.namespace(host), &rules))
+    }
+
+    /// Tells each host the hardware addresses of all others. The kernel's table of learned addresses is shared by all
+    /// namespaces, and by default too small for more than 32 hosts that all talk to each other.
+    ///
+    /// # Errors
+    /// If `ip` fails.
+    pub fn avoid_arp(&self) -> Result<(), Failure> {
+        let hardware = |host: usize| format!("02:00:00:00:00:{host:02x}");
+        let entry = |host| format!("neigh replace {} lladdr {} dev eth0\n", self.addr(host).ip(), hardware(host));
+        let entries: String = (0..self.hosts()).map(entry).collect();
+        (0..self.hosts()).try_for_each(|host| {
+            let commands = format!("link set eth0 address {}\n{entries}", hardware(host));
+            run("ip", &["-n", &self.namespace(host), "-batch", "-"], &commands).map(drop)
+        })
+    }
+
     /// Returns what delays the datagrams, or `None` if nothing does.
     #[must_use]
     pub const fn delayed_by(&self) -> Option<&'static str> {
@@ -188,8 +215,11 @@ impl Network {
     /// # Errors
     /// If `nft` does not report it.
     pub fn lost(&self) -> Result<u64, Failure> {
-        let hosts = self.namespaces.len() - 1;
-        (0..hosts).map(|host| lost_at(&self.namespace(host))).sum()
+        (0..self.hosts()).map(|host| lost_at(&self.namespace(host))).sum()
+    }
+
+    fn hosts(&self) -> usize {
+        self.namespaces.len() - 1
     }
 
     fn switch(&self) -> String {
@@ -220,6 +250,18 @@ impl Drop for Network {
     }
 }
 
+/// Calls `work` in the network namespace that has this file. Its sockets and threads stay in that namespace.
+pub(crate) fn within<T: Send>(path: &Path, work: impl FnOnce() -> Result<T, Failure> + Send) -> Result<T, Failure> {
+    let file = File::open(path).map_err(Failure::doing(path.display()))?;
+    let work = || {
+        setns(file, CloneFlags::CLONE_NEWNET).map_err(Failure::doing("entering a network namespace"))?;
+        work()
+    };
+    // Only this short-lived thread changes its namespace, so that no thread has to return to the old one.
+    let entered = std::thread::scope(|scope| scope.spawn(work).join());
+    entered.unwrap_or_else(|_| Err(Failure::because("a thread in a network namespace has ended")))
+}
+
 fn name() -> String {
     format!("bl{}", std::process::id())
 }
@@ -243,12 +285,12 @@ fn delay_by(namespace: &str, interface: &str, delay: Duration) -> Result<(), Fai
     run("tc", &[&["-n", namespace][..], &netem].concat(), "").map(drop)
 }
 
-/// Returns the `nft` rules for a host that drops this share of the UDP datagrams that it receives.
+/// Returns the `nft` rules for a host that drops this share of the packets from other hosts.
 fn drop_rules(share: f64) -> String {
     let dropped = (share * f64::from(RANDOM_PARTS)).round();
     format!(
         "table inet lab {{\n  chain in {{\n    type filter hook input priority 0;\n    \
-         meta l4proto udp numgen random mod {RANDOM_PARTS} < {dropped} counter drop\n  }}\n}}\n"
+         iifname eth0 meta l4proto {{ udp, tcp }} numgen random mod {RANDOM_PARTS} < {dropped} counter drop\n  }}\n}}\n"
     )
 }
 

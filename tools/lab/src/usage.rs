@@ -76,6 +76,24 @@ pub fn of_process(pid: u32) -> Duration {
     Duration::from_nanos(threads_of(&pid.to_string(), "").iter().map(|(_, ran)| ran).sum())
 }
 
+/// The file `/proc/PID/status` of a process, as it was at one moment.
+#[derive(Debug)]
+pub(crate) struct Status(String);
+
+impl Status {
+    pub(crate) fn of(pid: u32) -> Result<Self, Failure> {
+        let path = format!("/proc/{pid}/status");
+        fs::read_to_string(&path).map(Self).map_err(Failure::doing(path))
+    }
+
+    /// Returns the number of one line. Sizes are in KiB.
+    pub(crate) fn figure(&self, key: &str) -> Result<u64, Failure> {
+        let rest = self.0.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));
+        let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+        number.ok_or_else(|| Failure::because(format_args!("the kernel does not report {key}")))
+    }
+}
+
 fn threads_of(process: &str, name_begins: &str) -> Vec<(u32, u64)> {
     let Ok(tasks) = fs::read_dir(format!("/proc/{process}/task")) else { return Vec::new() };
     let one = |task: std::io::Result<fs::DirEntry>| {

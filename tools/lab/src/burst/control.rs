@@ -9,8 +9,13 @@ use std::time::Duration;
 use bruit_terminal::failure::Failure;
 use serde_json::{Value, json};
 
-use super::{Dialect, Item, READ_WITHIN};
+use super::{Dialect, Item, READ_WITHIN, append};
+use crate::cluster::Cluster;
+use crate::cluster::agents::Agents;
 
+/// Settings of agents with budgets that are higher than what a machine can send.
+pub(crate) const NO_BUDGETS: [(&str, &str); 2] =
+    [("BRUIT_PROTOCOL_DATAGRAMS_PER_SECOND", "1000000"), ("BRUIT_PROTOCOL_BYTES_PER_SECOND", "1000000000")];
 /// How long an agent may take to answer, or to read.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// The offset of the field `event` in the line of a rumor, after the schema and the time.
@@ -45,9 +50,16 @@ impl Control<'_> {
     pub fn publisher(&self, path: &Path) -> Result<UnixStream, Failure> {
         connect(path, &json!({ "cmd": if self.is_compact { "publish_frames" } else { "info" } }))
     }
+
+    /// Connects a publisher to the first agent, and a subscriber to each other one.
+    pub(crate) fn clients(&self, agents: &Agents) -> Result<(UnixStream, Vec<UnixStream>), Failure> {
+        let subscribers = (1..agents.members()).map(|member| self.subscriber(agents.control(member)?));
+        Ok((self.publisher(agents.control(0)?)?, subscribers.collect::<Result<_, _>>()?))
+    }
 }
 
-fn connect(path: &Path, request: &Value) -> Result<UnixStream, Failure> {
+/// Sends a request on a new connection, and reads the first line of the answer.
+pub(crate) fn connect(path: &Path, request: &Value) -> Result<UnixStream, Failure> {
     let open = || {
         let mut stream = UnixStream::connect(path)?;
         stream.set_read_timeout(Some(PATIENCE))?;
@@ -72,10 +84,10 @@ impl Dialect for Control<'_> {
         let topic = self.topic.as_bytes();
         if self.is_compact {
             let len = (4 + topic.len() + payload.len()) as u32;
-            out.extend([&len.to_be_bytes()[..], &[2, 0], &(topic.len() as u16).to_be_bytes(), topic, payload].concat());
+            append(out, &[&len.to_be_bytes(), &[2, 0], &(topic.len() as u16).to_be_bytes(), topic, payload]);
         } else {
             let head = br#"{"cmd":"publish","class":"urgent","topic":""#;
-            out.extend([&head[..], topic, br#"","payload":""#, payload, b"\"}\n"].concat());
+            append(out, &[head, topic, br#"","payload":""#, payload, b"\"}\n"]);
         }
     }
 

@@ -57,6 +57,15 @@ impl Location {
     pub fn loopback() -> Self {
         Self { bind: SocketAddr::from(([127, 0, 0, 1], 0)), namespace: None }
     }
+
+    /// Returns a command that runs a program in this network namespace.
+    pub(crate) fn command(&self, program: &Path) -> Command {
+        let Some(namespace) = &self.namespace else { return Command::new(program) };
+        // `ip netns exec` replaces itself by the program, so the program has the process id of this command.
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", namespace]).arg(program);
+        command
+    }
 }
 
 /// A cluster of agents. Dropping this value kills the agents and removes their files.
@@ -216,16 +225,8 @@ impl Agents {
 
     fn command(&self, member: usize, seeds: &[String]) -> Command {
         let Setup { binary, profile, kernel_evidence, settings } = &self.setup;
-        let Location { bind, namespace } = &self.locations[member];
-        let mut command = match namespace {
-            None => Command::new(binary),
-            Some(namespace) => {
-                // `ip netns exec` replaces itself by the agent, so the agent has the process id of this command.
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", namespace]).arg(binary);
-                command
-            }
-        };
+        let location = &self.locations[member];
+        let mut command = location.command(binary);
         for (variable, _) in std::env::vars_os() {
             if variable.to_string_lossy().starts_with("BRUIT_") {
                 command.env_remove(variable);
@@ -234,7 +235,7 @@ impl Agents {
         command.env("BRUIT_PROTOCOL_KERNEL_EVIDENCE", kernel_evidence.to_string());
         command.envs(settings.iter().map(|(variable, value)| (variable, value)));
         command.args(["agent", "--log-format", "json", "--cluster", LABEL, "--profile", profile.name()]);
-        command.args(["--bind", &bind.to_string()]);
+        command.args(["--bind", &location.bind.to_string()]);
         for seed in seeds {
             command.args(["--join", seed]);
         }

@@ -4,10 +4,8 @@
 //! A crash is simulated by ending the loop, which closes its socket without any message. To the other nodes, this looks
 //! like a process that was killed by SIGKILL.
 
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, Handle, Loop, Options, StartError};
@@ -15,11 +13,10 @@ use bruit::wire::State;
 use bruit::{Config, Event, Limits, MemberRef, Name, Params};
 use bruit_nodes::{LOOPBACK, Nodes, Prepared, Setup};
 use bruit_terminal::failure::Failure;
-use nix::sched::{CloneFlags, setns};
 
 use super::{Cluster, LABEL, PREFIX, member, name};
-use crate::encryption;
 use crate::views::{ViewChange, ViewReport};
+use crate::{encryption, network};
 
 /// A node's queue of unread events has room for this many, plus four for each member.
 const EVENTS: usize = 1_024;
@@ -47,14 +44,7 @@ impl Location {
     /// Calls `start` in the network namespace of this node. The sockets that `start` creates remain in that namespace.
     fn enter<T: Send>(&self, start: impl FnOnce() -> Result<T, StartError> + Send) -> Result<T, Failure> {
         let Some(path) = &self.namespace else { return start().map_err(Failure::because) };
-        let file = File::open(path).map_err(Failure::doing(path.display()))?;
-        let work = || {
-            setns(file, CloneFlags::CLONE_NEWNET).map_err(Failure::doing("entering a network namespace"))?;
-            start().map_err(Failure::because)
-        };
-        // Only this short-lived thread changes its namespace, so that no thread has to return to the old one.
-        let entered = thread::scope(|scope| scope.spawn(work).join());
-        entered.unwrap_or_else(|_| Err(Failure::because("the thread of a loop has ended")))
+        network::within(path, || start().map_err(Failure::because))
     }
 }
 

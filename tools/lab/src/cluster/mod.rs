@@ -15,12 +15,12 @@ const PREFIX: &str = "lab-";
 /// The label of the measured clusters, which keeps them apart from all other clusters.
 pub const LABEL: &str = "bruit-lab";
 
-fn name(member: usize) -> String {
+pub(crate) fn name(member: usize) -> String {
     format!("{PREFIX}{member:03}")
 }
 
 /// Returns the number of the member with this name, or `None` if the name is not one that [`name`] returns.
-fn member(name: &str) -> Option<usize> {
+pub(crate) fn member(name: &str) -> Option<usize> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }
 

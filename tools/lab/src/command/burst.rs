@@ -12,7 +12,7 @@ use clap::builder::RangedU64ValueParser;
 use serde_json::json;
 
 use super::{join_all, profile, runs};
-use crate::burst::control::Control;
+use crate::burst::control::{Control, NO_BUDGETS};
 use crate::burst::{Burst, DIGITS, Outcome};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::{Cluster, binary};
@@ -24,9 +24,6 @@ use crate::report::Report;
 use crate::usage::{self, Usage};
 use crate::watch::Watch;
 
-/// Budgets that are higher than what the machine can send.
-const NO_BUDGETS: [(&str, &str); 2] =
-    [("BRUIT_PROTOCOL_DATAGRAMS_PER_SECOND", "1000000"), ("BRUIT_PROTOCOL_BYTES_PER_SECOND", "1000000000")];
 /// The pause before each burst, in which the agents finish their earlier work.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -80,16 +77,14 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         for (framing, runs) in &mut framings {
             watch.during(PAUSE, |_, _| progress.show(format_args!("burst {run} of {}, {framing}", args.runs)))?;
             let control = Control { topic: &format!("{framing}-{run}"), is_compact: *framing == "compact" };
-            runs.push(measure(&watch.cluster, &control, &Burst { messages: args.messages, size: args.size })?);
+            runs.push(measure(&watch.cluster, &control, &Burst::at_once(args.messages, args.size, u64::MAX))?);
         }
     }
     Ok(report(args, &machine, &framings))
 }
 
 fn measure(agents: &Agents, control: &Control<'_>, burst: &Burst) -> Result<Run, Failure> {
-    let publisher = control.publisher(agents.control(0)?)?;
-    let subscribers = (1..agents.members()).map(|member| control.subscriber(agents.control(member)?));
-    let subscribers = subscribers.collect::<Result<Vec<_>, _>>()?;
+    let (publisher, subscribers) = control.clients(agents)?;
     let pids = (0..agents.members()).map(|member| agents.pid(member)).collect::<Result<Vec<_>, _>>()?;
     let of_agents = || pids.iter().map(|pid| usage::of_process(*pid)).sum::<Duration>();
     let (agents_before, clients_before) = (of_agents(), Usage::now()?);
@@ -115,8 +110,7 @@ fn report(args: &Args, machine: &Machine, framings: &[(&str, Vec<Run>)]) -> Repo
         let sum = |count: fn(&Outcome) -> u64| runs.iter().map(|run| count(&run.outcome)).sum::<u64>();
         let [delivered, lost, refused, unexpected] =
             [sum(|one| one.delivered), sum(|one| one.lost), sum(|one| one.refused), sum(|one| one.unexpected)];
-        let rate = |run: &Run| run.outcome.delivered as f64 / run.outcome.took.as_secs_f64().max(1e-9);
-        let Some(rates) = Spread::of(runs.iter().map(rate)) else { continue };
+        let Some(rates) = Spread::of(runs.iter().map(|run| run.outcome.rate())) else { continue };
         let each = |time: fn(&Run) -> Duration| {
             runs.iter().map(time).sum::<Duration>().as_secs_f64() * 1e9 / delivered.max(1) as f64
         };

@@ -17,7 +17,6 @@ use crate::cluster::loops::{self, Loops};
 use crate::cluster::{Cluster, binary};
 use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
-use crate::reference;
 use crate::report::Report;
 use crate::views::Views;
 use crate::watch::{TICK, Watch};
@@ -173,8 +172,7 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
     }
     report.table(&table);
     report.add_view_errors(&m.view_errors);
-    report.line("goal: 32 nodes with evidence: median at most 350 ms; 100 without, lan: a third of memberlist's time");
-    report.line(&format!("memberlist, probe interval 1 s, all know: {}", reference::by_nodes(&reference::CRASH_S)));
+    report.line("goal: 32 nodes with evidence: median at most 350 ms");
     report.line(&format!("read from each node's events, every {} ms at the latest", TICK.as_millis()));
     let (known, of) = (all.map_or(0, |all| all.count), m.runs.len());
     report.require(known == of, format_args!("all knew in {known} of {of} runs"));
@@ -190,7 +188,8 @@ fn report(args: &Args, config: &Config, machine: &Machine, m: &Measured<Run>) ->
     report.key("first_knows_ms", first.map(|first| first.json()));
     report.key("all_know_ms", all.map(|all| all.json()));
     report.key("back_ms", back.map(|back| back.json()));
-    report.key("memberlist_s", reference::by_nodes_json(&reference::CRASH_S));
+    // This key stays for the programs that read it.
+    report.key("memberlist_s", Value::Null);
     report
 }
 

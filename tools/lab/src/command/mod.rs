@@ -8,6 +8,7 @@ mod newcomer;
 mod one_by_one;
 mod pause;
 mod quiet;
+mod race;
 mod receive;
 mod rss;
 mod rumor;
@@ -54,6 +55,8 @@ pub enum Command {
     Rumor(rumor::Args),
     /// Publish bursts through encrypted agents, with a client at each: the share that arrives, and deliveries a second
     Burst(burst::Args),
+    /// Run bruit beside Serf, NATS, Zenoh, foca and chitchat, and write the tables that compare them
+    Race(race::Args),
     /// Send one node many rumors: the processor time that it takes to receive them, with one event loop and with
     /// several
     Receive(receive::Args),
@@ -91,6 +94,7 @@ impl Command {
             Self::Hosts(args) => hosts::run(&args),
             Self::Rumor(args) => rumor::run(&args),
             Self::Burst(args) => burst::run(&args),
+            Self::Race(args) => race::run(&args),
             Self::Receive(args) => receive::run(&args),
             Self::Newcomer(args) => newcomer::run(&args),
             Self::Soak(args) => soak::run(&args),

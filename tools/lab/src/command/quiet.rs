@@ -19,7 +19,7 @@ use crate::report::Report;
 use crate::usage::{self, Usage, Used};
 use crate::views::ViewErrors;
 use crate::watch::Watch;
-use crate::{bare_sockets, interrupt, reference};
+use crate::{bare_sockets, interrupt};
 
 /// For comparison, sockets that only ping and answer are measured as well, for at most this many seconds.
 const FLOOR_SECONDS: u64 = 10;
@@ -184,7 +184,6 @@ fn report(args: &Args, machine: &Machine, m: &Measured) -> Report {
     );
     let mut report = Report::new("quiet", &title, machine);
     report.table(&table(m));
-    report.line(&format!("memberlist: {}, at 100 nodes", reference::SOURCE));
     report.line("wake-up lateness: since the start of the loops, joining included; the nodes' median and worst");
     report.require(m.allocations == 0, format_args!("{} allocations on the loops' threads, not 0", m.allocations));
     report.add_view_errors(&m.view_errors);
@@ -208,54 +207,32 @@ fn report(args: &Args, machine: &Machine, m: &Measured) -> Report {
     report.key("kernel_drops", m.kernel_drops);
     report.key("wake_lateness_p50_us", late_p50.map(|spread| spread.json()));
     report.key("wake_lateness_p99_us", late_p99.map(|spread| spread.json()));
-    report.key(
-        "memberlist",
-        json!({
-            "source": reference::SOURCE, "nodes": 100, "cpu_us": reference::QUIET_CPU_US,
-            "datagrams_sent": reference::QUIET_DATAGRAMS, "udp_payload_bytes_sent": reference::QUIET_BYTES.0,
-            "tcp_payload_bytes_sent": reference::QUIET_BYTES.1, "allocations": reference::QUIET_ALLOCATIONS,
-        }),
-    );
+    // This key stays for the programs that read it.
+    report.key("memberlist", serde_json::Value::Null);
     report
 }
 
 fn table(m: &Measured) -> Table {
-    let mut table = Table::new(&["", ">bruit", ">goal", ">memberlist"]);
+    let mut table = Table::new(&["", ">bruit", ">goal"]);
     let p = &m.per_node;
     let of = |figure: f64| three_digits(figure);
-    let bytes = reference::QUIET_BYTES;
-    let row = |table: &mut Table, what: &str, bruit: String, goal: &str, memberlist: String| {
-        table.text_row([what.to_owned(), bruit, goal.to_owned(), memberlist]);
-    };
-    let none = String::new;
-    row(&mut table, "CPU (us)", of(p.cpu_us), "<= 50", of(reference::QUIET_CPU_US));
-    row(&mut table, "  bare sockets that only ping and answer", of(m.floor_us), "", none());
-    row(&mut table, "  own code / kernel", format!("{} / {}", of(p.user_us), of(p.system_us)), "", none());
+    let row = |table: &mut Table, what: &str, bruit: String, goal: &str| table.text_row([what, &bruit, goal]);
+    row(&mut table, "CPU (us)", of(p.cpu_us), "<= 50");
+    row(&mut table, "  bare sockets that only ping and answer", of(m.floor_us), "");
+    row(&mut table, "  own code / kernel", format!("{} / {}", of(p.user_us), of(p.system_us)), "");
     if let Some(t) = m.threads {
         let spread = format!("{} / {} / {}", of(t.min), of(t.median), of(t.max));
-        row(&mut table, "  loop threads: least / median / most", spread, "", none());
+        row(&mut table, "  loop threads: least / median / most", spread, "");
     }
-    row(
-        &mut table,
-        "datagrams sent",
-        format!("{:.2}", p.datagrams),
-        "2.25",
-        format!("{:.2}", reference::QUIET_DATAGRAMS),
-    );
-    row(&mut table, "bytes of payload sent", of(p.bytes), "<= 118", format!("{} + {} TCP", bytes.0, bytes.1));
-    row(&mut table, "system calls of the loops", of(p.system_calls), "", none());
-    row(&mut table, "context switches", of(p.switches), "", none());
-    row(
-        &mut table,
-        "allocations of the loops (in all)",
-        m.allocations.to_string(),
-        "0",
-        format!("{} each", reference::QUIET_ALLOCATIONS),
-    );
-    row(&mut table, "datagrams the kernel dropped (in all)", m.kernel_drops.to_string(), "", none());
+    row(&mut table, "datagrams sent", format!("{:.2}", p.datagrams), "2.25");
+    row(&mut table, "bytes of payload sent", of(p.bytes), "<= 118");
+    row(&mut table, "system calls of the loops", of(p.system_calls), "");
+    row(&mut table, "context switches", of(p.switches), "");
+    row(&mut table, "allocations of the loops (in all)", m.allocations.to_string(), "0");
+    row(&mut table, "datagrams the kernel dropped (in all)", m.kernel_drops.to_string(), "");
     for (what, late) in [("wake-up lateness p50 (us)", m.late.0), ("wake-up lateness p99 (us)", m.late.1)] {
         let spread = late.map_or_else(|| "none".to_owned(), |l| format!("{} / {}", of(l.median), of(l.max)));
-        row(&mut table, what, spread, "", none());
+        row(&mut table, what, spread, "");
     }
     table
 }

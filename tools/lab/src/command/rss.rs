@@ -1,6 +1,5 @@
 //! Measures how much memory an agent takes: the resident memory of its process, as the kernel counts it.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,8 +14,8 @@ use super::{JOIN_WITHIN, profile, seconds};
 use crate::cluster::agents::{Agents, Location, Setup};
 use crate::cluster::binary;
 use crate::machine::Machine;
-use crate::reference;
 use crate::report::Report;
+use crate::usage::Status;
 use crate::watch::Watch;
 
 /// The arguments of `bruit-lab rss`.
@@ -71,13 +70,8 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 
 fn memory(agents: &Agents, member: usize) -> Result<Memory, Failure> {
     // Read the memory before sending any request, because an agent starts a thread and builds documents to answer.
-    let path = format!("/proc/{}/status", agents.pid(member)?);
-    let status = fs::read_to_string(&path).map_err(Failure::doing(path))?;
-    let figure = |key: &str| {
-        let rest = status.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));
-        let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
-        number.ok_or_else(|| Failure::because(format_args!("the kernel does not report {key}")))
-    };
+    let status = Status::of(agents.pid(member)?)?;
+    let figure = |key| status.figure(key);
     let info = agents.request(member, "info")?;
     Ok(Memory {
         resident: figure("VmRSS")?,
@@ -108,11 +102,11 @@ fn report(args: &Args, machine: &Machine, memory: &[Memory]) -> Report {
         table.text_row([u64::to_string(&member)].into_iter().chain(sizes).chain(rest));
     }
     report.table(&table);
-    report.line(&format!("for comparison, memberlist: {} MB resident", reference::RESIDENT_MB));
     report.key("nodes", args.nodes);
     report.key("profile", args.profile.name());
     report.key("agents", memory.iter().map(json_of).collect::<Value>());
-    report.key("memberlist_mb", reference::RESIDENT_MB);
+    // This key stays for the programs that read it.
+    report.key("memberlist_mb", Value::Null);
     report
 }
 

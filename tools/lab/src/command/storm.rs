@@ -13,7 +13,6 @@ use super::{JOIN_WITHIN, loops, loops_or, millis_of, nodes, or_never, profile, r
 use crate::cluster::loops::{Location, Loops};
 use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
-use crate::reference;
 use crate::report::Report;
 use crate::views::ViewErrors;
 use crate::watch::Watch;
@@ -129,7 +128,6 @@ fn report(args: &Args, machine: &Machine, runs: &[Run]) -> Report {
         report.line(&format!("all see all in {joined} of {of} runs: median {median}, least {min}, most {max}"));
     }
     report.line("goal: 64 within 2 s, 200 within 10 s, in every run, also on one core, and nobody declared dead");
-    report.line(&format!("memberlist: {}", reference::by_nodes(&reference::STORM_S)));
     report.require(joined == of, format_args!("all saw all in {joined} of {of} runs"));
     report.add_view_errors(&runs.iter().fold(ViewErrors::default(), |all, run| all.and(&run.view_errors)));
     report.key("nodes", args.nodes);
@@ -138,7 +136,8 @@ fn report(args: &Args, machine: &Machine, runs: &[Run]) -> Report {
     report.key("profile", profile);
     report.key("runs", runs.iter().map(json_of).collect::<Value>());
     report.key("all_see_all_ms", all.map(|all| all.json()));
-    report.key("memberlist_s", reference::by_nodes_json(&reference::STORM_S));
+    // This key stays for the programs that read it.
+    report.key("memberlist_s", Value::Null);
     report
 }
 

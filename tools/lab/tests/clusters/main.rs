@@ -5,3 +5,4 @@ mod commands;
 mod namespaces;
 #[path = "../../../../tests/common/not_run.rs"]
 mod not_run;
+mod race;

@@ -1,0 +1,174 @@
+//! Runs bruit beside what a user could choose instead, and writes the tables that compare them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use bruit_terminal::failure::Failure;
+use bruit_terminal::progress::Line;
+use clap::builder::RangedU64ValueParser;
+use serde_json::{Map, Value};
+
+use super::runs;
+use crate::machine::Machine;
+use crate::network::Network;
+use crate::race::pages::Pages;
+use crate::race::systems::System;
+use crate::race::table::Table;
+use crate::race::{Race, bursts, libraries, membership, messages};
+use crate::report::Report;
+
+/// The arguments of `bruit-lab race`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {
+    /// The parts to run, separated by commas
+    #[arg(long, value_name = "PARTS", value_delimiter = ',', default_value = "membership,burst,messages,libraries")]
+    only: Vec<Part>,
+    /// Write the tables and the plot into README.md and docs/ of the checkout in this folder
+    #[arg(long, value_name = "FOLDER")]
+    write: Option<PathBuf>,
+    /// The number of nodes for membership and for the burst
+    #[arg(long, default_value_t = 16, value_parser = RangedU64ValueParser::<usize>::new().range(4..=64))]
+    nodes: usize,
+    /// The number of messages in the burst
+    #[arg(long, default_value_t = 20_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
+    messages: usize,
+    /// The numbers of receivers of the streams, separated by commas
+    #[arg(long, value_delimiter = ',', default_value = "1,8,32")]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=64))]
+    receivers: Vec<usize>,
+    /// The number of runs of membership, of the burst and of the libraries
+    #[arg(long, default_value_t = 5, value_parser = runs())]
+    runs: usize,
+    /// The length of a steady stream. The other measurements are longer or shorter in proportion
+    #[arg(long, default_value_t = 10, value_parser = RangedU64ValueParser::<u64>::new().range(1..=60))]
+    seconds: u64,
+    /// The program `bruit` [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    bin: Option<PathBuf>,
+    /// The program `serf` [default: the one in PATH]
+    #[arg(long, value_name = "PATH")]
+    serf: Option<PathBuf>,
+    /// The program `nats-server` [default: the one in PATH]
+    #[arg(long, value_name = "PATH")]
+    nats: Option<PathBuf>,
+    /// The program `zenoh-client` of benches/zenoh [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    zenoh: Option<PathBuf>,
+    /// The program `peers` of benches/peers [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    libraries: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    /// Beside Serf: joining, failures, a message, a question, and the cost of a quiet agent
+    Membership,
+    /// Beside NATS and Zenoh: one burst on loopback
+    Burst,
+    /// Beside NATS and Zenoh: ages and rates, with and without loss (needs root)
+    Messages,
+    /// Beside foca and chitchat: single calls of the libraries
+    Libraries,
+}
+
+impl Part {
+    const fn systems(self) -> &'static [System] {
+        match self {
+            Self::Membership => &[System::Bruit, System::Serf],
+            Self::Burst | Self::Messages => &[System::Bruit, System::Nats, System::Zenoh],
+            Self::Libraries => &[System::Libraries],
+        }
+    }
+}
+
+/// Collects the results, and writes each into the documents as soon as it is there.
+struct Results {
+    report: Report,
+    machine: Machine,
+    pages: Option<Pages>,
+    tables: Map<String, Value>,
+    /// The systems and parts that were not run, each with the reason.
+    not_run: BTreeMap<&'static str, String>,
+}
+
+impl Results {
+    fn add(&mut self, table: &Table) -> Result<(), Failure> {
+        self.report.table(&table.text());
+        self.report.line(&format!("{}\n", table.note));
+        self.tables.insert(table.name.to_owned(), table.json());
+        self.pages.iter().try_for_each(|pages| pages.write_table(table, &self.machine.text()))
+    }
+
+    fn finish(mut self, race: &Race) -> Report {
+        self.report.line("a figure between stars leads: it was the best in each run, and by a margin");
+        self.not_run.iter().for_each(|(what, why)| self.report.line(&format!("not run: {what}: {why}")));
+        race.broken.iter().for_each(|what| self.report.require(false, what));
+        let versions = race.programs.iter().map(|(system, program)| (system.name(), program.version.as_str()));
+        self.report.key("versions", versions.collect::<Value>());
+        self.report.key("not_run", self.not_run.into_iter().collect::<Value>());
+        self.report.key("tables", self.tables);
+        self.report
+    }
+}
+
+pub(super) fn run(args: &Args) -> Result<Report, Failure> {
+    let (machine, pages) = (Machine::describe(), args.write.as_deref().map(Pages::open).transpose()?);
+    let report = Report::new("race", "bruit beside other systems", &machine);
+    let mut results = Results { report, machine, pages, tables: Map::new(), not_run: BTreeMap::new() };
+    let (runs, seconds) = (args.runs, args.seconds);
+    let mut race = Race { programs: BTreeMap::new(), runs, seconds, progress: Line::direct(), broken: Vec::new() };
+    find_programs(args, &mut race, &mut results)?;
+    if args.only.contains(&Part::Membership) {
+        results.add(&membership::run(&mut race, args.nodes)?)?;
+    }
+    if args.only.contains(&Part::Burst) {
+        results.add(&bursts::run(&mut race, args.nodes, args.messages)?)?;
+    }
+    if args.only.contains(&Part::Messages) {
+        run_messages(args, &mut race, &mut results)?;
+    }
+    if let Some(program) = race.programs.get(&System::Libraries) {
+        let tables = libraries::run(&race, program);
+        race.survive("libraries", tables)?.iter().flatten().try_for_each(|table| results.add(table))?;
+    }
+    Ok(results.finish(&race))
+}
+
+/// Finds the programs that the chosen parts need.
+fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
+    let given = [
+        (System::Bruit, &args.bin),
+        (System::Serf, &args.serf),
+        (System::Nats, &args.nats),
+        (System::Zenoh, &args.zenoh),
+        (System::Libraries, &args.libraries),
+    ];
+    for (system, path) in given {
+        if !args.only.iter().any(|part| part.systems().contains(&system)) {
+            continue;
+        }
+        if let Some(program) = system.find(path.as_deref())? {
+            race.programs.insert(system, program);
+        } else if system == System::Bruit {
+            return Err(Failure::because(system.absence()));
+        } else {
+            results.not_run.insert(system.name(), system.absence());
+        }
+    }
+    Ok(())
+}
+
+fn run_messages(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
+    if let Some(why) = Network::unavailable_because() {
+        results.not_run.insert("messages", why);
+        return Ok(());
+    }
+    let mut receivers = args.receivers.clone();
+    receivers.sort_unstable();
+    receivers.dedup();
+    let measured = messages::run(race, &receivers)?;
+    results.add(&measured.table)?;
+    results.report.key("streams", measured.streams);
+    results.pages.iter().try_for_each(|pages| pages.write_plot(&measured.plot))
+}
