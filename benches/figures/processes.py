@@ -1,8 +1,5 @@
-"""Starts agents of bruit and of Serf on loopback, with encryption, and observes their processes."""
+"""Starts agents of bruit on loopback, with encryption, and observes their processes."""
 
-import base64
-import json
-import os
 import re
 import socket
 import subprocess
@@ -55,11 +52,6 @@ class Agent:
             raise Failure(f"the agent {self.name} has ended:\n{text[-2000:]}")
         return set(re.findall(pattern, text))
 
-    def processor_ns(self) -> int:
-        """Returns the processor time of the process so far, of all its threads and with the kernel's part."""
-        # Linux derives the id of this clock from the process id. Python has no `clock_getcpuclockid`.
-        return time.clock_gettime_ns(~self.process.pid << 3 | 2)
-
     def memory(self, field: str) -> int:
         """Returns a size of `/proc/PID/status` in bytes."""
         status = Path(f"/proc/{self.process.pid}/status").read_text()
@@ -71,79 +63,33 @@ class Agent:
         self.process.wait()
 
 
-class Cluster:
-    """Agents of one program. The end of a `with` block kills them."""
+class Bruit:
+    """Processes of `bruit agent`. The end of a `with` block kills them."""
 
-    # Patterns of the log: the agent is a member; it sees the named member; it considers the named member dead.
-    JOINED: str
-    UP: str
-    DEAD: str
-
-    def __init__(self, setup: Setup) -> None:
+    def __init__(self, setup: Setup, encrypted: bool = True) -> None:
         self.setup = setup
         self.folder = Path(tempfile.mkdtemp(dir=setup.scratch))
         self.agents: list[Agent] = []
+        self.key: Command = ["--key-file", self.folder / "key"] if encrypted else []
+        setup.run("bruit", "keygen", self.folder / "key")
 
-    def __enter__(self) -> Any:
+    def __enter__(self) -> "Bruit":
         return self
 
     def __exit__(self, *_: object) -> None:
         for agent in self.agents:
             agent.end()
 
-    def command(self, name: str, address: str, seed: Optional[str]) -> Command:
-        """Returns the command that runs an agent."""
-        raise NotImplementedError
-
     def start(self, name: str, *args: str, env: Optional[dict[str, str]] = None) -> Agent:
         """Starts an agent, and waits until it has founded the cluster or joined through the first agent."""
-        address, seed = free_address(), self.agents[0].address if self.agents else None
-        command = [*self.command(name, address, seed), *args]
+        address, seed = free_address(), ["--join", self.agents[0].address] if self.agents else []
+        command: Command = [self.setup.programs["bruit"], "agent", "--name", name, "--bind", address, *self.key]
+        command += ["--control", self.folder / f"{name}.sock", "--log-format", "json", *seed, *args]
         agent = Agent(name, address, command, env or {}, self.folder / f"{name}.log")
         self.agents.append(agent)
-        wait_until(f"{name} joins", lambda: bool(agent.logged(self.JOINED)), pause=0.002)
+        wait_until(f"{name} joins", lambda: bool(agent.logged('"event":"joined"')), pause=0.002)
         return agent
-
-    def is_complete(self) -> bool:
-        """Returns whether each agent has seen all others."""
-        return all(len(agent.logged(self.UP) - {agent.name}) == len(self.agents) - 1 for agent in self.agents)
-
-
-class Bruit(Cluster):
-    """Processes of `bruit agent`."""
-
-    JOINED = '"event":"joined"'
-    UP = r'"event":"up".*?"name":"(\w+)"'
-    DEAD = r'"event":"failed".*?"name":"(\w+)"'
-
-    def __init__(self, setup: Setup, encrypted: bool = True) -> None:
-        super().__init__(setup)
-        self.key: Command = ["--key-file", self.folder / "key"] if encrypted else []
-        setup.run("bruit", "keygen", self.folder / "key")
-
-    def command(self, name: str, address: str, seed: Optional[str]) -> Command:
-        agent: Command = [self.setup.programs["bruit"], "agent", "--name", name, "--bind", address, *self.key]
-        control: Command = ["--control", self.folder / f"{name}.sock", "--log-format", "json"]
-        return [*agent, *control, *(["--join", seed] if seed else [])]
 
     def ask(self, agent: Agent, *args: object) -> Any:
         """Runs a command of `bruit` on an agent, and returns its document."""
         return self.setup.json("bruit", *args, "--control", self.folder / f"{agent.name}.sock")
-
-
-class Serf(Cluster):
-    """Processes of `serf agent`."""
-
-    JOINED = "Serf agent running!(?s:.*)EventMemberJoin"
-    UP = r"EventMemberJoin: (\w+)"
-    DEAD = r"EventMemberFailed: (\w+)"
-
-    def __init__(self, setup: Setup) -> None:
-        super().__init__(setup)
-        self.keys = self.folder / "keys"
-        self.keys.write_text(json.dumps([base64.b64encode(os.urandom(16)).decode()]))
-
-    def command(self, name: str, address: str, seed: Optional[str]) -> Command:
-        flags = [f"-node={name}", f"-bind={address}", f"-advertise={address}", f"-keyring-file={self.keys}"]
-        flags += [f"-join={seed}"] if seed else []
-        return [self.setup.programs["serf"], "agent", "-rpc-addr=127.0.0.1:0", *flags]

@@ -65,16 +65,12 @@ def output(command: Command, env: Optional[dict[str, str]] = None, timeout: floa
     return done.stdout
 
 
-def build(with_peers: bool) -> dict[str, Path]:
-    """Builds the command, the lab, the benches and, if asked, the comparison with other libraries."""
+def build() -> dict[str, Path]:
+    """Builds the command, the lab and the benches."""
     benches = [f"--bench={path.stem}" for path in sorted(ROOT.glob("benches/*.rs")) if path.stem != "instructions"]
     # The packages and features are those of `optimized` in .ci/run, so that both use one build of the library.
     packages = ["-p", "bruit", "-p", "bruit-cli", "-p", "bruit-benches", "--features", "bruit-benches/instructions"]
-    programs = cargo_build([*packages, "-p", "bruit-lab", "--bin=bruit", "--bin=bruit-lab", *benches])
-    if with_peers:
-        # Built apart, since the other libraries enable features of packages that all programs above depend on.
-        programs.update(cargo_build(["-p", "bruit-peers", "--features", "peers"]))
-    return programs
+    return cargo_build([*packages, "-p", "bruit-lab", "--bin=bruit", "--bin=bruit-lab", *benches])
 
 
 def cargo_build(selection: list[str]) -> dict[str, Path]:
