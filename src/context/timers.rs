@@ -123,6 +123,8 @@ pub(crate) enum Timer {
     Questions,
     /// Ping the neighbours of fast suspicion, act on their silence, and forward suspicions and refutations.
     FastWatch,
+    /// Check whether the rumors of this node have reached another member, because it is about to stop.
+    RumorHandover,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -152,6 +154,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
+    RumorHandover
 }
 
 impl Context {

@@ -260,7 +260,7 @@ impl Builder {
     /// ends at once, and the other members take that for a crash.
     ///
     /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 1 s. A node
-    /// with keys first [hands them over](Handle::hand_over) within that time, which takes a few round trips. So the
+    /// with keys or recent rumors first [hands them over](Handle::hand_over), within half of that time. So the
     /// process may exit right after it. To learn whether the others have heard of the departure, call
     /// [`Handle::shutdown`].
     pub fn leave_on_drop(mut self, leaves: bool) -> Self {

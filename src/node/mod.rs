@@ -36,6 +36,7 @@ use crate::state::{SharedWrite, Stamp, States, Write};
 use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic};
 use lifecycle::handover::Handing;
 use lifecycle::readiness::Readiness;
+use lifecycle::rumor_handover::RumorHandover;
 use snapshots::Snapshots;
 use transmit::recent::RecentReceivers;
 
@@ -62,7 +63,8 @@ pub enum Input<'a> {
     /// Join the cluster through these addresses. The first `Join` starts the node. If the first `Join` has no
     /// addresses, the node founds a new cluster. Each later `Join` adds more addresses.
     Join(&'a [SocketAddr]),
-    /// Leave the cluster: inform the other members, then stop.
+    /// Leave the cluster: inform the other members, then stop. Call [`Node::hand_over`] first, or keys and unsent rumors
+    /// may end with this node.
     Leave,
     /// Remove a member that is dead or in an unreachable zone. To all members, it then counts as having left.
     Remove(NodeId),
@@ -153,6 +155,8 @@ pub struct Node {
     readiness: Readiness,
     /// The last attempt to make sure that another member holds this node's keys before it stops, if there was one.
     handing: Option<Handing>,
+    /// The same for the rumors that this node has published.
+    rumor_handover: Option<RumorHandover>,
     /// `None` unless [`Node::keep_snapshots`] was called.
     snapshots: Option<Box<Snapshots>>,
 }
@@ -206,6 +210,7 @@ impl Node {
             access,
             readiness: Readiness::default(),
             handing: None,
+            rumor_handover: None,
             snapshots: None,
         };
         node.members.add_self(&mut node.cx, identity)?;
@@ -254,7 +259,7 @@ impl Node {
                 Ok(())
             }
             Input::Join(seeds) => self.on_join(seeds),
-            Input::Leave => self.members.on_leave_command(&mut self.cx),
+            Input::Leave => self.on_leave(),
             Input::Remove(id) => self.on_remove_command(id),
             Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, &publication),
             Input::Subscribe { topic, order } => self.rumors.on_subscribe(&mut self.cx, topic, order),

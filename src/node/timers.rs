@@ -45,6 +45,7 @@ impl Node {
             Timer::Reconnect => self.members.on_reconnect_timer(&mut self.cx),
             Timer::Greet => self.members.on_greet_timer(&mut self.cx),
             Timer::StateCheck => self.on_state_check_timer(),
+            Timer::RumorHandover => self.continue_rumor_handover(),
             Timer::Recall => self.on_recall_timer(),
             Timer::Fold => {
                 let has_majority = self.seen_voters().is_none_or(|seen| seen.standing() == Standing::Majority);

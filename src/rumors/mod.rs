@@ -40,6 +40,7 @@ use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 use delivery::subscriptions::Subscriptions;
 use origins::{ForgottenOrigins, FreshOrigins, Origins};
 use publish::own_history::OwnHistory;
+use publish::unsent::Confirmed;
 use repair::deferred_losses::DeferredLosses;
 use repair::ends::EndRounds;
 use repair::holes::Holes;
@@ -104,6 +105,7 @@ pub(crate) struct Rumors {
     pub published: Option<RumorId>,
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
+    confirmed: Confirmed,
     /// The time at which this node first became a member. By default, it does not deliver rumors that were published
     /// earlier.
     joined_at: Option<Instant>,
@@ -157,6 +159,7 @@ impl Rumors {
             peer_loops: PeerLoops::new(),
             published: None,
             history: OwnHistory::new(),
+            confirmed: Confirmed::NONE,
             root: 0,
             root_of_others: 0,
             root_changed_at: now,

@@ -2,6 +2,7 @@
 #![cfg(feature = "net")]
 
 mod builder;
+mod bursts;
 mod data_dir;
 mod fences;
 mod handle;

@@ -6,6 +6,7 @@ mod before_join;
 mod busy;
 mod ends;
 mod histories;
+mod leaving;
 mod lost;
 mod order;
 mod refused;

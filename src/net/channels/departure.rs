@@ -1,4 +1,4 @@
-//! The requests of handles to hand the keys over and to leave the cluster, and their results.
+//! The requests of handles to hand keys and rumors over and to leave the cluster, and their results.
 
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
@@ -29,6 +29,8 @@ pub(crate) struct Departure {
     handover_within: AtomicU64,
     /// Whether answers of the program wait for the event loop.
     has_replies: AtomicBool,
+    /// The number of rumors that were unsent when the node left or ended.
+    unsent: AtomicU32,
 }
 
 impl Departure {
@@ -45,6 +47,16 @@ impl Departure {
     /// Returns the number of members that have acknowledged the departure.
     pub(crate) fn acks(&self) -> u32 {
         self.acks.load(Relaxed)
+    }
+
+    /// Returns the number of rumors that were unsent when the node left or ended.
+    pub(crate) fn unsent(&self) -> u32 {
+        self.unsent.load(SeqCst)
+    }
+
+    /// Stores the number of unsent rumors. Returns whether it has changed.
+    pub(crate) fn note_unsent(&self, rumors: u32) -> bool {
+        self.unsent.swap(rumors, SeqCst) != rumors
     }
 
     /// Tells the node to hand its keys over within this time. The caller then has to wake the event loop.
@@ -65,6 +77,13 @@ impl Departure {
     pub(crate) fn handover_result(&self) -> Option<bool> {
         let stage = self.handover.load(SeqCst);
         matches!(stage, DONE | FAILED).then_some(stage == DONE)
+    }
+
+    /// Counts a handover as failed if it has no result yet, because its caller waits no longer.
+    pub(crate) fn give_up_handover(&self) {
+        for stage in [REQUESTED, RUNNING] {
+            let _ = self.handover.compare_exchange(stage, FAILED, SeqCst, Relaxed);
+        }
     }
 
     /// Notes whether answers of the program wait for the event loop. Returns whether the caller has to wake the event

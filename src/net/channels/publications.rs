@@ -97,6 +97,11 @@ impl Publications {
         self.queue.is_empty()
     }
 
+    /// Returns the number of rounds in which the event loop takes the publications that wait now.
+    pub(crate) fn rounds(&self) -> usize {
+        self.queue.len().div_ceil(PUBLICATIONS_PER_ROUND)
+    }
+
     /// Begins to take publications. Returns whether any wait. The next publication that is queued after this call wakes
     /// the event loop again.
     pub(crate) fn begin(&self) -> bool {

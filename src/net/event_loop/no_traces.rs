@@ -18,5 +18,7 @@ impl Traces {
 
     pub(crate) const fn report_notice(&self, _now: Instant, _notice: &Notice) {}
 
+    pub(crate) const fn report_unsent(&self, _rumors: u32) {}
+
     pub(crate) const fn report_sums(&self, _now: Instant, _node: &Node, _io: &IoCounters) {}
 }

@@ -128,6 +128,11 @@ impl Traces {
         emit!(event.severity(), node, event = event.name(), member = name, addr, "{event}");
     }
 
+    pub(crate) fn report_unsent(&self, rumors: u32) {
+        let node = self.node.as_str();
+        tracing::warn!(target: TARGET, node, event = "rumors_unsent", rumors, "rumors that end unsent with this node: {rumors}");
+    }
+
     pub(crate) fn report_notice(&mut self, now: Instant, notice: &Notice) {
         if self.may_report(now, notice.severity()) {
             emit!(notice.severity(), node = self.node.as_str(), event = notice.name(), "{notice}");

@@ -1,6 +1,6 @@
 //! The calls that wait until a node has joined, and those that end it.
 //!
-//! A node that leaves first hands its keys over, and then sends its farewell, so that the other members do not take its
+//! A node that leaves first hands its keys and rumors over, and then sends its farewell, so that the other members do not take its
 //! end for a crash. The event loop removes the node when enough members have acknowledged the farewell, or after a
 //! timeout.
 
@@ -22,7 +22,7 @@ const FAREWELL_WITHIN: Duration = Duration::from_secs(1);
 /// The longest time for which [`Handle::shutdown`] waits for a node that it has stopped.
 const STOPPED_WITHIN: Duration = Duration::from_millis(100);
 
-/// The longest time for handing the keys over to another member, if the caller names no limit.
+/// The longest time for handing keys and rumors over to another member, if the caller names no limit.
 const HANDOVER_WITHIN: Duration = Duration::from_millis(500);
 
 /// How a node has ended, as [`Handle::shutdown`] reports it.
@@ -88,13 +88,22 @@ impl Handle {
         is_ready
     }
 
-    /// Waits until other members hold all keys that this node holds, or until `timeout`; see
+    /// Waits until other members hold all keys that this node holds and the rumors that it has published, or until
+    /// `timeout`; see
     /// [`Node::hand_over`](crate::Node::hand_over). Also waits until the [answers](super::Asked::reply) that the
-    /// program has given have arrived. Returns whether both have happened. Call this before [`Handle::stop`]. The calls
+    /// program has given have arrived. Returns whether all this has happened. Call this before [`Handle::stop`]. The calls
     /// that leave the cluster do it themselves.
     #[must_use]
     pub fn hand_over(&self, timeout: Duration) -> bool {
         hand_over(&self.0.shared, timeout)
+    }
+
+    /// Returns how many rumors the node had accepted but not sent when it left or ended, because the time of the
+    /// [handover](Handle::hand_over) was too short for them. It is an upper bound, as in
+    /// [`Node::unsent_rumors`](crate::Node::unsent_rumors). Returns 0 before that. Does not wait.
+    #[must_use]
+    pub fn unsent_rumors(&self) -> u32 {
+        self.0.shared.departure.unsent()
     }
 
     /// Tells the others that this node leaves. Returns as soon as the node has begun to leave;
@@ -102,7 +111,7 @@ impl Handle {
     /// [`Handle::stop`] or [`Handle::shutdown`], so that its counters stay readable. To leave and end the node in one
     /// call, use [`Handle::shutdown`] alone.
     ///
-    /// The node first [hands its keys over](Handle::hand_over), for at most half a second.
+    /// The node first [hands its keys and rumors over](Handle::hand_over), for at most half a second.
     ///
     /// # Errors
     /// When the node refuses the request, or the loop does not accept or answer it.
@@ -130,7 +139,8 @@ impl Handle {
 
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended.
     ///
-    /// The node first [hands its keys and answers over](Handle::hand_over), for at most half of `timeout`. Leaving then takes about
+    /// The node first [hands its keys, rumors and answers over](Handle::hand_over), for at most half of `timeout`;
+    /// [`Handle::unsent_rumors`] says if that was too short. Leaving then takes about
     /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
     /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
     /// gets up to 10 s for its last snapshot.
@@ -160,6 +170,10 @@ fn hand_over(shared: &Shared, timeout: Duration) -> bool {
     shared.wake();
     let result =
         poll_until(timeout, || shared.departure.handover_result().or_else(|| shared.has_stopped().then_some(false)));
+    if result.is_none() {
+        // Otherwise the leave that follows would try again, beyond the caller's time limit.
+        shared.departure.give_up_handover();
+    }
     result.unwrap_or(false)
 }
 

@@ -1,7 +1,8 @@
 //! Makes sure that another member holds the replicated state before this node stops, so that no key is lost.
 //!
 //! The node sends hellos to its seeds and to recently departed members, which may have restarted and founded an empty
-//! cluster. It then compares its state with those that answer, or else with any member.
+//! cluster. It then compares its state with those that answer, or else with any member. `rumor_handover.rs` does the
+//! same for rumors.
 
 use arrayvec::ArrayVec;
 
@@ -23,8 +24,10 @@ pub enum Handover {
     /// The handover is in progress.
     Running,
     /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
+    /// The rumors of this node are sent.
     Done,
-    /// No other member has confirmed in time that it holds the keys. They may be lost when this node stops.
+    /// No other member has confirmed in time that it holds the keys, or [rumors are unsent](Node::unsent_rumors). They
+    /// may be lost when this node stops.
     Failed,
 }
 
@@ -59,12 +62,13 @@ struct Answers {
 }
 
 impl Node {
-    /// Begins to make sure that other members hold all keys that this node holds. Call this before [`Input::Leave`], or
-    /// before the node ends without leaving, and drive the node while [`Node::handover`] returns [`Handover::Running`].
+    /// Begins to make sure that other members hold all keys that this node holds, and the rumors that it has published.
+    /// Call this before [`Input::Leave`], or before the node ends without leaving, and drive the node while
+    /// [`Node::handover`] returns [`Handover::Running`]. That takes at most the time `within`. The node stays a member.
     ///
-    /// This takes no time if the node holds no shared or durable keys, and usually two round trips otherwise. It takes
-    /// at most the time `within`, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s while nobody answers.
-    /// The node stays a member.
+    /// Shared and durable keys usually take two round trips, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s
+    /// while nobody answers. Recent rumors take until they are sent and a member has confirmed them in a gossip round.
+    /// With neither, the handover takes no time.
     ///
     /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {
@@ -83,27 +87,36 @@ impl Node {
             self.members.greet_all(&mut self.cx);
             self.on_state_check_timer();
         }
+        self.begin_rumor_handover(within);
     }
 
     /// Returns the status of the last handover, or `None` if there was none.
     #[must_use]
     pub fn handover(&self) -> Option<Handover> {
-        let handing = self.handing.as_ref()?;
+        let status = match (self.key_handover()?, self.rumor_handover?.succeeded) {
+            (Handover::Running, _) | (_, None) => Handover::Running,
+            (keys, Some(true)) => keys,
+            (_, Some(false)) => Handover::Failed,
+        };
         // A node that has left runs no timers that could end the handover.
-        let is_cut_short = handing.status == Handover::Running && self.cx.phase() == Phase::Left;
-        Some(if is_cut_short { Handover::Failed } else { handing.status })
+        let is_cut_short = status == Handover::Running && self.cx.phase() == Phase::Left;
+        Some(if is_cut_short { Handover::Failed } else { status })
+    }
+
+    fn key_handover(&self) -> Option<Handover> {
+        self.handing.as_ref().map(|handing| handing.status)
     }
 
     /// Whether another member has confirmed that it holds the state, and this node has written nothing since.
     pub(in crate::node) fn has_handed_over(&self) -> bool {
         let is_current =
             |handing: &Handing| !handing.holders.is_empty() && handing.written == self.cx.counters.state_written;
-        self.handover() == Some(Handover::Done) && self.handing.as_ref().is_some_and(is_current)
+        self.key_handover() == Some(Handover::Done) && self.handing.as_ref().is_some_and(is_current)
     }
 
     /// Continues the search for a member that holds this node's keys at once, because a member has answered a hello.
     pub(super) fn hurry_handover(&mut self) {
-        if self.handover() == Some(Handover::Running) {
+        if self.key_handover() == Some(Handover::Running) && self.cx.phase() != Phase::Left {
             self.cx.arm(Timer::StateCheck, self.cx.now());
         }
     }

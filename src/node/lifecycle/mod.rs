@@ -5,3 +5,4 @@ pub(crate) mod handover;
 mod join;
 pub(crate) mod readiness;
 mod rejoin;
+pub(crate) mod rumor_handover;

@@ -1,6 +1,7 @@
 //! Accepts the rumors that the program publishes.
 
 pub(crate) mod own_history;
+pub(super) mod unsent;
 
 use super::Rumors;
 use super::delivery::subscriptions::Order;

@@ -97,6 +97,7 @@ impl Rumors {
             self.note_if_start_is_past(origin);
             self.note_shown(cx, members, origin, sender.slot, highest);
         }
+        self.note_confirmation(cx, digest);
         let starting = self.starting;
         let record = self.origins.get_mut(origin);
         record.window.note_used(highest);

@@ -131,7 +131,9 @@ impl PushQueue {
         self.batch_len > 0
     }
 
-    fn all(&self) -> &[u32] {
+    /// Returns the rumors of the current batch, and those that wait for the next one.
+    #[must_use]
+    pub fn all(&self) -> &[u32] {
         &self.rumors[self.begin..self.end]
     }
 

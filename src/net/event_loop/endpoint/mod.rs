@@ -330,6 +330,7 @@ impl Endpoint {
     /// node.
     pub(crate) fn end(mut self, now: Instant) {
         self.give_up_backlog();
+        self.report_unsent_rumors();
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
         if self.port.socket.memory().is_some_and(|socket| socket.has_crashed()) {
             return;

@@ -78,6 +78,14 @@ impl Endpoint {
         self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
     }
 
+    /// Tells the handles and the log how many rumors the node has not sent. Call this when it has left or ends.
+    pub(super) fn report_unsent_rumors(&mut self) {
+        let unsent = self.node.unsent_rumors();
+        if self.shared.departure.note_unsent(unsent) && unsent > 0 {
+            self.traces.report_unsent(unsent);
+        }
+    }
+
     /// Puts an event into the queue for its kind. Rumors and changes of keys have queues of their own.
     fn queue_event(&mut self, now: Instant, event: Event) {
         // The log has one notice for an unreachable zone, and no warning about each of its members.
@@ -106,6 +114,10 @@ impl Endpoint {
                 self.io.changes_unread += self.state.queue_change(Change::Resync { lost });
                 self.deliveries.marker(Marker::Resync { lost })
             }
+            Event::LeaveDone { .. } => {
+                self.report_unsent_rumors();
+                return self.deliver(event);
+            }
             Event::Joined { .. }
             | Event::JoinRefused { .. }
             | Event::Up(_)
@@ -119,7 +131,6 @@ impl Endpoint {
             | Event::NameConflict { .. }
             | Event::TableFilling { .. }
             | Event::TableFull { .. }
-            | Event::LeaveDone { .. }
             | Event::Diverged { .. } => return self.deliver(event),
         };
         self.io.rumors_unread += lost;

@@ -182,9 +182,11 @@ impl Endpoint {
         }
     }
 
-    /// Makes the node check that another member holds its keys, if a handle has asked for that.
+    /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.
     pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
         if let Some(within) = self.shared.departure.start_handover() {
+            // The handover includes the rumors that were queued before it was requested.
+            let now = (0..self.publications.rounds()).fold(now, |now, _| self.take_publications(now, buffers));
             self.node.hand_over(now, within);
             self.take_output(now, buffers);
         }

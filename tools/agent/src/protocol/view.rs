@@ -468,6 +468,9 @@ pub struct Left {
     pub left: bool,
     /// How many members acknowledged the departure.
     pub told: u32,
+    /// How many rumors the agent had accepted, but could not send in time.
+    #[serde(default)]
+    pub unsent: u32,
     /// How long leaving took, in milliseconds.
     pub took_ms: u64,
 }

@@ -7,6 +7,7 @@ use bruit_terminal::output;
 
 /// Make an agent leave the cluster and end
 ///
+/// The agent first sends the rumors that it has accepted, for at most half of the time limit, and says how many are left.
 /// Exit code 4 if the agent ended before enough members had acknowledged its departure.
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -35,5 +36,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.json {
         return output::print_json(&left);
     }
-    output::print(&format!("left in {} ms; {} acknowledged\n", left.took_ms, output::count(left.told, "member")))
+    let mut text = format!("left in {} ms; {} acknowledged", left.took_ms, output::count(left.told, "member"));
+    if left.unsent > 0 {
+        text += &format!("; up to {} not sent in time", output::count(left.unsent, "rumor"));
+    }
+    output::print(&format!("{text}\n"))
 }

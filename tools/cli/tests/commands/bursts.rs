@@ -104,6 +104,26 @@ fn bursts_that_gossip_has_shuffled_arrive_in_order() {
 }
 
 #[test]
+fn agents_send_their_rumors_before_they_leave() {
+    // The budgets need more than a second for the burst, and more than twenty.
+    for (timeout, is_enough) in [(TIMEOUT, true), ("6s", false)] {
+        let budget = if is_enough { 2_000_000 } else { 100_000 };
+        let [a, b] =
+            pair_with(&scratch(&format!("burst-{budget}")), &format!("[protocol]\nbytes_per_second = {budget}\n"));
+        let mut subscriber = subscriber_of_frames(&b);
+        publish_burst(&a, BURST);
+        let left = a.ask(&["leave", "--timeout", timeout, "--json"]);
+        let left: Value = serde_json::from_str(&left.stdout).unwrap_or_else(|_| panic!("{left:?}"));
+        assert_eq!(left["unsent"] == 0, is_enough, "{left}");
+        let mut bytes = Vec::new();
+        for n in 1..=if is_enough { BURST } else { 1 } {
+            let read = frame(&mut subscriber, &mut bytes);
+            assert!(matches!(read, Some(Frame::Rumor(rumor)) if rumor.id.sequence == n), "{n}: {read:?}");
+        }
+    }
+}
+
+#[test]
 fn publishers_wait_for_room_and_keep_their_order() {
     // The budget lets through far fewer rumors than the client sends.
     let config = "[limits]\nrumors = 256\n[protocol]\nbytes_per_second = 200000\n";

@@ -27,13 +27,20 @@ impl Agent {
         Ok(())
     }
 
-    /// Waits until other members hold the keys of this agent, but not longer than `timeout`.
+    /// Waits until other members hold the keys and rumors of this agent, but not longer than `timeout`.
     fn hand_over(&self, timeout: Duration) {
         let handle = &self.shared.cx.handle;
         if !handle.hand_over(timeout) && !timeout.is_zero() && handle.members().len() > 1 {
-            self.log
-                .say(Level::Warn, "no other member has confirmed that it holds all keys; some may end with this agent");
+            let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent";
+            self.log.say(Level::Warn, text);
         }
+    }
+
+    /// Ends the node, without leaving.
+    pub fn stop_node(&self) {
+        self.shared.cx.handle.stop();
+        // Do not wait longer: the process ends in any case, and the kernel then closes everything that is still open.
+        let _ = self.shared.cx.handle.wait_stopped(Duration::from_millis(500));
     }
 
     /// Leaves the cluster because a client has asked for it.
@@ -93,10 +100,17 @@ impl Agent {
         // report.
         systemd::leaving();
         let start = Instant::now();
-        let done = |left, told| Left { schema: 1, left, told, took_ms: convert::millis(start.elapsed()) };
+        let handle = &self.shared.cx.handle;
+        let done = |left: bool, told| {
+            if !left {
+                // The node counts its unsent rumors when it ends.
+                self.stop_node();
+            }
+            Left { schema: 1, left, told, unsent: handle.unsent_rumors(), took_ms: convert::millis(start.elapsed()) }
+        };
         self.log.say(Level::Info, "leaving");
         self.hand_over(timeout / 2);
-        match self.shared.cx.handle.leave() {
+        match handle.leave() {
             // `NoAnswer` means that the node's loop is late, but the node will still leave. `Refused` means that the
             // node is already leaving. In both cases, `LeaveDone` follows.
             Ok(()) | Err(CommandError::NoAnswer | CommandError::Refused(_)) => {}

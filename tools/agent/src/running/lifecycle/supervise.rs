@@ -10,6 +10,7 @@ use bruit::net::seeds::Resolver;
 use bruit::{Event, JoinRefusal};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::output;
 
 use super::agent::Agent;
 use super::args::Args;
@@ -102,9 +103,12 @@ impl Agent {
     }
 
     fn stop(&self) {
-        self.shared.cx.handle.stop();
-        // Do not wait longer: the process ends in any case, and the kernel then closes everything that is still open.
-        let _ = self.shared.cx.handle.wait_stopped(Duration::from_millis(500));
+        self.stop_node();
+        let unsent = self.shared.cx.handle.unsent_rumors();
+        if unsent > 0 {
+            let text = format!("ending with up to {} not sent; raise leave_timeout", output::count(unsent, "rumor"));
+            self.log.say(Level::Warn, &text);
+        }
         self.wait_for_last_snapshot();
         server::end_subscriptions(&self.shared);
     }

@@ -122,7 +122,7 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
     match parse(line) {
         Ok(Request::Status {}) => send_document(out, &waiting.status()),
         Ok(Request::Leave { .. }) => {
-            let sent = send_document(out, &Left { schema: 1, left: true, told: 0, took_ms: 0 });
+            let sent = send_document(out, &Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0 });
             waiting.end();
             sent
         }
@@ -346,11 +346,13 @@ fn leave(
     let result = if left.left {
         send(out, &output::json(&left))
     } else {
-        let no = Failure::new(
-            Code::NotMet,
-            format_args!("ended after {} ms, before enough members had acknowledged the departure", left.took_ms),
-        )
-        .advise("the other members will detect by themselves that the agent has ended");
+        let mut cause =
+            format!("ended after {} ms, before enough members had acknowledged the departure", left.took_ms);
+        if left.unsent > 0 {
+            cause += &format!(", and with up to {} not sent", output::count(left.unsent, "rumor"));
+        }
+        let no = Failure::new(Code::NotMet, cause)
+            .advise("the other members will detect by themselves that the agent has ended");
         send(out, &refusal(&no))
     };
     // Dropping `written` tells the main thread that the answer is written. Only then may the process end.

@@ -1,0 +1,65 @@
+//! Tracks whether this node's own rumors would outlive it: which are not sent yet, and which another member holds.
+
+use crate::context::Context;
+use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::types::Instant;
+use crate::wire::Digest;
+
+/// What the digests of other members have shown about this node's own rumors.
+#[derive(Debug)]
+pub(in crate::rumors) struct Confirmed {
+    /// The highest watermark of a member that can supply these rumors.
+    sequence: u64,
+    /// The last time at which a member still lacked some.
+    lacked_at: Instant,
+}
+
+impl Confirmed {
+    pub(in crate::rumors) const NONE: Self = Self { sequence: 0, lacked_at: Instant::EARLIEST };
+}
+
+impl Rumors {
+    /// Notes the digest of another member, if it is about this node's own rumors.
+    pub(in crate::rumors) fn note_confirmation(&mut self, cx: &Context, digest: &Digest) {
+        if !self.is_own(cx, digest.origin, digest.boot) {
+            return;
+        }
+        if digest.kept > 0 {
+            self.confirmed.sequence = self.confirmed.sequence.max(digest.complete);
+        }
+        if digest.complete < self.last_own() {
+            self.confirmed.lacked_at = cx.now();
+        }
+    }
+
+    /// Returns the sequence number of this node's last rumor, or 0.
+    pub(crate) fn last_own(&self) -> u64 {
+        self.published.map_or(0, |last| last.sequence)
+    }
+
+    /// Returns how many of this node's rumors up to the sequence number `last` wait for their eager push or their first
+    /// gossip round. Those that another member has confirmed do not count, and none does if no other member is up.
+    pub(crate) fn unsent_up_to(&self, cx: &Context, members: &Members, last: u64) -> u32 {
+        let own = self.origins.find(cx.me.id, cx.me.boot.tag());
+        let Some(own) = own.filter(|_| members.roster.up_len() > 0) else { return 0 };
+        let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
+        let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
+        let for_rounds = (after + 1..=last).filter_map(|sequence| self.store.find(own, sequence)).filter(awaits_round);
+        let for_push = self.push_queue.all().iter().filter(|index| {
+            let rumor = self.store.get(**index);
+            rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)
+        });
+        (for_rounds.count() + for_push.count()) as u32
+    }
+
+    /// Whether a member may yet confirm this node's rumors up to the sequence number `last`, or request some again.
+    /// `sent_at` is the last time at which some were unsent.
+    pub(crate) fn awaits_confirmation(&self, cx: &Context, members: &Members, last: u64, sent_at: Instant) -> bool {
+        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return false };
+        // Digests go to random members, and only for a while. So there may never be a confirmation.
+        let active_at = sent_at.max(self.origins.get(own).last_published).max(self.confirmed.lacked_at);
+        let may_come = cx.params.rumor_digests && members.roster.up_len() > 0;
+        self.confirmed.sequence < last && may_come && cx.now() < active_at + members.settle_time()
+    }
+}
