@@ -582,7 +582,9 @@ impl Stage {
 
     fn read_events(&mut self) {
         let events: Vec<Event> = core::iter::from_fn(|| self.node.poll_event()).collect();
-        assert!(events.len() <= self.node.params().limits().events as usize + 1, "{} events", events.len());
+        // Each of the two queues may add a marker.
+        let limits = self.node.params().limits();
+        assert!(events.len() <= (limits.events + limits.rumors) as usize + 2, "{} events", events.len());
         let forgotten = self.node.counters().origins_forgotten;
         if forgotten != self.rumors.forgotten || self.rumors.unread {
             self.rumors = Rumors { forgotten, ..Rumors::default() };

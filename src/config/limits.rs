@@ -62,7 +62,8 @@ pub struct Limits {
     /// requests of others cannot crowd out this node's own probes.
     pub outbox: u32,
     /// The maximum number of unread events. Default: 1,024. Beyond this limit, newer events are lost, and one
-    /// [`Event::Resync`](crate::Event::Resync) says how many.
+    /// [`Event::Resync`](crate::Event::Resync) says how many. Rumors that were held back for their
+    /// [order](crate::Order::Origin) do not count, since [`Limits::rumors`] bounds them.
     pub events: u32,
     /// The maximum number of addresses through which this node tries to join, or to reach lost members: its seeds, and
     /// others that it learns. Default: 16. Beyond this limit, a new seed replaces one that has not answered for

@@ -17,6 +17,7 @@ mod sender;
 mod setting_reports;
 mod stranger_budget;
 mod timers;
+mod waiting_deliveries;
 
 pub(crate) use budgets::tenth_at_once;
 pub(crate) use differences::{FingerprintKind, FingerprintPair};
@@ -113,7 +114,7 @@ impl Context {
             now: me.started_at,
             phase: Phase::Idle,
             congested: false,
-            events: Events::new(limits.events as usize),
+            events: Events::new(limits, params.rumors_wait),
             notices: Ring::new(Notice::QUEUED),
             counters: Counters::default(),
             refused: Refused::default(),
@@ -164,7 +165,7 @@ impl Context {
             + 3 * StrangerBudget::memory_bytes()
             + Deadlines::memory_bytes(TimerKeys::new(limits).count())
             + Ring::<Outgoing>::memory_bytes(limits.outbox as usize)
-            + Events::memory_bytes(limits.events as usize)
+            + Events::memory_bytes(limits)
             + Ring::<Notice>::memory_bytes(Notice::QUEUED)
             + NodeHistograms::COUNT * Histogram::memory_bytes()
     }

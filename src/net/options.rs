@@ -52,6 +52,7 @@ pub struct Options {
     /// The number of rumors that may wait for [`Handle::next_rumor`](super::Handle::next_rumor). Default: 1,024. When
     /// the queue is full, newer rumors are lost to the reader, and one [`Delivery::Resync`](super::Delivery::Resync)
     /// says how many. Retained rumors can be read again. Each [event loop](super::Loops) of the node has such a queue.
+    /// Rumors that were held back for their [order](crate::Order::Origin) wait for room, as long as they are retained.
     ///
     /// With a longer queue readers may pause for longer. Each slot of the queue has room for
     /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been

@@ -302,7 +302,18 @@ impl Node {
     /// Returns the next unread event.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.cx.events.pop()
+        self.cx.events.pop().or_else(|| self.poll_waiting_delivery())
+    }
+
+    /// Returns the next of the deliveries that wait in the store.
+    pub(crate) fn poll_waiting_delivery(&mut self) -> Option<Event> {
+        if self.cx.events.has_waiting() { self.rumors.next_waiting(&mut self.cx) } else { None }
+    }
+
+    /// Returns the queue of events, for a driver that takes rumors only as its reader has room.
+    #[cfg(feature = "net")]
+    pub(crate) fn events(&mut self) -> &mut crate::context::Events {
+        &mut self.cx.events
     }
 
     /// Returns the next unread notice.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bruit::net::{Builder, Delivery, Handle, Options};
-use bruit::{Class, Config, Order, Params, Profile, Topic};
+use bruit::{Class, Config, Order, Params, Profile, Publication, Topic};
 
 use super::waiting::{PATIENCE, until};
 
@@ -48,6 +48,17 @@ fn a_shutdown_delivers_what_was_published() {
     a.shutdown(PATIENCE);
     assert_eq!(a.unsent_rumors(), 0);
     expect(&b, 2..=2_001);
+}
+
+#[test]
+fn rumors_behind_a_gap_wait_for_the_reader() {
+    let [a, b] = pair(&Config::new(Profile::Lan), &Options { rumors: 8, ..roomy() });
+    // The bulk rumor waits for a gossip round, so the urgent ones overtake it.
+    let classes = [Class::Bulk].into_iter().chain([Class::Urgent; 200]);
+    let burst: Vec<_> = classes.map(|class| Publication { topic: Topic::new("t"), class, payload: &[0; 64] }).collect();
+    assert!(a.publish_all(&burst).iter().all(Result::is_ok));
+    until("all are released", || b.stats().counters.iter().any(|counter| *counter == ("rumors_delivered", 202)));
+    expect(&b, 2..=202);
 }
 
 #[test]

@@ -211,7 +211,7 @@ fn slow_readers_can_reread_lost_rumors() {
     a.publish(topic, Class::Urgent, &[1]).expect("a member publishes");
     assert_eq!(next_rumor(&b).id.sequence, 1);
     for i in 2..=N {
-        a.try_publish(topic, Class::Normal, &[i as u8]).expect("room for so few");
+        a.try_publish(topic, Class::Urgent, &[i as u8]).expect("room for so few");
     }
     until("all but four are lost to the reader", || io(&b, "rumors_unread") == N - 5);
     let sequence = |delivery| match delivery {

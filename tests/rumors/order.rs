@@ -38,3 +38,15 @@ fn origin_order_survives_reordering_and_loss() {
         assert_eq!(sorted, order == Order::Origin, "{order:?}: only Order::Origin keeps the order on such links");
     }
 }
+
+#[test]
+fn a_closed_gap_releases_more_rumors_than_there_is_room_for_events() {
+    let (mut world, hosts) =
+        cluster_with(1, 2, &Config::default(), &Limits { events: 16, ..limits() }, 0, Order::Origin);
+    world.network.set_link(hosts[0], hosts[1], Link { loss_permille: 1_000, ..Link::default() });
+    let first = publish(&mut world, hosts[0], Class::Urgent);
+    world.network.set_link(hosts[0], hosts[1], Link::default());
+    (0..200).for_each(|_| _ = publish(&mut world, hosts[0], Class::Urgent));
+    world.run_for(Span::secs(5));
+    assert!(world.observer.at.len() == 201 && in_order(&world, first), "{} arrived", world.observer.at.len());
+}

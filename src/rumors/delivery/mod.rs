@@ -80,10 +80,17 @@ impl Rumors {
                 self.origins.get_mut(origin).held -= 1;
                 // The program may have unsubscribed meanwhile.
                 if self.subscriptions.order(topic).is_some() {
-                    emit_rumor(cx, self.rumor_ref(now, index));
+                    cx.counters.rumors_delivered += 1;
+                    cx.events.release(self.rumor_ref(now, index), &mut cx.counters);
                 }
             }
         }
+    }
+
+    /// Returns the next of the deliveries that wait in the store.
+    pub(crate) fn next_waiting(&self, cx: &mut Context) -> Option<Event> {
+        let now = cx.now();
+        cx.events.pop_waiting(|index| self.store.holds(index).then(|| self.rumor_ref(now, index)))
     }
 
     /// Returns a reference to a retained rumor, with its present age.

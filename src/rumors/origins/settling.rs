@@ -98,7 +98,7 @@ impl Rumors {
         let retention = cx.params.rumor_retention * 2;
         let is_old =
             |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
-        while cx.events.len() == 0 && is_old(self) {
+        while !cx.events.has_new() && is_old(self) {
             self.evict_rumor(cx, members);
         }
     }

@@ -15,8 +15,8 @@ use super::{
 
 /// The label of the cluster if the configuration has none.
 pub const DEFAULT_CLUSTER: &str = "default";
-/// An agent has room for this many rumors of 64 bytes in its store, in its window of each origin, and in the queue from
-/// its event loop. So a burst of that size survives if any agent, or any of its threads, is held up meanwhile.
+/// An agent has room for this many rumors of 64 bytes in its store, and in its window of each origin.
+/// So a burst of that size survives if any agent, or any of its threads, is held up meanwhile.
 const BURST: u32 = 32_768;
 
 /// All settings of an agent.
@@ -142,15 +142,8 @@ impl Settings {
             realtime_priority: 0,
             lock_memory: false,
             protocol: Config::new(profile.base()),
-            limits: Limits {
-                rumors: BURST,
-                rumor_bytes: 64 * BURST,
-                rumor_window: BURST,
-                // When a gap is filled, each rumor that was held back for its order becomes an event at once.
-                events: BURST + Limits::default().events,
-                ..Limits::default()
-            },
-            net: Options { rumors: BURST as usize, ..Options::default() },
+            limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
+            net: Options::default(),
             zones: ZoneSettings::default(),
         }
     }

@@ -1,6 +1,6 @@
 //! The memory between the writer of deliveries and their readers.
 
-use crate::net::lock_free::atomic::AtomicBool;
+use crate::net::lock_free::atomic::{AtomicBool, AtomicU64};
 use crate::net::lock_free::ring::Ring;
 
 /// The memory through which one event loop passes deliveries to its readers.
@@ -9,7 +9,9 @@ pub(super) struct Queue {
     pub ring: Ring,
     /// Whether the event loop has ended.
     pub is_closed: AtomicBool,
-    /// Whether the event loop has paused delivering old rumors again, because too many deliveries wait. When the reader
+    /// The number of lost deliveries for whose marker there was no room when the event loop ended.
+    pub lost_at_end: AtomicU64,
+    /// Whether the event loop has paused delivering retained rumors, because too many deliveries wait. When the reader
     /// has read enough of them, it has to wake the event loop.
     pub is_reread_paused: AtomicBool,
 }
@@ -20,6 +22,7 @@ impl Queue {
         Self {
             ring: Ring::new(capacity, len_max),
             is_closed: AtomicBool::new(false),
+            lost_at_end: AtomicU64::new(0),
             is_reread_paused: AtomicBool::new(false),
         }
     }

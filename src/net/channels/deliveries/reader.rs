@@ -8,7 +8,7 @@ use std::time::Instant;
 use crossbeam_channel::{Receiver, TryRecvError};
 
 use super::queue::Queue;
-use super::record;
+use super::record::{self, Marker};
 use crate::net::lock_free::atomic::AtomicUsize;
 use crate::net::lock_free::ring::Record;
 use crate::net::values::delivery::Delivery;
@@ -71,7 +71,9 @@ impl Reader {
         let record = match self.pop(spare) {
             Some(record) => record,
             // An event loop may have written its last deliveries just before it ended.
-            None if self.have_all_ended() => self.pop(spare).ok_or(TryRecvError::Disconnected)?,
+            None if self.have_all_ended() => {
+                self.pop(spare).or_else(|| self.last_marker()).ok_or(TryRecvError::Disconnected)?
+            }
             None => return Err(TryRecvError::Empty),
         };
         Ok(record::delivery(record, spare))
@@ -102,6 +104,12 @@ impl Reader {
             queue.is_reread_paused.load(SeqCst) && queue.is_half_empty() && queue.is_reread_paused.swap(false, SeqCst)
         };
         self.queues.iter().any(|queue| lets(queue))
+    }
+
+    /// Takes the report of the losses that the event loops could not queue before they ended.
+    fn last_marker(&self) -> Option<Record> {
+        let lost = self.queues.iter().map(|queue| queue.lost_at_end.swap(0, Relaxed)).sum();
+        (lost > 0).then(|| record::of_marker(Marker::Resync { lost }))
     }
 
     fn is_ready(&self) -> bool {

@@ -39,6 +39,14 @@ fn sequences(reader: &Reader) -> Vec<Result<u64, u64>> {
 }
 
 #[test]
+fn losses_are_reported_after_the_end() {
+    let (mut writer, reader) = queue(2, 8);
+    (0..5).for_each(|n| _ = writer.rumor(&rumor(n), Some(&[n as u8])));
+    drop(writer);
+    assert_eq!(sequences(&reader), [Ok(0), Ok(1), Err(3)]);
+}
+
+#[test]
 fn a_full_queue_drops_newer_rumors() {
     let (mut writer, reader) = queue(4, 8);
     let lost: u64 = (0..10).map(|n| writer.rumor(&rumor(n), Some(&[n as u8]))).sum();

@@ -58,7 +58,7 @@ impl Deliveries {
     /// deliveries lost.
     pub(crate) fn rumor(&mut self, rumor: &RumorRef, payload: Option<&[u8]>) -> u64 {
         let is_queued =
-            self.report_lost_items() && payload.is_some_and(|payload| self.push(record::of_rumor(rumor), payload));
+            payload.is_some_and(|payload| self.report_lost_items() && self.push(record::of_rumor(rumor), payload));
         if is_queued { 0 } else { self.lose(1) }
     }
 
@@ -90,8 +90,15 @@ impl Deliveries {
         }
     }
 
-    /// Whether the event loop may now go on with a [reread](crate::net::Handle::reread). If not, too many deliveries wait
-    /// for the reader. The reader then wakes the event loop when it has read enough of them.
+    /// Returns how many of the deliveries that wait in the node fit now. They fill the queue to three quarters, and the
+    /// reader asks for more at one half. So it does not wake the event loop for each one.
+    pub(crate) fn room_for_waiting(&self) -> usize {
+        let capacity = self.queue.ring.capacity();
+        (capacity / 2 + capacity.div_ceil(4)).saturating_sub(self.queue.ring.len())
+    }
+
+    /// Whether the event loop may now go on with a [reread](crate::net::Handle::reread), or with deliveries that wait in
+    /// the node. If not, too many wait for the reader. The reader then wakes the event loop when it has read enough of them.
     pub(crate) fn may_reread(&self) -> bool {
         self.queue.is_half_empty() || {
             self.queue.is_reread_paused.store(true, SeqCst);
@@ -119,6 +126,9 @@ impl Deliveries {
 
 impl Drop for Deliveries {
     fn drop(&mut self) {
+        if self.lost > 0 {
+            self.queue.lost_at_end.store(self.lost, Release);
+        }
         self.queue.is_closed.store(true, Release);
         self.doorbells.iter().for_each(Doorbell::notify);
     }

@@ -105,7 +105,7 @@ pub(crate) struct PendingWork {
     /// Whether the send buffer of the socket has room again after it was full.
     pub room: bool,
     /// Whether the last round left some work for this one: publications, calls that read or write replicated state, or
-    /// old rumors to deliver again.
+    /// rumors to deliver.
     pub work: bool,
 }
 
@@ -167,6 +167,7 @@ fn fixed(
 fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<Node, StartError> {
     let [seed, secret @ ..] = [random()?, random()?, random()?];
     let mut node = Node::new(params, identity, seed, now)?;
+    node.events().set_paced();
     node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
     Ok(node)
 }
@@ -331,6 +332,7 @@ impl Endpoint {
     pub(crate) fn end(mut self, now: Instant) {
         self.give_up_backlog();
         self.report_unsent_rumors();
+        self.take_deliveries(now, usize::MAX);
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
         if self.port.socket.memory().is_some_and(|socket| socket.has_crashed()) {
             return;

@@ -26,14 +26,42 @@ impl Endpoint {
             self.queue_notice(now, notice);
         }
         self.take_tapped_changes();
-        let Some(first) = self.node.poll_event() else { return };
+        self.take_events(now);
+        self.take_waiting_rumors(now);
+    }
+
+    fn take_events(&mut self, now: Instant) {
+        let Some(first) = self.node.events().pop() else { return };
         // Update the handles' copy of the member table and the phase before queueing the event. The reader of an event
         // must find the member in that copy, and the reader of `Joined` may publish at once.
         self.publish_members();
         self.shared.vitals.store_phase(self.node.phase());
         self.queue_event(now, first);
-        while let Some(event) = self.node.poll_event() {
+        while let Some(event) = self.node.events().pop() {
             self.queue_event(now, event);
+        }
+    }
+
+    /// Takes the deliveries that wait in the node, as far as the queue to the reader has room. The reader wakes the
+    /// event loop when it has made more.
+    pub(super) fn take_waiting_rumors(&mut self, now: Instant) {
+        if self.node.events().has_waiting() {
+            self.take_deliveries(now, self.deliveries.room_for_waiting());
+            self.pending.work |= self.node.events().has_waiting() && self.deliveries.may_reread();
+        }
+    }
+
+    /// Takes up to `count` of the deliveries that wait in the node.
+    pub(super) fn take_deliveries(&mut self, now: Instant, count: usize) {
+        self.publish_members();
+        for _ in 0..count {
+            match self.node.poll_waiting_delivery() {
+                Some(Event::Resync { lost }) => {
+                    self.io.rumors_unread += self.deliveries.marker(Marker::Resync { lost })
+                }
+                Some(event) => self.queue_event(now, event),
+                None => return,
+            }
         }
     }
 

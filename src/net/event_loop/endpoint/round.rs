@@ -62,6 +62,7 @@ impl Endpoint {
         self.leave_if_told(now, buffers);
         self.take_state_calls(now, buffers);
         let now = self.take_publications(now, buffers);
+        self.take_waiting_rumors(now);
         self.read_again(now);
         self.tick(now, buffers);
         self.report_questions(now, buffers);

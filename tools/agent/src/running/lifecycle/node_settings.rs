@@ -32,7 +32,8 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
 /// # Errors
 /// [`Code::Invalid`] if a setting or the key file is not valid.
 pub fn params(settings: &Settings) -> Result<Params, Failure> {
-    let mut params = settings.params()?;
+    // A burst then needs no second copy in the queue from the event loop, which has room for the longest payloads.
+    let mut params = settings.params()?.with_waiting_rumors();
     if let Some(label) = &settings.accept_cluster {
         params = params.with_accepted_cluster(label);
     }
