@@ -3,7 +3,7 @@
 use std::io::{BufRead, IsTerminal, Write};
 
 use bruit_agent::protocol::compact::{self, Frame};
-use bruit_agent::protocol::{Client, Control, Framing, Request, RumorOrder, parse, rumor};
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Framing, Request, RumorOrder, parse, rumor};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DIM, Paint};
 
@@ -30,7 +30,8 @@ pub struct Args {
     /// End after this many rumors
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// End after this time, with exit code 4 if fewer than --count rumors have arrived
+    /// End after this time, with exit code 4 if fewer than --count rumors have arrived. Rumors that wait
+    /// for the output are still printed
     #[arg(long, value_name = "TIME")]
     timeout: Option<humantime::Duration>,
     /// Print JSON lines
@@ -54,37 +55,34 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         let what = args.topic.as_ref().map_or_else(|| "all topics".to_owned(), |topic| format!("`{topic}`"));
         eprintln!("{}", Paint::stderr().paint(DIM, &format!("listening for rumors on {what}")));
     }
-    let seen = follow(&mut client, &limits, args)?;
+    // Agents of earlier versions do not name their buffer, and ignore the request to unsubscribe.
+    let can_unsubscribe = parse::<serde_json::Value>(&subscribed)?.get("buffer").is_some();
+    let seen = follow(&mut client, &limits, args, can_unsubscribe)?;
     limits.require_count(seen, "rumor").map_err(|no| no.advise("`bruit stat` counts the rumors of all topics"))
 }
 
-/// Prints all that has arrived together with one write. Returns the number of rumors.
-fn follow(client: &mut Client, limits: &Limits, args: &Args) -> Result<u64, Failure> {
-    let mut stdout = std::io::stdout().lock();
-    let mut printer = Printer { args, paint: Paint::stdout(), is_terminal: stdout.is_terminal(), out: Vec::new() };
-    let (mut received, mut seen, mut has_ended) = (Vec::new(), 0, false);
-    while let Some(patience) = limits.patience(seen) {
+/// Prints what arrives, until a limit is reached or the agent leaves. Returns the number of rumors.
+fn follow(client: &mut Client, limits: &Limits, args: &Args, can_unsubscribe: bool) -> Result<u64, Failure> {
+    let is_terminal = std::io::stdout().is_terminal();
+    let mut printer = Printer { args, paint: Paint::stdout(), is_terminal, out: Vec::new(), seen: 0 };
+    let mut received = Vec::new();
+    while let Some(patience) = limits.patience(printer.seen) {
         if !client.receive(&mut received, patience)? {
-            break;
+            return Ok(printer.seen);
         }
-        let mut rest = &received[..];
-        while !has_ended && !limits.is_complete(seen) {
-            match if args.payloads { printer.frame(&mut rest)? } else { printer.line(&mut rest)? } {
-                Some(Item::Rumor) => seen += 1,
-                Some(Item::Report) => {}
-                Some(Item::Farewell) => has_ended = true,
-                None => break,
-            }
-        }
-        received.drain(..received.len() - rest.len());
-        stdout.write_all(&printer.out)?;
-        stdout.flush()?;
-        printer.out.clear();
-        if has_ended {
-            return limits.on_farewell(client).map(|()| seen);
+        if printer.print_all(&mut received, limits)? {
+            return limits.on_farewell(client).map(|()| printer.seen);
         }
     }
-    Ok(seen)
+    if can_unsubscribe && !limits.is_complete(printer.seen) {
+        // The time has ended while this command was busy, so rumors may wait. The agent sends them, and then closes the
+        // connection. If it has ended already, the request fails, and its last lines can still be read.
+        let _ = client.sender()?.send(b"{\"cmd\":\"unsubscribe\"}\n");
+        while !limits.is_complete(printer.seen) && client.receive(&mut received, Some(ANSWER_WITHIN)).unwrap_or(false) {
+            printer.print_all(&mut received, limits)?;
+        }
+    }
+    Ok(printer.seen)
 }
 
 /// The kind of a line or a frame.
@@ -100,9 +98,31 @@ struct Printer<'a> {
     paint: Paint,
     is_terminal: bool,
     out: Vec<u8>,
+    /// The number of rumors so far.
+    seen: u64,
 }
 
 impl Printer<'_> {
+    /// Removes all complete items from `received`, up to the count, and prints them with one write. Returns whether the
+    /// agent has left.
+    fn print_all(&mut self, received: &mut Vec<u8>, limits: &Limits) -> Result<bool, Failure> {
+        let (mut rest, mut has_ended) = (&received[..], false);
+        while !has_ended && !limits.is_complete(self.seen) {
+            match if self.args.payloads { self.frame(&mut rest)? } else { self.line(&mut rest)? } {
+                Some(Item::Rumor) => self.seen += 1,
+                Some(Item::Report) => {}
+                Some(Item::Farewell) => has_ended = true,
+                None => break,
+            }
+        }
+        received.drain(..received.len() - rest.len());
+        let mut stdout = std::io::stdout().lock();
+        stdout.write_all(&self.out)?;
+        stdout.flush()?;
+        self.out.clear();
+        Ok(has_ended)
+    }
+
     /// Removes the first line from `bytes` and prints it, if it is complete.
     fn line(&mut self, bytes: &mut &[u8]) -> Result<Option<Item>, Failure> {
         let (line, rest) = bytes.split_at({ *bytes }.skip_until(b'\n')?);

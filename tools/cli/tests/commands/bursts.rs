@@ -4,6 +4,7 @@ use std::io::{BufRead, Read, Write};
 use std::net::Shutdown;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use bruit::Class;
 use bruit_agent::protocol::compact::Frame;
@@ -151,8 +152,7 @@ fn stalled_subscribers_are_bounded_and_told_their_losses() {
     const BUFFER: u64 = 100_000;
     let [a, b] = pair_with(&scratch("burst-stalled"), &format!("subscriber_buffer = {BUFFER}\n"));
     let mut stalled = subscriber_of_frames(&b);
-    publish_burst(&a, BURST);
-    until("all have arrived", || b.ask(&["stat", "--json"]).json()["counters"]["rumors_delivered"] == BURST);
+    deliver_burst(&a, &b);
     let unread = || b.ask(&["info", "--json"]).json()["clients"]["line_bytes"]["used"].as_u64().expect("a number");
     assert!(unread() <= BUFFER);
     let (mut next, mut lost, mut bytes) = (1, 0, Vec::new());
@@ -169,6 +169,40 @@ fn stalled_subscribers_are_bounded_and_told_their_losses() {
         }
     }
     assert!(next == BURST + 1 && lost > 0 && unread() == 0, "{next}, {lost} lost");
+}
+
+/// Publishes a burst, and waits until it has arrived at `b`.
+fn deliver_burst(a: &Agent, b: &Agent) {
+    publish_burst(a, BURST);
+    until("all have arrived", || b.ask(&["stat", "--json"]).json()["counters"]["rumors_delivered"] == BURST);
+}
+
+#[test]
+fn stalled_subscribers_are_told_their_losses_when_the_agent_leaves() {
+    let [a, mut b] = cluster(&scratch("burst-stalled-end"));
+    let mut stalled = Subscription::start("subscribe", &b, &["t"]);
+    deliver_burst(&a, &b);
+    b.signal("TERM");
+    assert_eq!(b.end(), Some(0));
+    let lines: Vec<Value> =
+        stalled.lines.by_ref().lines().map(|line| serde_json::from_str(&line.expect("text")).expect("JSON")).collect();
+    let (last, rumors) = lines.split_last().expect("some lines");
+    assert!(rumors.iter().all(|line| line["event"] == "rumor"));
+    assert_eq!((&last["event"], &last["lost"]), (&json!("resync"), &json!(BURST - rumors.len() as u64)));
+    assert_eq!(stalled.end(), Some(0));
+}
+
+#[test]
+fn a_timeout_drops_nothing_that_waits_for_the_output() {
+    let [a, b] = cluster(&scratch("burst-timeout"));
+    let mut slow = Subscription::start("subscribe", &b, &["t", "--timeout", "3s"]);
+    // So the time ends during a pause, however long the burst takes.
+    slow.signal("STOP");
+    let stopped_at = Instant::now();
+    deliver_burst(&a, &b);
+    until("the time is over", || stopped_at.elapsed() > Duration::from_secs(3));
+    slow.signal("CONT");
+    assert_eq!((slow.lines.by_ref().lines().count() as u64, slow.end()), (BURST, Some(0)));
 }
 
 #[test]

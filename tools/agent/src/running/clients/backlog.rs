@@ -23,7 +23,7 @@ pub struct Backlog {
 #[derive(Debug, Default)]
 struct State {
     /// The waiting bytes. All chunks but the last are full, so an item may lie in several.
-    chunks: VecDeque<Vec<u8>>,
+    chunks: VecDeque<Chunk>,
     /// An empty chunk that the reader has given back.
     spare: Vec<u8>,
     bytes: usize,
@@ -31,6 +31,16 @@ struct State {
     lost: u64,
     reader_sleeps: bool,
     is_closed: bool,
+    is_cut: bool,
+}
+
+#[derive(Debug)]
+struct Chunk {
+    bytes: Vec<u8>,
+    /// The number of first bytes that belong to an item which begins in an earlier chunk.
+    continued: usize,
+    /// The number of rumors that the items which begin in this chunk stand for.
+    rumors: u64,
 }
 
 impl Backlog {
@@ -51,7 +61,7 @@ impl Backlog {
             if state.lost > 0 || state.bytes > 0 && state.bytes + item.len() > self.bytes_max {
                 state.lost = state.lost.saturating_add(rumors);
             } else {
-                state.append(item);
+                state.append(item, rumors);
             }
         }
         let wakes = state.bytes > 0 && std::mem::take(&mut state.reader_sleeps);
@@ -77,8 +87,8 @@ impl Backlog {
         };
         state = self.filled.wait_timeout_while(state, patience, sleeps).unwrap_or_else(PoisonError::into_inner).0;
         if let Some(chunk) = state.chunks.pop_front() {
-            state.bytes -= chunk.len();
-            return Ok(Taken::One(chunk));
+            state.bytes -= chunk.bytes.len();
+            return Ok(Taken::One(chunk.bytes));
         }
         match std::mem::take(&mut state.lost) {
             0 if state.is_closed => Err(RecvTimeoutError::Disconnected),
@@ -93,6 +103,29 @@ impl Backlog {
         self.filled.notify_one();
     }
 
+    /// Accepts no more items, and counts those that wait as lost. An item of which a part was taken stays.
+    pub fn cut(&self) {
+        let mut state = locked(&self.state);
+        let mut continues = true;
+        for mut chunk in std::mem::take(&mut state.chunks) {
+            state.lost = state.lost.saturating_add(chunk.rumors);
+            let kept = if continues { chunk.continued } else { 0 };
+            continues &= kept == chunk.bytes.len();
+            state.bytes -= chunk.bytes.len() - kept;
+            chunk.bytes.truncate(kept);
+            if kept > 0 {
+                state.chunks.push_back(Chunk { rumors: 0, ..chunk });
+            }
+        }
+        (state.is_closed, state.is_cut) = (true, true);
+        self.filled.notify_one();
+    }
+
+    /// Whether [`Backlog::cut`] was called.
+    pub fn is_cut(&self) -> bool {
+        locked(&self.state).is_cut
+    }
+
     /// Returns the number of bytes that wait to be read.
     pub fn unread_bytes(&self) -> usize {
         locked(&self.state).bytes
@@ -100,18 +133,24 @@ impl Backlog {
 }
 
 impl State {
-    fn append(&mut self, mut item: &[u8]) {
+    fn append(&mut self, item: &[u8], rumors: u64) {
         self.bytes += item.len();
-        while !item.is_empty() {
+        let mut rest = item;
+        while !rest.is_empty() {
             match self.chunks.back_mut() {
-                Some(last) if last.len() < CHUNK => {
-                    let (fitting, rest) = item.split_at(item.len().min(CHUNK - last.len()));
-                    last.extend_from_slice(fitting);
-                    item = rest;
+                Some(last) if last.bytes.len() < CHUNK => {
+                    let (fitting, later) = rest.split_at(rest.len().min(CHUNK - last.bytes.len()));
+                    last.bytes.extend_from_slice(fitting);
+                    if rest.len() == item.len() {
+                        last.rumors = last.rumors.saturating_add(rumors);
+                    } else {
+                        last.continued = fitting.len();
+                    }
+                    rest = later;
                 }
                 Some(_) | None => {
                     self.spare.reserve_exact(CHUNK);
-                    self.chunks.push_back(std::mem::take(&mut self.spare));
+                    self.chunks.push_back(Chunk { bytes: std::mem::take(&mut self.spare), continued: 0, rumors: 0 });
                 }
             }
         }
@@ -146,8 +185,19 @@ mod tests {
         let backlog = Backlog::new(3 * CHUNK);
         let all: Vec<u8> = (0..3 * CHUNK).map(|at| (at % 251) as u8).collect();
         backlog.put(all.chunks(CHUNK / 2 + 1).map(|item| (item, 1)));
-        assert_eq!(locked(&backlog.state).chunks.iter().map(Vec::capacity).sum::<usize>(), all.len());
+        assert_eq!(locked(&backlog.state).chunks.iter().map(|chunk| chunk.bytes.capacity()).sum::<usize>(), all.len());
         assert!(all.chunks(CHUNK).all(|chunk| next(&backlog) == Ok(Taken::One(chunk.to_vec()))));
+    }
+
+    #[test]
+    fn a_cut_completes_the_item_that_was_begun() {
+        let backlog = Backlog::new(9 * CHUNK);
+        let long = vec![7; 2 * CHUNK + 5];
+        backlog.put([(&long[..], 1), (b"a", 1), (&long, 1), (b"40 were lost", 40)].into_iter());
+        assert_eq!(next(&backlog), Ok(Taken::One(vec![7; CHUNK])));
+        backlog.cut();
+        let rest = [Taken::One(vec![7; CHUNK]), Taken::One(vec![7; 5]), Taken::Lost(42)];
+        assert!(std::iter::from_fn(|| next(&backlog).ok()).eq(rest) && backlog.unread_bytes() == 0);
     }
 
     #[test]

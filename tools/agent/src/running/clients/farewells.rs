@@ -44,17 +44,17 @@ impl Farewells {
 
 impl Farewell<'_> {
     /// Sends the last line, if the node has left.
-    pub fn send(self, out: &Stream) -> io::Result<()> {
-        self.send_as(out, Framing::Json)
+    pub fn send(self, mut out: &Stream) -> io::Result<()> {
+        out.write_all(&self.encoded(Framing::Json))
     }
 
-    /// Like [`Farewell::send`], for a client with this framing.
-    pub fn send_as(self, mut out: &Stream, framing: Framing) -> io::Result<()> {
+    /// Returns the last line for a client with this framing. It is empty unless the node has left.
+    pub fn encoded(&self, framing: Framing) -> Vec<u8> {
         let mut last = Vec::new();
         if has_left(self.1) {
             write_document(&output::json(&event::headed(event::ENDED, [])), framing, &mut last);
         }
-        out.write_all(&last)
+        last
     }
 }
 

@@ -145,6 +145,13 @@ impl RumorSubscriptions {
         locked(&self.all).list.iter().for_each(|subscriber| subscriber.backlog.close());
     }
 
+    /// Replaces the lines that wait by the report of their loss. Returns whether there is any subscriber.
+    pub fn cut(&self) -> bool {
+        let all = locked(&self.all);
+        all.list.iter().for_each(|subscriber| subscriber.backlog.cut());
+        all.list.iter().any(|subscriber| subscriber.framing.is_some())
+    }
+
     /// Changes the node's subscriptions to match what all subscribers want together.
     fn tell_node(&self, handle: &Handle) -> Result<(), CommandError> {
         let mut subscribed = locked(&self.subscribed);

@@ -13,7 +13,7 @@ pub fn rumors(shared: &Shared) {
     loop {
         match shared.cx.handle.next_rumor(Duration::from_secs(60)) {
             Some(first) => pass_on(shared, first, &mut batch),
-            None if shared.cx.has_ended() => return,
+            None if shared.cx.has_ended() => return shared.subscriptions.close(),
             None => {}
         }
     }
