@@ -7,7 +7,7 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use bruit::net::{Builder, Change, Delivery, Handle, Incoming, Options};
-use bruit::{Class, Event, Order, Profile, Topic, Write};
+use bruit::{Class, Event, FastSuspicion, Order, Profile, Topic, Write};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
@@ -159,6 +159,28 @@ fn the_descriptor_is_readable_while_something_waits() {
         poll.poll(&mut events, Some(Duration::ZERO)).expect("the selector works");
         assert!(!events.is_empty(), "the descriptor of a node that has ended stays readable");
     }
+}
+
+#[test]
+fn pings_do_not_make_the_descriptor_readable() {
+    let start = |name: &str, seeds: &[SocketAddr]| {
+        let builder = Builder::new(name).expect("a name").cluster("pings").fast_suspicion(FastSuspicion::default());
+        builder.bind(([127, 0, 0, 1], 0).into()).seeds(seeds.iter().copied()).start().expect("a free port")
+    };
+    let a = start("a", &[]);
+    let b = start("b", &[a.addr()]);
+    let readiness = b.readiness().expect("a pipe");
+    let (mut poll, mut events) = (Poll::new().expect("a selector"), Events::with_capacity(1));
+    poll.registry().register(&mut SourceFd(&readiness.as_raw_fd()), Token(0), Interest::READABLE).expect("a pipe");
+    let (mut wake_ups, mut items) = (0, 0);
+    until("many pings are sent", || {
+        poll.poll(&mut events, Some(Duration::ZERO)).expect("the selector works");
+        wake_ups += usize::from(!events.is_empty());
+        items += std::iter::from_fn(|| b.try_next()).count();
+        b.stats().counters.iter().any(|(name, count)| *name == "fast_pings" && *count >= 50)
+    });
+    // The descriptor is readable at first.
+    assert!(items > 0 && wake_ups <= 1 + items, "{wake_ups} wake-ups for {items} items");
 }
 
 #[test]

@@ -54,6 +54,11 @@ impl LoopSide {
         lost
     }
 
+    /// Whether changes of watched keys wait for the reader.
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
     /// If the reader has lost changes of watched keys, queues a marker with their number. Returns `false` if the queue
     /// has no room for the marker yet.
     pub(crate) fn report_lost_items(&mut self) -> bool {

@@ -98,12 +98,14 @@ impl Endpoint {
         }
     }
 
-    /// Wakes the threads of the program that wait for rumors. Makes the node's file descriptor readable even if there
-    /// were no rumors, because the round may have queued events or changes.
+    /// Wakes the threads of the program that wait for rumors. Also makes the node's file descriptor readable if events,
+    /// notices or changes wait.
     pub(super) fn wake_readers(&mut self) {
         self.deliveries.wake_readers();
-        // The file descriptor belongs to the first event loop.
-        self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
+        if !self.events.is_empty() || !self.notices.is_empty() || self.state.has_changes() {
+            // The file descriptor belongs to the first event loop.
+            self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
+        }
     }
 
     /// Tells the handles and the log how many rumors the node has not sent. Call this when it has left or ends.
