@@ -1,8 +1,9 @@
 //! Tests of fast suspicion: it is fast, it kills nobody, and it calms down if hosts are busy.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit::sim::{Build, Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::{Kind, State};
 use bruit::{Class, Config, Counters, Event, FastSuspicion, Params, Profile, Publication, Span, Topic};
 
@@ -197,6 +198,33 @@ fn fast_pings_carry_no_rumors() {
     world.publish(hosts[0], rumor).expect("there is room");
     world.run_for(Span::millis(50));
     assert!(total(&world, |counters| counters.rumors_told) <= 2, "only an ordinary probe can have taken it along");
+}
+
+#[test]
+fn most_pings_leave_with_an_ack() {
+    /// The moments at which each host has sent datagrams.
+    #[derive(Default)]
+    struct Moments(BTreeSet<(HostId, bruit::Instant)>);
+
+    impl Observer for Moments {
+        fn sent(&mut self, passing: &Passing<'_>) {
+            self.0.insert((passing.from, passing.at));
+        }
+    }
+
+    let mut world = World::watched(12, Bounds::default(), Moments::default());
+    let (params, mut seeds) = (fast(params(Profile::Lan, 32)), Vec::new());
+    for n in 0..24 {
+        let host = world.start(&Spec::new(&name(n), params.clone()), &seeds).expect("a good spec");
+        seeds = vec![world.addr(host)];
+        world.run_for(Span::micros(103_700));
+    }
+    world.run_for(Span::secs(5));
+    world.observer.0.clear();
+    world.run_for(Span::secs(1));
+    // Each node sends 100 pings and 100 acks.
+    let moments = world.observer.0.len() / 24;
+    assert!((100..150).contains(&moments), "{moments}");
 }
 
 #[test]

@@ -226,7 +226,7 @@ impl Members {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
             if nonce::is_fast(nonce) {
-                self.fast_watch.is_in_datagram = true;
+                self.note_fast_ping(cx);
                 return cx.answer(sender, Message::FastAck { nonce });
             }
             self.note_ping(cx, slot);

@@ -26,6 +26,9 @@ use crate::wire::{Claim, FAST_PINGS_VERSION, NackReason, State};
 const DIRECTIONS: [Direction; 2] = [Direction::Forward, Direction::Backward];
 /// The predecessor is pinged after a silence of this many thousandths of an interval.
 const PREDECESSOR_AFTER_PERMILLE: u64 = 1_500;
+/// The pings of an interval may leave this many thousandths of it early, if the node is awake anyway. So two pings are
+/// less than two intervals apart, and the rate stays the same.
+const EARLY_PERMILLE: u64 = 750;
 
 /// The progress of watching one neighbour.
 #[derive(Clone, Copy, Debug)]
@@ -99,7 +102,8 @@ impl Members {
     pub(crate) fn on_fast_timer(&mut self, cx: &mut Context) {
         let Some(params) = cx.params.fast.filter(|_| cx.phase() == Phase::Joined) else { return };
         let (now, due, is_late) = (cx.now(), self.fast_watch.pings_at, self.is_fast_timer_late(cx, params));
-        if due <= now {
+        let pings = self.may_ping_neighbours(cx, params);
+        if pings {
             self.fast_watch.pings_at = if now < due + params.interval { due } else { now } + params.interval;
         }
         self.choose_fast_neighbours(cx, params);
@@ -107,7 +111,7 @@ impl Members {
         for (at, direction) in DIRECTIONS.into_iter().enumerate() {
             let Some(mut neighbour) = self.fast_watch.neighbours[at] else { continue };
             neighbour.stage = self.current_stage(cx, &neighbour, is_late);
-            if due <= now {
+            if pings {
                 self.ping_neighbour(cx, &mut neighbour, direction, params);
             }
             let lacks_helpers = self.watch_silence(cx, &mut neighbour, params);
@@ -117,6 +121,19 @@ impl Members {
             }
         }
         self.push_changed_members(cx);
+    }
+
+    fn may_ping_neighbours(&self, cx: &Context, params: FastParams) -> bool {
+        self.fast_watch.pings_at <= cx.now() + params.interval.permille(EARLY_PERMILLE)
+    }
+
+    /// Notes a fast ping of another member. This node's own pings leave together with the ack if they are due soon. That
+    /// saves a wake-up and a system call, which cost far more than the datagrams.
+    pub(super) fn note_fast_ping(&mut self, cx: &mut Context) {
+        self.fast_watch.is_in_datagram = true;
+        if cx.phase() == Phase::Joined && cx.params.fast.is_some_and(|params| self.may_ping_neighbours(cx, params)) {
+            cx.arm_earlier(Timer::FastWatch, cx.now());
+        }
     }
 
     /// Whether this node has missed a whole interval, so that a silence may be its own fault.
