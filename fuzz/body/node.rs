@@ -16,18 +16,18 @@ use bruit::extensions::rumor_ends::RawRumorEnd;
 use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::seal::{Key, Keyring, SealDrops, Sealing};
 use bruit::wire::{
-    Binding, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus,
-    StatePoint, StateWant, Writer,
+    Binding, Claim, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus,
+    State, StatePoint, StateWant, Writer,
 };
 use bruit::{
-    BootId, Class, ClusterKey, Config, Counters, Event, Identity, Incarnation, Input, Instant, Limits, Name, Node,
-    NodeId, Order, Params, Phase, Profile, Publication, RumorId, Span, Topic, Write,
+    BootId, Class, ClusterKey, Config, Counters, Event, FastSuspicion, Identity, Incarnation, Input, Instant, Limits,
+    Name, Node, NodeId, Order, Params, Phase, Profile, Publication, RumorId, Span, Topic, Write,
 };
 
 use crate::cast::{Actor, CAST, LABEL};
 use crate::envelope::Envelope;
 use crate::generate;
-use crate::record::{Record, Tone};
+use crate::record::{Member, Record, Tone};
 use crate::reseal::{CHECK, reseal};
 use crate::seal_bytes::{self, seal};
 
@@ -46,15 +46,25 @@ const SECRETS: [[u8; 32]; 3] = [*b"0123456789abcdef0123456789abcdef", *b"fedcba9
 /// Returns the counters of the node and the number of datagrams that it dropped because of their seals. They show how
 /// much the script has exercised.
 pub fn run(input: &[u8], sealed: bool) -> (Counters, SealDrops) {
-    let mut u = Unstructured::new(input);
-    let mut stage = Stage::new(u.arbitrary().unwrap_or_default(), sealed);
-    // A script that runs out of bytes has ended. This is not a failure.
-    let _ended = script(&mut stage, &mut u);
+    run_fast(input, sealed);
     questions::run(input, sealed);
     if !sealed {
         let _ended = voters::script(&mut Unstructured::new(input));
         folds::run(input);
     }
+    play(input, sealed, None)
+}
+
+/// Runs the script on a node with fast suspicion. Returns its counters.
+pub fn run_fast(input: &[u8], sealed: bool) -> Counters {
+    play(input, sealed, Some(FastSuspicion::default())).0
+}
+
+fn play(input: &[u8], sealed: bool, fast: Option<FastSuspicion>) -> (Counters, SealDrops) {
+    let mut u = Unstructured::new(input);
+    let mut stage = Stage::new(u.arbitrary().unwrap_or_default(), sealed, fast);
+    // A script that runs out of bytes has ended. This is not a failure.
+    let _ended = script(&mut stage, &mut u);
     (stage.node.counters().clone(), stage.node.seal_drops())
 }
 
@@ -137,7 +147,7 @@ impl Rumors {
 impl Stage {
     /// Makes a node with small capacities and budgets, so that a short script can exhaust each of them. With `alone`
     /// the node founds a cluster. Otherwise it has to join through another actor. With `sealed` it has keys.
-    fn new(alone: bool, sealed: bool) -> Self {
+    fn new(alone: bool, sealed: bool, fast: Option<FastSuspicion>) -> Self {
         let limits = Limits {
             members: 5,
             profile_bytes: 64,
@@ -174,6 +184,9 @@ impl Stage {
             let keys = Keyring::new(SECRETS[..2].iter().map(Key::from_bytes)).expect("two keys");
             params = params.with_sealing(Sealing::new(keys)).expect("short rumors");
         }
+        if let Some(fast) = fast {
+            params = params.with_fast_suspicion(fast).expect("the defaults fit every profile");
+        }
         let [me, seed, ..] = CAST;
         let name = Name::new(me.name).expect("a good name");
         let identity =
@@ -195,8 +208,39 @@ impl Stage {
         let joined = stage.node.handle_input(stage.now, Input::Join(if alone { &[] } else { &seeds }));
         assert_eq!(joined, Ok(()), "a fresh node may join");
         stage.drain();
+        if let Some(fast) = fast {
+            stage.meet_neighbours(fast);
+        }
         stage.check();
         stage
+    }
+
+    /// Introduces three members, which answer all pings for an interval. The node then watches two of them. A script
+    /// would hardly get that far by itself.
+    fn meet_neighbours(&mut self, fast: FastSuspicion) {
+        // The datagrams with the next packet counters are sealed correctly.
+        self.counter = 2;
+        for actor in &CAST[1..4] {
+            let (subject, boot) = (actor.id(), actor.boot);
+            let claim =
+                Claim { subject, incarnation: Incarnation::FIRST, state: State::Alive, accuser: 0, boot: boot.short() };
+            let (name, zone) = (actor.name.to_owned(), "z".to_owned());
+            let member = Member { claim, boot, addr: actor.addr, protocol: (1, u8::MAX), name, zone, tags: Vec::new() };
+            let envelope = self.envelope(*actor, Some(CAST[0].boot), true);
+            self.say(&envelope, &[Record::Profile(member)]);
+        }
+        self.now = self.now + Span::from(fast.interval);
+        self.input(Input::Tick);
+        self.drain();
+        for (actor, bytes) in core::mem::take(&mut self.heard) {
+            for record in read_as(actor.boot, &bytes).unwrap_or_default() {
+                if let Record::Ping { nonce } = record {
+                    let envelope = self.envelope(actor, Some(CAST[0].boot), true);
+                    self.say(&envelope, &[Record::Ack { nonce }]);
+                }
+            }
+        }
+        self.drain();
     }
 
     fn step(&mut self, u: &mut Unstructured<'_>) -> Result<()> {

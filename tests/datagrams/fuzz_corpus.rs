@@ -51,6 +51,21 @@ fn node_corpora_reach_questions_and_answers() {
 }
 
 #[test]
+fn node_corpus_reaches_fast_suspicion() {
+    let plain = replay("node", 30, |input| node::run_fast(input, false));
+    for reached in [plain, replay("node", 30, |input| node::run_fast(input, true))] {
+        let total = |count: fn(&Counters) -> u64| reached.iter().map(count).sum::<u64>();
+        let totals = [
+            total(|c| c.fast_pings),
+            total(|c| c.fast_pushes),
+            total(|c| c.fast_silences),
+            total(|c| c.fast_suspicions),
+        ];
+        assert!(!totals.contains(&0), "{totals:?}");
+    }
+}
+
+#[test]
 fn sealed_corpus_covers_all_seals() {
     let run = |input: &[u8]| node::run(input, true);
     // The scripts for a node without keys are valid for one with keys too.
