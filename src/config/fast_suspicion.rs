@@ -62,6 +62,15 @@ impl Params {
         let most = self.probe_interval.min(self.pause_to_forgive / SILENCE_INTERVALS_MIN);
         in_range("fast_interval", interval.as_nanos(), least.as_nanos(), most.as_nanos())?;
         let least = interval * SILENCE_INTERVALS_MIN;
+        if silence < least {
+            let (less_is, more_is) = (least.as_nanos(), silence.as_nanos());
+            return Err(ConfigError::Contradiction {
+                less: "3 * fast_interval",
+                less_is,
+                more: "fast_silence",
+                more_is,
+            });
+        }
         in_range("fast_silence", silence.as_nanos(), least.as_nanos(), self.pause_to_forgive.as_nanos())?;
         Ok(Self { fast: Some(FastParams { interval, silence }), ..self })
     }

@@ -334,7 +334,7 @@ impl fmt::Display for ConfigError {
 impl core::error::Error for ConfigError {}
 
 /// The configuration fields that hold durations.
-const DURATION_FIELDS: [&str; 23] = [
+const DURATION_FIELDS: [&str; 24] = [
     "probe_interval",
     "ack_floor",
     "ack_prior",
@@ -352,6 +352,7 @@ const DURATION_FIELDS: [&str; 23] = [
     "down_retention",
     "fence_ttl",
     "fast_interval",
+    "3 * fast_interval",
     "fast_silence",
     "options.spin",
     "stable_for",

@@ -38,7 +38,10 @@ fn fast_suspicion_and_the_priority_are_checked() {
     let mut hasty = bruit::FastSuspicion::default();
     hasty.silence = hasty.interval;
     let refusal = |builder: Builder| builder.start().expect_err("out of range").to_string();
-    assert_eq!(refusal(builder("a", &[]).fast_suspicion(hasty)), "fast_silence is 10ms; it can be 30ms to 300ms");
+    assert_eq!(
+        refusal(builder("a", &[]).fast_suspicion(hasty)),
+        "3 * fast_interval (30ms) is above fast_silence (10ms); lower the first or raise the second"
+    );
     assert_eq!(refusal(builder("a", &[]).realtime_priority(100)), "realtime_priority is 100; it can be 0 to 99");
 }
 

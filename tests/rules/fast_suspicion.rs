@@ -273,7 +273,7 @@ fn settings_are_checked() {
     let cases = [
         (refusal(0, 50, 10_000), "fast_interval is 0s; it can be 1ms to "),
         (refusal(10, 50, 200), "fast_interval is 10ms; it can be 20ms to "),
-        (refusal(10, 29, 10_000), "fast_silence is 29ms; it can be 30ms to 1s"),
+        (refusal(10, 29, 10_000), "3 * fast_interval (30ms) is above fast_silence (29ms); lower the first"),
         (refusal(10, 1_001, 10_000), "fast_silence is 1001ms; it can be 30ms to 1s"),
     ];
     for (said, expected) in cases {

@@ -58,7 +58,8 @@ impl Holding {
             let advice = format!("{what} is made and will spread, so do not repeat it; see `bruit doctor` and `{see}`");
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
         }
-        let (so_many, percent) = (format!("{} of {} members", held.held, held.of), share * 100.0);
+        let counted = if held.voters { "voters" } else { "members" };
+        let (so_many, percent) = (format!("{} of {} {counted}", held.held, held.of), share * 100.0);
         if !held.unable.is_empty() {
             let mut cause = format!("{so_many} have {what} on disk, and not {percent} %");
             let mut advice = format!("{what} is made and continues to spread");
@@ -87,16 +88,27 @@ impl Holding {
 pub fn text(held: Option<&Held>) -> String {
     let Some(held) = held else { return String::new() };
     let zones: Vec<String> = held.by_zone.iter().map(|z| format!("{} {} of {}", zone(&z.zone), z.held, z.of)).collect();
+    let (counted, in_zones) = if held.voters { (" voters", "all members: ") } else { ("", "") };
     // Show zones only if there are several.
-    let zones = if zones.len() > 1 { format!(" ({})", zones.join(", ")) } else { String::new() };
+    let zones = if zones.len() > 1 { format!(" ({in_zones}{})", zones.join(", ")) } else { String::new() };
     let (took, asked) = (micros((held.took_ms * 1e3) as u64), count(held.datagrams, "datagram"));
     let verb = if held.stored { "stored" } else { "held" };
-    format!("{verb} by {} of {}{zones} after {took}; asked with {asked}\n", held.held, held.of)
+    format!("{verb} by {} of {}{counted}{zones} after {took}; asked with {asked}\n", held.held, held.of)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn voters_are_told_apart_from_the_members_of_zones() {
+        let zones = [("eu", 3), ("us", 2)].map(|(zone, n)| serde_json::json!({"zone": zone, "held": n, "of": n}));
+        let held = serde_json::json!({
+            "met": true, "held": 3, "of": 3, "voters": true, "by_zone": zones, "missing": [], "took_ms": 1, "datagrams": 4
+        });
+        let text = text(Some(&serde_json::from_value(held).expect("a document")));
+        assert!(text.starts_with("held by 3 of 3 voters (all members: eu 3 of 3, us 2 of 2) after"), "{text}");
+    }
 
     #[test]
     fn shares_are_percentages_or_fractions() {

@@ -230,9 +230,12 @@ pub(crate) fn described(error: &ConfigError) -> (Vec<String>, String) {
             (vec![key(field)], format!("{} is {got}; it can be {min} to {max}", key(field)))
         }
         ConfigError::Contradiction { less, less_is, more, more_is } => {
+            // The lower value may be a multiple of a field, as in `3 * fast_interval`.
+            let (factor, less) = less.split_at(less.rfind(' ').map_or(0, |at| at + 1));
             let (less_is, more_is) = (shown(less, *less_is), shown(more, *more_is));
             let (less, more) = (key(less), key(more));
-            let what = format!("{less} ({less_is}) is above {more} ({more_is}); lower the first or raise the second");
+            let what =
+                format!("{factor}{less} ({less_is}) is above {more} ({more_is}); lower the first or raise the second");
             (vec![less, more], what)
         }
         ConfigError::NotAMultiple { field, got, of } => {

@@ -61,6 +61,7 @@ fn wrong_settings_are_named() {
     assert_eq!(check("BRUIT_FAST_SILENCE", "30ms").code, 0);
     let cases = [
         ("BRUIT_FAST_SILENCE", "2s", "BRUIT_FAST_SILENCE: fast_silence is 2s; it can be 30ms to 1s"),
+        ("BRUIT_FAST_INTERVAL", "20ms", "BRUIT_FAST_INTERVAL: 3 * fast_interval (60ms) is above fast_silence (50ms)"),
         ("BRUIT_REALTIME_PRIORITY", "100", "BRUIT_REALTIME_PRIORITY: realtime_priority is 100; it can be 0 to 99"),
     ];
     for (variable, value, said) in cases {

@@ -260,6 +260,9 @@ pub struct Held {
     pub held: u32,
     /// How many members are up, or the number of voters if the agent's configuration declares any.
     pub of: u32,
+    /// Whether `held` and `of` count voters.
+    #[serde(default)]
+    pub voters: bool,
     /// For each zone, how many members hold the write and how many are up.
     pub by_zone: Vec<HeldInZone>,
     /// The names of the members that do not hold the write, or have not answered.

@@ -81,6 +81,7 @@ impl<'a> Waiting<'a> {
             ready: Some(self.is_ready),
             held,
             of,
+            voters: voters.is_some(),
             by_zone: zones.into_iter().map(|(zone, (held, of))| HeldInZone { zone, held, of }).collect(),
             missing: missing.map(|(id, _)| roster.name(*id)).collect(),
             stored: self.asked.stored,

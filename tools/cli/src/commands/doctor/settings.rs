@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bruit_agent::protocol::examination::{Comparison, Difference, Examination, Group};
 use bruit_agent::protocol::status::Severity;
+use bruit_config::AgentProfile;
 use bruit_terminal::output::{count, named};
 
 use super::Check;
@@ -22,6 +23,8 @@ enum Harm {
     Limits,
     DatagramSize,
     Timing,
+    /// Two agents suspect at different speeds, but agree on the timers of a death.
+    FastSuspicion,
     /// The difference only changes the speed and the cost of gossip.
     Little,
 }
@@ -30,12 +33,16 @@ impl Harm {
     /// Classifies `difference`. `all` holds every difference of the same group.
     fn of(difference: &Difference, all: &[Difference]) -> Self {
         let is_one_sided = |one: &Difference| one.here.is_empty() || one.there.is_empty();
+        let base = |profile: &str| AgentProfile::from_name(profile).map(AgentProfile::base);
+        let has_one_base = || base(&difference.here).is_some_and(|here| Some(here) == base(&difference.there));
         match difference.key.as_str() {
             "voters" | "fence_ttl" if !is_one_sided(difference) => Self::TwoMajorities,
             // An agent that declares voters without a tag counts all members.
             "voter_tag" if !all.iter().any(|one| one.key == "voters" && is_one_sided(one)) => Self::TwoMajorities,
             "voters" | "voter_tag" | "fence_ttl" | "minority_writes" => Self::Voting,
             "protocol.max_datagram" => Self::DatagramSize,
+            "profile" if has_one_base() => Self::FastSuspicion,
+            key if key.starts_with("fast_") => Self::FastSuspicion,
             "profile" | "zones.down_after" => Self::Timing,
             key if key.starts_with("limits.") => Self::Limits,
             key if ["probe_", "ack_", "suspicion_", "_retention"].iter().any(|part| key.contains(part)) => Self::Timing,
@@ -46,7 +53,9 @@ impl Harm {
     const fn severity(self) -> Severity {
         match self {
             Self::TwoMajorities => Severity::Critical,
-            Self::Voting | Self::Limits | Self::DatagramSize | Self::Timing | Self::Little => Severity::Warning,
+            Self::Voting | Self::Limits | Self::DatagramSize | Self::Timing | Self::FastSuspicion | Self::Little => {
+                Severity::Warning
+            }
         }
     }
 
@@ -70,6 +79,10 @@ impl Harm {
             Self::Timing => {
                 "Harmful under load or loss: agents suspect and forget at different speeds. Set the same values, and \
                  restart one agent after the other"
+            }
+            Self::FastSuspicion => {
+                "Harmless: deaths take the same time, but some members hear of a suspicion late. Set the same values at \
+                 all agents of a zone"
             }
             Self::Little => {
                 "Harmless for a while: gossip may be slower or cost more. Set the same values, and restart one agent \
@@ -185,6 +198,9 @@ mod tests {
             ("limits.members", "1024", "64", Harm::Limits),
             ("protocol.max_datagram", "1200", "8900", Harm::DatagramSize),
             ("protocol.probe_interval", "1s", "2s", Harm::Timing),
+            ("profile", "lan", "realtime", Harm::FastSuspicion),
+            ("profile", "wan", "realtime", Harm::Timing),
+            ("fast_silence", "50ms", "80ms", Harm::FastSuspicion),
             ("protocol.fanout", "4", "3", Harm::Little),
         ];
         for (key, here, there, harm) in cases {
