@@ -19,7 +19,7 @@
 use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{MemoryNeed, Progress, Runs, trace_of};
-use super::{Base, Memory, SetupError, check_capacities, check_watch, millis};
+use super::{Base, Memory, SetupError, check_capacities, millis};
 use crate::config::{Params, Profile};
 use crate::node::Node;
 use crate::sim::{Death, HostId, Spec, World};
@@ -120,9 +120,7 @@ pub struct Report {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    setup.base.check_nodes(10)?;
-    setup.runs.check()?;
-    check_watch(setup.watch)?;
+    setup.base.check_watched(10, setup.runs, setup.watch)?;
     if let Some(&got) = setup.rates.iter().find(|rate| !(0.01..=10_000.0).contains(*rate)) {
         return Err(SetupError::OutOfRange { field: "rate", got, min: 0.01, max: 10_000.0 });
     }

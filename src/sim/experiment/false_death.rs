@@ -6,7 +6,7 @@
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Memory, SetupError, check_capacities, check_watch};
+use super::{Base, Memory, SetupError, check_capacities};
 use crate::config::Profile;
 use crate::events::Event;
 use crate::sim::{HostId, Link, Observer, World};
@@ -77,9 +77,7 @@ pub struct Report {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    setup.base.check_nodes(2)?;
-    setup.runs.check()?;
-    check_watch(setup.watch)?;
+    setup.base.check_watched(2, setup.runs, setup.watch)?;
     let each = setup.runs.count;
     let all_runs = Runs { count: each * setup.losses_permille.len() as u32, seed: 0 };
     let params = setup.base.params(0)?;

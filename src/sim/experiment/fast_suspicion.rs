@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, SetupError, check_watch, millis};
+use super::{Base, SetupError, millis};
 use crate::config::{FastSuspicion, Params, Profile};
 use crate::events::Event;
 use crate::measure::Counters;
@@ -80,9 +80,7 @@ pub struct Report {
 /// # Errors
 /// If the setup is not valid, or the nodes do not form a cluster.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    setup.base.check_nodes(2)?;
-    setup.runs.check()?;
-    check_watch(setup.watch)?;
+    setup.base.check_watched(2, setup.runs, setup.watch)?;
     if setup.starved > setup.base.nodes {
         let (got, max) = (f64::from(setup.starved), f64::from(setup.base.nodes));
         return Err(SetupError::OutOfRange { field: "starved", got, min: 0.0, max });
@@ -138,7 +136,8 @@ fn play(setup: &Setup, params: &Params, seed: u64) -> Result<RunResult, SetupErr
     Ok(RunResult { stops, datagrams_per_node_s, false_suspicions, false_deaths, trace: world.trace() })
 }
 
-/// Lets all nodes join through the first one, and waits until the cluster is quiet.
+/// Lets all nodes join through the first one, and waits until the cluster is quiet. [`World::form`] cannot admit
+/// nodes that encrypt.
 fn form(setup: &Setup, params: &Params, seed: u64) -> Result<World<Suspecting>, SetupError> {
     let mut world = setup.base.watched(seed, 0, Suspecting::default());
     let mut seeds = Vec::new();

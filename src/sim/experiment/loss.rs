@@ -29,7 +29,7 @@ use core::time::Duration;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, SetupError, check_capacities, check_watch};
+use super::{Base, SetupError, check_capacities};
 use crate::config::{Config, FANOUT_MAX, Profile, Sends};
 use crate::events::Event;
 use crate::members::updates::spread::Spread;
@@ -217,9 +217,7 @@ pub struct Report {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    setup.base.check_nodes(3)?;
-    setup.runs.check()?;
-    check_watch(setup.watch)?;
+    setup.base.check_watched(3, setup.runs, setup.watch)?;
     let each = setup.runs.count;
     let all_runs = Runs { count: each * Row::ALL.len() as u32, seed: 0 };
     // The memory that a cluster needs limits how many runs can be played at the same time. It is computed for bruit

@@ -205,6 +205,13 @@ impl Base {
         world
     }
 
+    /// Checks the number of nodes and of runs, and the time for which each run is observed.
+    fn check_watched(&self, nodes_min: u32, runs: Runs, watch: Span) -> Result<(), SetupError> {
+        self.check_nodes(nodes_min)?;
+        runs.check()?;
+        check_watch(watch)
+    }
+
     /// Checks the number of nodes.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Memory, SetupError, check_capacities, check_watch};
+use super::{Base, Memory, SetupError, check_capacities};
 use crate::config::Profile;
 use crate::types::Span;
 
@@ -41,9 +41,7 @@ impl Setup {
     /// # Errors
     /// If a number is out of its range.
     pub fn check(&self) -> Result<(), SetupError> {
-        self.base.check_nodes(2)?;
-        self.runs.check()?;
-        check_watch(self.watch)
+        self.base.check_watched(2, self.runs, self.watch)
     }
 }
 

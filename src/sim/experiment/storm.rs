@@ -16,7 +16,7 @@ use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Memory, Retained, SetupError, check_watch, millis};
+use super::{Base, Memory, Retained, SetupError, millis};
 use crate::config::{Params, Profile};
 use crate::events::Event;
 use crate::rumors::{Order, Publication};
@@ -87,9 +87,7 @@ impl Setup {
 
     /// Checks the setup. Returns the parameters of the nodes.
     fn check(&self) -> Result<Params, SetupError> {
-        self.base.check_nodes(10)?;
-        self.runs.check()?;
-        check_watch(self.watch)?;
+        self.base.check_watched(10, self.runs, self.watch)?;
         let ranges = [
             ("rumors", f64::from(self.rumors), 1.0, 10_000.0),
             ("retained", f64::from(self.retained), 64.0, f64::from(1_u32 << 20)),

@@ -133,9 +133,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     };
     range("zones", setup.zones, 2, 50)?;
     range("rumors", setup.rumors, 1, 10_000)?;
-    setup.base.check_nodes(setup.zones * 3)?;
-    setup.runs.check()?;
-    super::check_watch(setup.watch)?;
+    setup.base.check_watched(setup.zones * 3, setup.runs, setup.watch)?;
     let (origins, bytes) = (setup.rumors.min(setup.base.nodes), 64 * MIN_MAX_DATAGRAM as u32);
     let params = setup.base.publishing(0, Retained { origins, window: 64, rumors: 1_024, bytes })?;
     let need = setup.base.memory_need(&params)?;

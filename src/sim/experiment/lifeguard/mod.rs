@@ -32,7 +32,7 @@ pub use rows::Row;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, SetupError, check_watch};
+use super::{Base, SetupError};
 use crate::config::Profile;
 use crate::sim::{Bounds, HostId, World};
 use crate::types::Span;
@@ -127,9 +127,7 @@ impl Setup {
 
     /// Checks the setup.
     fn check(&self) -> Result<(), SetupError> {
-        self.base.check_nodes(8)?;
-        self.runs.check()?;
-        check_watch(self.watch)?;
+        self.base.check_watched(8, self.runs, self.watch)?;
         let refuse = |field, got: f64, min: f64, max: f64| Err(SetupError::OutOfRange { field, got, min, max });
         for cell in &self.cells {
             let most = self.base.nodes / 2;

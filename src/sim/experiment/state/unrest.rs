@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use super::writer_params;
 use crate::config::Profile;
 use crate::node::Node;
-use crate::sim::experiment::{Base, Distribution, Progress, Runs, SetupError, check_capacities, check_watch, trace_of};
+use crate::sim::experiment::{Base, Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
 use crate::sim::{HostId, Observer, World};
 use crate::state::Write;
 use crate::types::{Class, Instant, Span};
@@ -100,9 +100,7 @@ struct RunResult {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    setup.base.check_nodes(2)?;
-    setup.runs.check()?;
-    check_watch(setup.watch)?;
+    setup.base.check_watched(2, setup.runs, setup.watch)?;
     let params = writer_params(&setup.base)?;
     let need = setup.base.memory_need(&params)?;
     let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, seed));
