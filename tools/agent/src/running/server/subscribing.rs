@@ -25,6 +25,8 @@ const SEND_BUFFER: usize = 96 << 10;
 const LAST_SEND_BUFFER: usize = 256 << 10;
 /// How often a thread whose client does not read checks whether the agent ends.
 const LOOK_FOR_CUT: Duration = Duration::from_millis(100);
+/// How often a thread that keeps writing reads from its client. A system call for each rumor would cost too much.
+const LOOK_FOR_REQUEST: Duration = Duration::from_millis(10);
 /// The text in the only request that may follow a subscription.
 const UNSUBSCRIBE: &[u8] = b"\"unsubscribe\"";
 
@@ -50,7 +52,9 @@ pub fn rumors(
         match client.backlog.take(std::mem::take(&mut spare), LOOK_FOR_END) {
             Ok(Taken::One(chunk)) => {
                 client.write(&chunk)?;
-                client.read()?;
+                if client.read_at.elapsed() >= LOOK_FOR_REQUEST {
+                    client.read()?;
+                }
                 spare = chunk;
             }
             Ok(Taken::Lost(lost)) => {
@@ -72,6 +76,7 @@ struct Subscriber<'a> {
     backlog: &'a Backlog,
     /// The last bytes from the client.
     received: Vec<u8>,
+    read_at: Instant,
 }
 
 impl<'a> Subscriber<'a> {
@@ -79,7 +84,7 @@ impl<'a> Subscriber<'a> {
         stream.set_nonblocking(true)?;
         // If the system refuses, a client that does not read may miss its last lines.
         let _ = set_socket_send_buffer_size(stream, SEND_BUFFER);
-        Ok(Self { stream, backlog, received: Vec::new() })
+        Ok(Self { stream, backlog, received: Vec::new(), read_at: Instant::now() })
     }
 
     /// Writes all bytes. Fails if the client reads nothing for [`IDLE_MAX`].
@@ -111,6 +116,7 @@ impl<'a> Subscriber<'a> {
     /// Closes the backlog if the client has unsubscribed. Returns `false` if it has closed its half of the connection.
     fn read(&mut self) -> io::Result<bool> {
         let mut bytes = [0; 64];
+        self.read_at = Instant::now();
         let read = match self.stream.read(&mut bytes) {
             Ok(read) => read,
             Err(error) => return if is_transient(&error) { Ok(true) } else { Err(error) },
