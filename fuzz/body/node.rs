@@ -229,7 +229,7 @@ impl Stage {
             let envelope = self.envelope(*actor, Some(CAST[0].boot), true);
             self.say(&envelope, &[Record::Profile(member)]);
         }
-        self.now = self.now + Span::from(fast.interval);
+        self.now += Span::from(fast.interval);
         self.input(Input::Tick);
         self.drain();
         for (actor, bytes) in core::mem::take(&mut self.heard) {

@@ -57,7 +57,7 @@ fn rumors_behind_a_gap_wait_for_the_reader() {
     let classes = [Class::Bulk].into_iter().chain([Class::Urgent; 200]);
     let burst: Vec<_> = classes.map(|class| Publication { topic: Topic::new("t"), class, payload: &[0; 64] }).collect();
     assert!(a.publish_all(&burst).iter().all(Result::is_ok));
-    until("all are released", || b.stats().counters.iter().any(|counter| *counter == ("rumors_delivered", 202)));
+    until("all are released", || b.stats().counters.contains(&("rumors_delivered", 202)));
     expect(&b, 2..=202);
 }
 
