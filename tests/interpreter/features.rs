@@ -63,7 +63,10 @@ impl Interpreter {
             ("disk", ["back-up"]) => self.world().back_up(host),
             ("disk", ["restore"]) => self.world().restore_backup(host).then_some(()).ok_or("no backup, or it runs")?,
             ("disk", ["damage"]) => self.world().damage_folder(host).then_some(()).ok_or("no two files, or it runs")?,
-            ("ask-disks", []) => self.stage().ask_disks(host),
+            ("ask-disks", []) => {
+                let refusal = self.stage().ask_disks(host).err();
+                return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
+            }
             ("trust-disks", []) => self.stage().trust_disks(host),
             ("hand-over", [within]) => self.world().hand_over(host, span(within)?),
             ("remove-zone", [zone]) => {

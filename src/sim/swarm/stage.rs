@@ -101,15 +101,15 @@ impl Stage {
 
     /// Lets a node ask all members whether its last write, which must be one of a shared key, is on their disks.
     ///
-    /// # Panics
+    /// # Errors
     /// If the node is not a member.
-    pub fn ask_disks(&mut self, host: HostId) {
+    pub fn ask_disks(&mut self, host: HostId) -> Result<(), crate::Refusal> {
         let local = Instant::ZERO + self.world.clock(host);
         let node = self.world.hosts[host.index()].node.as_mut().expect("the process is not down");
         let (owner, generation, version) = node.last_write();
         self.asked_version = version;
-        node.survey_stored(local, Stamp { owner, life: generation, version }).expect("the node is a member");
-        self.world.erased().command(host, Input::Tick).expect("a tick is never refused");
+        node.survey_stored(local, Stamp { owner, life: generation, version })?;
+        self.world.erased().command(host, Input::Tick)
     }
 
     /// Returns the hosts that have said yes since [`Stage::ask_disks`], unless another one has the same name.

@@ -51,7 +51,7 @@ impl Player<'_> {
 
     /// Waits until so many members say that the last write of a host is on their disks, or gives up.
     fn await_disks(&mut self, number: u32, host: HostId, count: usize) {
-        self.stage.ask_disks(host);
+        self.stage.ask_disks(host).expect("a node that has just written is a member");
         self.script.push_command(&format!("ask-disks n{number}"));
         for _ in 0..LOOKS_MAX {
             if self.stage.confirming_disks(host).len() >= count {
