@@ -4,7 +4,7 @@ mod support;
 
 use bruit::{Config, Limits, Mode, Rule, RumorStart, Sends};
 use core::time::Duration;
-use support::{QUIET, Settings, play};
+use support::{QUIET, QUIET_IF_FULL, Settings, play};
 
 /// The name of a setting, and a function that gives it an unusual value.
 type Case = (&'static str, fn(&mut Settings));
@@ -129,7 +129,7 @@ fn wrong_among(key: &str, settings: [&Settings; 2]) -> Vec<String> {
             ));
         }
     }
-    if outcome.quiet > QUIET {
+    if outcome.quiet > if key == "limits.members" { QUIET_IF_FULL } else { QUIET } {
         wrong.push(format!("{key}: {:.0} bytes a second though all is quiet: {:?}", outcome.quiet, outcome.sent));
     }
     wrong

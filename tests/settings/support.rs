@@ -26,8 +26,11 @@ const MEASURED: Span = Span::secs(60);
 
 /// The maximum number of bytes that an idle node may send per second. A node in a uniform cluster sends 2.25 pings and acks
 /// of 52 bytes each, and 40 % more are permitted: members that probe in random order do not ping their successors, which then
-/// ping them, and nodes for which a member has no room ask it again and again.
+/// ping them.
 pub const QUIET: f64 = 117.0 * 1.4;
+/// The same if some member tables are too small. Nodes for which a member has no room ask it again and again. The result
+/// depends on who has got the places: twelve seeds gave 158 to 210 bytes.
+pub const QUIET_IF_FULL: f64 = 117.0 * 2.0;
 
 /// The settings of a node: its protocol configuration and its memory limits.
 #[derive(Clone, Debug, PartialEq)]
