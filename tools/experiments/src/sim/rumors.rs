@@ -37,8 +37,8 @@ pub struct Args {
     /// The length of the payload in bytes, at most 1024
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(..=1_024))]
     size: u32,
-    /// Measure only a steady stream of urgent rumors, with this many in a second
-    #[arg(long, value_name = "N", conflicts_with = "svg", value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    /// Measure only a steady stream of urgent rumors, with this many in a second [default: single rumors, and a slow stream]
+    #[arg(long, value_name = "N", conflicts_with_all = ["svg", "rule"], value_parser = clap::value_parser!(u32).range(1..=20_000))]
     rate: Option<u32>,
     /// Draw the share of nodes left to repair against the copies of each rule into this SVG file
     #[arg(long, value_name = "FILE")]

@@ -79,7 +79,11 @@ impl Process {
 
     fn ended(&self, last_line: &str) -> Failure {
         let errors = fs::read_to_string(self.folder.path().join(ERRORS)).unwrap_or_default();
-        Failure::because(format_args!("a process has ended: {:?}", format!("{last_line} {errors}").trim()))
+        let said = format!("{last_line} {errors}");
+        Failure::because(format_args!(
+            "a process has ended too early. Is it the right program? It said: {:?}",
+            said.trim()
+        ))
     }
 }
 
