@@ -1,9 +1,9 @@
 //! Tests which rumor of each publisher is the first that a new member delivers.
 
 use bruit::sim::Spec;
-use bruit::{Class, Config, Order, Params, RumorStart, Span};
+use bruit::{Class, Config, Node, Order, Params, Phase, RumorStart, Span};
 
-use super::support::{cluster, publish};
+use super::support::{Cluster, cluster, publish};
 
 #[test]
 fn joiners_start_where_configured() {
@@ -28,5 +28,29 @@ fn joiners_start_where_configured() {
         world.run_for(Span::secs(10));
         assert_eq!(world.observer.order.get(&joiner).map(Vec::len), Some(expected), "{start:?}");
         assert!(world.observer.lost.is_empty(), "{:?}", world.observer.lost);
+    }
+}
+
+#[test]
+fn members_that_join_together_miss_nothing_of_the_first_burst() {
+    for seed in 1..=10 {
+        let (mut world, hosts) = cluster(seed, 1, &Config::default(), 0);
+        let params = world.node(hosts[0]).expect("it runs").params().clone();
+        let seeds = [world.addr(hosts[0])];
+        let joiners = ["a", "b", "c", "d", "e"].map(|name| {
+            let joiner = world.start(&Spec::new(name, params.clone()), &seeds).expect("a good spec");
+            world.subscribe(joiner, None, Order::Arrival).expect("room");
+            joiner
+        });
+        let is_joined = |world: &Cluster, host: &_| world.node(*host).is_some_and(|node| node.phase() == Phase::Joined);
+        assert!(world.run_until(Span::secs(5), |world| joiners.iter().all(|host| is_joined(world, host))).is_some());
+        // A round trip takes 200 µs.
+        world.run_for(Span::micros(250));
+        assert!(joiners.iter().all(|host| world.node(*host).is_some_and(Node::hears_rumors)), "seed {seed}");
+        for _ in 0..200 {
+            publish(&mut world, hosts[0], Class::Bulk);
+        }
+        world.run_for(Span::secs(10));
+        assert_eq!(joiners.map(|host| world.observer.order.get(&host).map_or(0, Vec::len)), [200; 5], "seed {seed}");
     }
 }

@@ -144,7 +144,8 @@ impl Node {
         };
         debug_assert!(incarnation > held, "no other instance of this name may seem newer");
         self.members.set_phase(&mut self.cx, Phase::Joined);
-        self.rumors.begin_receiving_rumors(&mut self.cx, &self.members);
+        let seed = self.witness_slot();
+        self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, seed);
         self.states.end_first_transfer(&mut self.cx);
         self.members.take_incarnation(&mut self.cx, incarnation);
         self.states.on_owner_up(&self.members, LOCAL_SLOT);

@@ -155,7 +155,7 @@ impl Node {
         }
     }
 
-    fn witness_slot(&self) -> Option<MemberSlot> {
+    pub(super) fn witness_slot(&self) -> Option<MemberSlot> {
         let table = &self.members.table;
         let slot = table.find(self.readiness.witness.filter(|id| *id != self.cx.me.id)?)?;
         (table.get(slot).state == State::Alive).then_some(slot)

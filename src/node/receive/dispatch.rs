@@ -73,7 +73,7 @@ impl Node {
             Section::RumorDigests(all) => self.rumors.on_rumor_digests(&mut self.cx, &self.members, *sender, all),
             Section::RumorFeedback(known) => self.rumors.on_rumor_feedback(&mut self.cx, *sender, known),
             Section::RumorWants(wants) => self.rumors.on_rumor_wants(&mut self.cx, &self.members, *sender, wants),
-            Section::RumorSync(raw) => self.rumors.on_rumor_sync(&mut self.cx, *sender, raw)?,
+            Section::RumorSync(raw) => self.rumors.on_rumor_sync(&mut self.cx, &self.members, *sender, raw)?,
             Section::RumorPage(page) => self.rumors.on_rumor_page(&mut self.cx, &self.members, *sender, &page),
             // An event loop that handles only rumors ignores all other kinds of sections.
             _ if only_rumors => {}

@@ -81,7 +81,13 @@ impl Node {
                     self.rumors.write_tails(&mut self.cx, &self.members, slot, writer);
                 }
             }
-            Message::RumorSync => self.rumors.write_rumor_sync(&mut self.cx, writer),
+            Message::RumorSync => {
+                // Only members get an answer, and the receiver may not have heard of this one yet.
+                if unknown && self.rumors.starting && !self.cx.division.only_rumors {
+                    self.members.write_own_profile(&mut self.cx, writer);
+                }
+                self.rumors.write_rumor_sync(&mut self.cx, writer);
+            }
             Message::RumorPage { nonce, from } => {
                 self.rumors.write_rumor_page(&mut self.cx, &self.members, nonce, from, writer)
             }

@@ -1,5 +1,6 @@
 //! Finds the sequence number at which each origin's rumors begin for a node that has just joined. For this, the node
-//! fetches the digests of all origins from a member (see `walk`).
+//! fetches the digests of all origins from a member (see `walk`), first from its seed. Until then it can only guess,
+//! and may miss rumors without a report.
 //!
 //! A member that has just joined as well knows too few origins. It does not answer, and the node tries another one. If
 //! no member answers in time, the node assumes that all have just joined, and that nothing was published before. It
@@ -19,12 +20,17 @@ const TRY_FOR_IF_RUMORS: u32 = 10;
 impl Rumors {
     /// Begins to receive rumors, because this node has become a member. If it rejoins after a lost name conflict, it
     /// continues after the rumors that it had received.
-    pub(crate) fn begin_receiving_rumors(&mut self, cx: &mut Context, members: &Members) {
+    ///
+    /// The `seed` is asked first, since other members may have just joined too.
+    pub(crate) fn begin_receiving_rumors(&mut self, cx: &mut Context, members: &Members, seed: Option<MemberSlot>) {
         debug_assert_eq!(cx.phase(), Phase::Joined);
         let now = cx.now();
         if self.joined_at.is_none() {
             self.joined_at = Some(now);
-            self.learn_start_positions(cx, members);
+            match seed.filter(|_| cx.params.rumor_digests) {
+                Some(slot) => self.begin_rumor_walk(cx, members, slot, false),
+                None => self.learn_start_positions(cx, members),
+            }
         }
     }
 

@@ -242,10 +242,11 @@ impl Rumors {
     pub(crate) fn on_rumor_sync(
         &mut self,
         cx: &mut Context,
+        members: &Members,
         sender: Sender,
         raw: &RawRumorSync,
     ) -> Result<(), DropReason> {
-        if sender.slot.is_none() {
+        if !members.is_member(&sender) {
             return Err(DropReason::UnknownSender);
         }
         if !cx.handles(NodeId::from_u64(raw.from.get())) {
