@@ -70,36 +70,44 @@ fn crashes(world: &mut World, hosts: &[HostId], count: usize, [known, back]: [Sp
     took
 }
 
+/// Returns the datagrams and the bytes that a departure costs each member, as shares of the planned ones.
+fn departure_cost(nodes: u32, seed: u64) -> [f64; 2] {
+    const WATCHED: Span = Span::secs(20);
+    let base = Base::new(nodes, Profile::Lan);
+    let mut world = base.world(seed, 0);
+    let hosts = world.form(&base.specs(&base.params(0).expect("agrees with itself"))).expect("good specs");
+    world.run_for(Span::secs(30));
+    let watch = Watch { members: nodes, loss: 0.0, round_trip: Duration::from_micros(500), config: base.config };
+    let (interval, fanout) = (watch.config.gossip_interval, watch.config.fanout);
+    let scenario = Scenario { nodes, mode: Mode::Push, fanout, loss: 0.0, dead: 0.0 };
+    let model = Model::try_from(scenario).expect("makes sense");
+    let planned = Rates::of(&model, &Detection::of(watch).expect("makes sense"), interval, 24, 0.0);
+    let others = || hosts.iter().filter(|host| **host != hosts[7]);
+    let hellos = |world: &World| -> u64 {
+        others().filter_map(|host| world.node(*host)).map(|node| node.counters().sent(Kind::Hello)).sum()
+    };
+    let (before, hellos_before) = (world.tally(), hellos(&world));
+    world.leave(hosts[7]).expect("a member leaves");
+    world.run_for(WATCHED);
+    let after = world.tally();
+    let beyond = |sent: u64, quiet: f64| sent as f64 / f64::from(nodes - 1) - quiet * 20.0;
+    // The plan covers the update. The greetings to the address that was left do not depend on the cluster's size.
+    let greetings = hellos(&world) - hellos_before;
+    assert!((100..220).contains(&greetings), "{nodes} nodes, seed {seed}: {greetings} greetings");
+    let greeting_bytes = greetings * (OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawHello>()) as u64;
+    let datagrams = beyond(after.sent - before.sent - greetings, planned.quiet.datagrams);
+    let bytes = beyond(after.bytes - before.bytes - greeting_bytes, planned.quiet.bytes);
+    [datagrams / planned.piece.datagrams, bytes / planned.piece.bytes]
+}
+
 #[test]
 fn departure_cost_matches_the_plan() {
-    const WATCHED: Span = Span::secs(20);
-    for nodes in [100, 400] {
-        let base = Base::new(nodes, Profile::Lan);
-        let mut world = base.world(31, 0);
-        let hosts = world.form(&base.specs(&base.params(0).expect("agrees with itself"))).expect("good specs");
-        world.run_for(Span::secs(30));
-        let watch = Watch { members: nodes, loss: 0.0, round_trip: Duration::from_micros(500), config: base.config };
-        let (interval, fanout) = (watch.config.gossip_interval, watch.config.fanout);
-        let scenario = Scenario { nodes, mode: Mode::Push, fanout, loss: 0.0, dead: 0.0 };
-        let model = Model::try_from(scenario).expect("makes sense");
-        let planned = Rates::of(&model, &Detection::of(watch).expect("makes sense"), interval, 24, 0.0);
-        let others = || hosts.iter().filter(|host| **host != hosts[7]);
-        let hellos = |world: &World| -> u64 {
-            others().filter_map(|host| world.node(*host)).map(|node| node.counters().sent(Kind::Hello)).sum()
-        };
-        let (before, hellos_before) = (world.tally(), hellos(&world));
-        world.leave(hosts[7]).expect("a member leaves");
-        world.run_for(WATCHED);
-        let after = world.tally();
-        let beyond = |sent: u64, quiet: f64| sent as f64 / f64::from(nodes - 1) - quiet * 20.0;
-        // The plan covers the update. The greetings to the address that was left do not depend on the cluster's size.
-        let greetings = hellos(&world) - hellos_before;
-        assert!((100..220).contains(&greetings), "{nodes} nodes, seed 31: {greetings} greetings");
-        let greeting_bytes = greetings * (OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawHello>()) as u64;
-        let datagrams = beyond(after.sent - before.sent - greetings, planned.quiet.datagrams);
-        let bytes = beyond(after.bytes - before.bytes - greeting_bytes, planned.quiet.bytes);
-        for (measured, planned) in [(datagrams, planned.piece.datagrams), (bytes, planned.piece.bytes)] {
-            assert!((measured / planned - 1.0).abs() < 0.08, "{nodes} nodes, seed 31: {measured}, planned {planned}");
+    // Random probes are the noise, so the smaller cluster needs more runs.
+    for (nodes, runs) in [(100, 4), (400, 1)] {
+        let costs: Vec<_> = (31..31 + runs).map(|seed| departure_cost(nodes, seed)).collect();
+        for nth in 0..2 {
+            let mean = costs.iter().map(|cost| cost[nth]).sum::<f64>() / runs as f64;
+            assert!((mean - 1.0).abs() < 0.08, "{nodes} nodes, from seed 31: {costs:?}");
         }
     }
 }
