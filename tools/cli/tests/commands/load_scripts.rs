@@ -47,12 +47,18 @@ fn slurm_script_prints_one_report() {
     let dir = scratch("load-slurm");
     let hosts = hosts(1);
     let stubs = [
-        ("scontrol", format!("[ \"$*\" = 'show hostnames nodes' ]\nprintf '%s\\n' {hosts}.1 {hosts}.2 {hosts}.3\n")),
+        (
+            "scontrol",
+            format!(
+                "case $* in\n'show hostnames nodes') printf '%s\\n' c1 c2 c3 ;;\n\
+                 'show node c1') echo NodeName=c1 NodeAddr={hosts}.1 NodeHostName=n1 ;;\n*) exit 1 ;;\nesac\n"
+            ),
+        ),
         (
             "srun",
             format!(
                 "while [[ $1 == --* ]]; do shift; done\nexport SLURM_NTASKS={AGENTS}\nfor i in 0 1 2; do\n  \
-                 SLURM_PROCID=$i BRUIT_BIND={hosts}.$((i + 1)):4100 \"$@\" &\n  tasks+=($!)\ndone\n\
+                 SLURM_PROCID=$i BRUIT_BIND={hosts}.$((i + 1)):20007 \"$@\" &\n  tasks+=($!)\ndone\n\
                  for task in \"${{tasks[@]}}\"; do wait \"$task\"; done\n"
             ),
         ),
