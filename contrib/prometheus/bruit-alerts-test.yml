@@ -49,6 +49,181 @@ tests:
               summary: Agents of bruit see different numbers of members; the cluster may be split
               runbook: docs/operations.md#bruitmembersdisagree
 
+  # One of four members fails after 5 minutes, and is forgotten after 15. Prometheus does not scrape it. In `down` it stays
+  # away, also through a rolling restart. In `back` it returns after an hour; that cluster had six members at first.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="down", instance="a", zone="", state="alive"}
+        values: 4x4 3x34 2 3 2 3x9 _x4 3x62
+      - series: bruit_members{job="down", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x104
+      - series: bruit_members{job="down", instance="a", zone="", state="left"}
+        values: 0x39 1 0 1 0x76
+      - series: bruit_members{job="back", instance="a", zone="", state="alive"}
+        values: 6x1 4x2 3x54 4x59
+      - series: bruit_members{job="back", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x104
+      - series: bruit_members{job="back", instance="a", zone="", state="left"}
+        values: 0x1 2x9 0x107
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: BruitMemberMissing
+      - eval_time: 20m
+        alertname: BruitMemberMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: back }
+            exp_annotations:
+              summary: A failed member of back has not come back; 3 are up
+              runbook: docs/operations.md#bruitmembermissing
+          - exp_labels: { severity: critical, job: down }
+            exp_annotations:
+              summary: A failed member of down has not come back; 3 are up
+              runbook: docs/operations.md#bruitmembermissing
+      - eval_time: 65m
+        alertname: BruitMemberMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: down }
+            exp_annotations:
+              summary: A failed member of down has not come back; 3 are up
+              runbook: docs/operations.md#bruitmembermissing
+      - eval_time: 115m
+        alertname: BruitMemberMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: down }
+            exp_annotations:
+              summary: A failed member of down has not come back; 3 are up
+              runbook: docs/operations.md#bruitmembermissing
+
+  # A host that was switched off for good counts as missing for a day.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="bruit", instance="a", zone="", state="alive"}
+        values: 4x4 3x1500
+      - series: bruit_members{job="bruit", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x1490
+    alert_rule_test:
+      - eval_time: 23h
+        alertname: BruitMemberMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit }
+            exp_annotations:
+              summary: A failed member of bruit has not come back; 3 are up
+              runbook: docs/operations.md#bruitmembermissing
+      - eval_time: 24h10m
+        alertname: BruitMemberMissing
+
+  # Nobody is missing: a member leaves, a dead one is removed, one is replaced under another name, and one returns in time
+  # before another leaves. Prometheus learns of the removal from `b` a minute later than from `a`.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="leave", instance="a", zone="", state="alive"}
+        values: 4x4 3x35
+      - series: bruit_members{job="leave", instance="a", zone="", state="dead"}
+        values: 0x40
+      - series: bruit_members{job="leave", instance="a", zone="", state="left"}
+        values: 0x4 1x9 0x25
+      - series: bruit_members{job="remove", instance="a", zone="", state="alive"}
+        values: 4x4 3x35
+      - series: bruit_members{job="remove", instance="a", zone="", state="dead"}
+        values: 0x4 1x2 0x32
+      - series: bruit_members{job="remove", instance="a", zone="", state="left"}
+        values: 0x7 1x9 0x22
+      - series: bruit_members{job="remove", instance="b", zone="", state="alive"}
+        values: 4x4 3x35
+      - series: bruit_members{job="remove", instance="b", zone="", state="dead"}
+        values: 0x4 1x3 0x31
+      - series: bruit_members{job="remove", instance="b", zone="", state="left"}
+        values: 0x8 1x8 0x22
+      - series: bruit_members{job="replace", instance="a", zone="", state="alive"}
+        values: 4x4 3x2 4x32
+      - series: bruit_members{job="replace", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x25
+      - series: bruit_members{job="return", instance="a", zone="", state="alive"}
+        values: 4x4 3x2 4 3x31
+      - series: bruit_members{job="return", instance="a", zone="", state="dead"}
+        values: 0x4 1x2 0x32
+      - series: bruit_members{job="return", instance="a", zone="", state="left"}
+        values: 0x8 1x9 0x21
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: BruitMemberMissing
+      - eval_time: 20m
+        alertname: BruitMemberMissing
+      - eval_time: 40m
+        alertname: BruitMemberMissing
+
+  # Four agents are cut into halves after 5 minutes. They forget each other after 15, and meet again after an hour.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="bruit", instance="a", zone="", state="alive"}
+        values: 4x4 2x54 4x10
+      - series: bruit_members{job="bruit", instance="a", zone="", state="dead"}
+        values: 0x4 2x9 0x55
+      - series: bruit_joined{job="bruit", instance="a"}
+        values: 1x70
+      - series: bruit_members{job="bruit", instance="b", zone="", state="alive"}
+        values: 4x4 2x54 4x10
+      - series: bruit_members{job="bruit", instance="b", zone="", state="dead"}
+        values: 0x4 2x9 0x55
+      - series: bruit_joined{job="bruit", instance="b"}
+        values: 1x70
+      - series: bruit_members{job="bruit", instance="c", zone="", state="alive"}
+        values: 4x4 2x54 4x10
+      - series: bruit_members{job="bruit", instance="c", zone="", state="dead"}
+        values: 0x4 2x9 0x55
+      - series: bruit_joined{job="bruit", instance="c"}
+        values: 1x70
+      - series: bruit_members{job="bruit", instance="d", zone="", state="alive"}
+        values: 4x4 2x54 4x10
+      - series: bruit_members{job="bruit", instance="d", zone="", state="dead"}
+        values: 0x4 2x9 0x55
+      - series: bruit_joined{job="bruit", instance="d"}
+        values: 1x70
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: BruitSplit
+      - eval_time: 11m
+        alertname: BruitSplit
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit }
+            exp_annotations:
+              summary: "bruit is split: an agent sees only 2 of the members that run"
+              runbook: docs/operations.md#bruitsplit
+      - eval_time: 59m
+        alertname: BruitSplit
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit }
+            exp_annotations:
+              summary: "bruit is split: an agent sees only 2 of the members that run"
+              runbook: docs/operations.md#bruitsplit
+      - eval_time: 61m
+        alertname: BruitSplit
+      - eval_time: 61m
+        alertname: BruitMemberMissing
+
+  # No split: `b` leaves, and `c` cannot join. Prometheus scrapes only a part of the members.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="bruit", instance="a", zone="", state="alive"}
+        values: 3x4 2x25
+      - series: bruit_members{job="bruit", instance="a", zone="", state="left"}
+        values: 0x4 1x9 0x15
+      - series: bruit_joined{job="bruit", instance="a"}
+        values: 1x30
+      - series: bruit_members{job="bruit", instance="b", zone="", state="alive"}
+        values: 3x4 stale
+      - series: bruit_joined{job="bruit", instance="b"}
+        values: 1x4 stale
+      - series: bruit_members{job="bruit", instance="c", zone="", state="alive"}
+        values: 0x30
+      - series: bruit_joined{job="bruit", instance="c"}
+        values: 0x30
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: BruitSplit
+      - eval_time: 30m
+        alertname: BruitSplit
+
   # A limit that only keeps old data for a while may be full.
   - interval: 1m
     input_series:

@@ -23,6 +23,48 @@ groups:
           summary: "{{ $value }} members of {{ $labels.job }} have failed in the zone '{{ $labels.zone }}'"
           runbook: docs/operations.md#bruitmemberfailed
 
+      # Agents forget a dead member after `down_retention`, which ends BruitMemberFailed. These two rules remember it.
+      - record: job:bruit_members:up
+        expr: max by (job) (sum by (job, instance) (bruit_members{state=~"alive|suspect"}))
+
+      # The size of the cluster before an agent forgot a dead member: it had fewer dead ones, and no more in other states.
+      # A member that returns or is removed changes to another state. The rule keeps its own value until that many members
+      # are up, or as many as at any time in the last day.
+      - record: job:bruit_members:before_loss
+        expr: |
+          (
+            job:bruit_members:before_loss
+            or max by (job) (
+              sum by (job, instance) (bruit_members{state!="left"} offset 1m)
+              and sum by (job, instance) (bruit_members{state="dead"})
+                < sum by (job, instance) (bruit_members{state="dead"} offset 1m)
+              and sum by (job, instance) (bruit_members{state!="dead"})
+                <= sum by (job, instance) (bruit_members{state!="dead"} offset 1m)
+            )
+          ) > last_over_time(job:bruit_members:up[1h])
+          and last_over_time(job:bruit_members:up[1h]) < max_over_time(job:bruit_members:up[1d])
+
+      - alert: BruitMemberMissing
+        expr: last_over_time(job:bruit_members:up[1h]) and job:bruit_members:before_loss
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A failed member of {{ $labels.job }} has not come back; {{ $value }} are up
+          runbook: docs/operations.md#bruitmembermissing
+
+      - alert: BruitSplit
+        # Prometheus reaches more members than one of them sees. This also holds when the sides have forgotten each other.
+        expr: |
+          min by (job) (sum by (job, instance) (bruit_members{state=~"alive|suspect"}) and on (job, instance) bruit_joined == 1)
+            < count by (job) (bruit_joined == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} is split: an agent sees only {{ $value }} of the members that run"
+          runbook: docs/operations.md#bruitsplit
+
       - alert: BruitZoneUnreachable
         expr: max by (job, zone) (bruit_members{state="unreachable"}) > 0
         for: 1m
