@@ -45,7 +45,10 @@ spec:
           type: RuntimeDefault
       containers:
         - name: agent
+          # An image that you have built and loaded on each node. Docker Hub's image of this name would be a stranger's.
+          # For a registry of your own, change both lines.
           image: bruit:latest
+          imagePullPolicy: Never
           # The probes ask from the host itself. `--leave-on-term=false`: a restart shall not look like a departure.
           args: [agent, --join, bruit-hosts, --http, "127.0.0.1:9464", --leave-on-term=false]
           env:
@@ -53,6 +56,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # The cluster's label. If agents with another label are running, see "Change the label" in docs/operations.md.
+            - name: BRUIT_CLUSTER
+              value: bruit-hosts.$(POD_NAMESPACE)
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
           livenessProbe:

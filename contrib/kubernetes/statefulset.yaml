@@ -74,9 +74,19 @@ spec:
             matchLabels: *labels
       containers:
         - name: agent
+          # An image that you have built and loaded on each node. Docker Hub's image of this name would be a stranger's.
+          # For a registry of your own, change both lines.
           image: bruit:latest
+          imagePullPolicy: Never
           args: [agent, --join, bruit, --http, "0.0.0.0:9464", --leave-delay, 5s, --data-dir, /var/lib/bruit/data]
           env:
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # The cluster's label. If agents with another label are running, see "Change the label" in docs/operations.md.
+            - name: BRUIT_CLUSTER
+              value: bruit.$(POD_NAMESPACE)
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
             #- name: BRUIT_KEY_FILE

@@ -65,8 +65,10 @@ spec:
               app.kubernetes.io/name: bruit-load
       containers:
         - name: agent
+          # An image that you have built and loaded on each node. Docker Hub's image of this name would be a stranger's.
+          # For a registry of your own, change both lines.
           image: bruit:latest
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: Never
           env:
             - name: AGENTS
               value: "4"
