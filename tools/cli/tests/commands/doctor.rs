@@ -35,6 +35,10 @@ fn doctor_names_what_is_wrong() {
         let lines = ["a member of the cluster test", "2 answered with the same settings", "has reached 2 of 2 other"];
         out.code == 0 && lines.iter().all(|line| out.stdout.contains(line))
     });
+    if cfg!(target_os = "linux") {
+        let table = said(&a.ask(&["doctor", "--json", "--local"]), "neighbour");
+        assert!(table.starts_with("ok: ") && table.contains("enough for a cluster of 1 host"), "{table}");
+    }
     drop(c);
     a.wait(&["--members", "1", "--state", "dead"]);
     let report = until_said(&a, &["--local"], "members", "critical: 1 member has failed: c");

@@ -2,6 +2,7 @@
 
 mod agent;
 mod host;
+mod neighbours;
 mod network;
 mod scheduler;
 mod settings;
@@ -96,6 +97,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             }
         }
         checks.extend(host::checks(&info));
+        checks.extend(neighbours::checks(&status));
         checks.extend(scheduler::checks(&info));
     }
     let severity = checks.iter().map(|check| check.severity).max().unwrap_or(Severity::Ok);
