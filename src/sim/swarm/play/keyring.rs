@@ -51,15 +51,19 @@ impl Player<'_> {
     }
 
     /// Repeats `use` at a member if all agents that had followed it have restarted without the old key. Nobody else can
-    /// tell the members of the change. A single member follows by itself.
+    /// tell the members of the change. A single member follows by itself, if it knows one of them.
     pub(super) fn repeat_lost_use(&mut self) -> Option<()> {
         let (keys, world) = (self.keys.as_ref()?, &self.stage.world);
         let node = |number: &u32| self.host_if(*number, &[ProcessState::Up]).and_then(|host| world.node(host));
         let in_phase = |phase| self.hosts.keys().filter(move |number| node(number).is_some_and(|n| n.phase() == phase));
         let has_only_newest = |number: &u32| keys.files[number] == [keys.newest];
-        let is_lost = in_phase(Phase::Joining).any(has_only_newest) && !in_phase(Phase::Joined).any(has_only_newest);
         let by = in_phase(Phase::Joined).find(|number| keys.files[*number][0] != keys.newest)?;
-        (is_lost && in_phase(Phase::Joined).count() > 1).then_some(())?;
+        let knows =
+            |a: &u32, b: &u32| node(a).zip(node(b)).is_some_and(|(a, b)| a.members().any(|m| m.id == b.me().id));
+        let can_tell = |other: &u32| has_only_newest(other) && (knows(by, other) || knows(other, by));
+        let is_lost = in_phase(Phase::Joining).any(has_only_newest) && !in_phase(Phase::Joined).any(can_tell);
+        let follows = in_phase(Phase::Joined).count() == 1 && in_phase(Phase::Joining).any(|other| knows(by, other));
+        (is_lost && !follows).then_some(())?;
         self.use_key(*by)
     }
 
