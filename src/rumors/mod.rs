@@ -109,6 +109,8 @@ pub(crate) struct Rumors {
     /// The time at which this node first became a member. By default, it does not deliver rumors that were published
     /// earlier.
     joined_at: Option<Instant>,
+    /// Until this time, an answer may still count a lost rumor as published before the join.
+    pub join_is_blurred_until: Instant,
     /// The slots of the origins whose digests are sent in gossip rounds.
     digest_queue: TransmitQueue<1, OriginSlot>,
     /// The origins with new rumors whose digests are not queued yet.
@@ -166,6 +168,7 @@ impl Rumors {
             starting: true,
             others_have_rumors: false,
             joined_at: None,
+            join_is_blurred_until: now,
             walk: None,
             walk_pace: WalkPace::new(now),
             budgets: RumorBudgets {

@@ -1,7 +1,7 @@
 //! Tests which rumor of each publisher is the first that a new member delivers.
 
 use bruit::sim::Spec;
-use bruit::{Class, Config, Node, Order, Params, Phase, RumorStart, Span};
+use bruit::{Class, Config, Order, Params, Phase, RumorStart, Span};
 
 use super::support::{Cluster, cluster, publish};
 
@@ -46,7 +46,6 @@ fn members_that_join_together_miss_nothing_of_the_first_burst() {
         assert!(world.run_until(Span::secs(5), |world| joiners.iter().all(|host| is_joined(world, host))).is_some());
         // A round trip takes 200 µs.
         world.run_for(Span::micros(250));
-        assert!(joiners.iter().all(|host| world.node(*host).is_some_and(Node::hears_rumors)), "seed {seed}");
         for _ in 0..200 {
             publish(&mut world, hosts[0], Class::Bulk);
         }

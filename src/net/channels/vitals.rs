@@ -52,7 +52,7 @@ impl Vitals {
         self.store_keys(node);
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
-        self.is_ready.store(node.is_ready() && node.hears_rumors(), Release);
+        self.is_ready.store(node.is_ready() && node.knows_where_rumors_begin(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.voters.store(node);

@@ -51,8 +51,8 @@ impl Handle {
         self.0.shared.vitals.phase()
     }
 
-    /// Whether the node is a member that holds the keys of its cluster, and misses no further rumor without a report;
-    /// see [`Node::is_ready`](crate::Node::is_ready) and [`Node::hears_rumors`](crate::Node::hears_rumors). Does not wait.
+    /// Whether the node is a member that holds the keys of its cluster (see [`Node::is_ready`](crate::Node::is_ready)),
+    /// and has learned which rumors are older than it. Does not wait.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         let shared = &*self.0.shared;

@@ -19,9 +19,15 @@ impl Node {
     }
 
     /// Whether every rumor published from now on will reach this node or be reported as lost. This holds once the node
-    /// has joined, and has learned which rumors were published before.
+    /// has joined, has learned which rumors were published before, and two gossip intervals have passed: other members
+    /// know the moment of its join no more exactly.
     #[must_use]
     pub fn hears_rumors(&self) -> bool {
+        self.knows_where_rumors_begin() && self.rumors.join_is_blurred_until <= self.cx.now()
+    }
+
+    /// Whether this node has joined, and requests all later rumors that it misses.
+    pub(crate) fn knows_where_rumors_begin(&self) -> bool {
         self.cx.phase() == Phase::Joined && !self.rumors.starting
     }
 

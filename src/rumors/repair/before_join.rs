@@ -46,7 +46,7 @@ fn time_since_join(cx: &Context, joined_at: Instant) -> Span {
 }
 
 /// Returns by how much the time to which an answer refers may lie after the join.
-fn tolerated_delay(cx: &Context) -> Span {
+pub(super) fn tolerated_delay(cx: &Context) -> Span {
     cx.params.gossip_interval * 2
 }
 

@@ -6,6 +6,7 @@
 //! no member answers in time, the node assumes that all have just joined, and that nothing was published before. It
 //! tries for longer if a header has shown that a member has rumors, since requests and answers may be lost.
 
+use super::before_join::tolerated_delay;
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
@@ -25,6 +26,9 @@ impl Rumors {
     pub(crate) fn begin_receiving_rumors(&mut self, cx: &mut Context, members: &Members, seed: Option<MemberSlot>) {
         debug_assert_eq!(cx.phase(), Phase::Joined);
         let now = cx.now();
+        if self.joined_at.is_none() && seed.is_some() {
+            self.join_is_blurred_until = now + tolerated_delay(cx);
+        }
         if self.joined_at.is_none() {
             self.joined_at = Some(now);
             match seed.filter(|_| cx.params.rumor_digests) {
