@@ -43,15 +43,15 @@ mod counts {
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 28_980;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 59_156;
+    pub const NEW_RUMORS: u64 = 64_033;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
     pub const COPIES: u64 = 151_005;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
     pub const LONE_RUMORS: u64 = 181_296;
     /// 20 urgent rumors published, and 4 copies of each out at once.
     pub const PUBLICATIONS: u64 = 145_561;
-    /// 2 seconds in which digests of 100 origins are gossiped.
-    pub const DIGESTS: u64 = 285_918;
+    /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
+    pub const DIGESTS: u64 = 396_085;
     /// A read of a counter to which 500 members have added.
     pub const READ_COUNTER: u64 = 378_875;
     /// A read of a set to which 500 members have added one element each.
