@@ -6,7 +6,7 @@ use crate::rumors::Rumors;
 use crate::types::Instant;
 use crate::wire::Digest;
 
-/// What the digests of other members have shown about this node's own rumors.
+/// The confirmations of this node's own rumors, from the digests of other members.
 #[derive(Debug)]
 pub(in crate::rumors) struct Confirmed {
     /// The highest watermark of a member that can supply these rumors.
