@@ -24,14 +24,14 @@ tests:
           - exp_labels: { severity: critical, job: bruit, zone: eu }
             exp_annotations:
               summary: "1 members of bruit have failed in the zone 'eu'"
-              runbook: docs/operations.md#bruitmemberfailed
+              runbook: docs/monitoring.md#bruitmemberfailed
       - eval_time: 10m
         alertname: BruitAgentDown
         exp_alerts:
           - exp_labels: { severity: critical, job: bruit, instance: c }
             exp_annotations:
               summary: The agent at c does not answer
-              runbook: docs/operations.md#bruitagentdown
+              runbook: docs/monitoring.md#bruitagentdown
 
   # Two halves of a cluster that do not know each other: each agent is content, but they disagree.
   - interval: 1m
@@ -47,7 +47,7 @@ tests:
           - exp_labels: { severity: warning, job: bruit }
             exp_annotations:
               summary: Agents of bruit see different numbers of members; the cluster may be split
-              runbook: docs/operations.md#bruitmembersdisagree
+              runbook: docs/monitoring.md#bruitmembersdisagree
 
   # One of four members fails after 5 minutes, and is forgotten after 15. Prometheus does not scrape it. In `down` it stays
   # away, also through a rolling restart. In `back` it returns after an hour; that cluster had six members at first.
@@ -74,25 +74,25 @@ tests:
           - exp_labels: { severity: critical, job: back }
             exp_annotations:
               summary: A failed member of back has not come back; 3 are up
-              runbook: docs/operations.md#bruitmembermissing
+              runbook: docs/monitoring.md#bruitmembermissing
           - exp_labels: { severity: critical, job: down }
             exp_annotations:
               summary: A failed member of down has not come back; 3 are up
-              runbook: docs/operations.md#bruitmembermissing
+              runbook: docs/monitoring.md#bruitmembermissing
       - eval_time: 65m
         alertname: BruitMemberMissing
         exp_alerts:
           - exp_labels: { severity: critical, job: down }
             exp_annotations:
               summary: A failed member of down has not come back; 3 are up
-              runbook: docs/operations.md#bruitmembermissing
+              runbook: docs/monitoring.md#bruitmembermissing
       - eval_time: 115m
         alertname: BruitMemberMissing
         exp_alerts:
           - exp_labels: { severity: critical, job: down }
             exp_annotations:
               summary: A failed member of down has not come back; 3 are up
-              runbook: docs/operations.md#bruitmembermissing
+              runbook: docs/monitoring.md#bruitmembermissing
 
   # A host that was switched off for good counts as missing for a day.
   - interval: 1m
@@ -108,7 +108,7 @@ tests:
           - exp_labels: { severity: critical, job: bruit }
             exp_annotations:
               summary: A failed member of bruit has not come back; 3 are up
-              runbook: docs/operations.md#bruitmembermissing
+              runbook: docs/monitoring.md#bruitmembermissing
       - eval_time: 24h10m
         alertname: BruitMemberMissing
 
@@ -188,14 +188,14 @@ tests:
           - exp_labels: { severity: critical, job: bruit }
             exp_annotations:
               summary: "bruit is split: an agent sees only 2 of the members that run"
-              runbook: docs/operations.md#bruitsplit
+              runbook: docs/monitoring.md#bruitsplit
       - eval_time: 59m
         alertname: BruitSplit
         exp_alerts:
           - exp_labels: { severity: critical, job: bruit }
             exp_annotations:
               summary: "bruit is split: an agent sees only 2 of the members that run"
-              runbook: docs/operations.md#bruitsplit
+              runbook: docs/monitoring.md#bruitsplit
       - eval_time: 61m
         alertname: BruitSplit
       - eval_time: 61m
@@ -242,7 +242,7 @@ tests:
           - exp_labels: { severity: warning, job: bruit, instance: a, limit: state_keys }
             exp_annotations:
               summary: limits.state_keys is used to 90% at a
-              runbook: docs/operations.md#bruitlimitnearlyreached
+              runbook: docs/monitoring.md#bruitlimitnearlyreached
 
   # Several counters of one agent count together.
   - interval: 1m
@@ -258,7 +258,7 @@ tests:
           - exp_labels: { severity: warning, job: bruit, instance: a }
             exp_annotations:
               summary: The host of a loses 2 datagrams a second
-              runbook: docs/operations.md#bruitdatagramslost
+              runbook: docs/monitoring.md#bruitdatagramslost
 
   # The disk of `full` fails, and that of `hangs` does not answer. A quiet agent and a busy one are in order.
   - interval: 1m
@@ -286,11 +286,11 @@ tests:
           - exp_labels: { severity: critical, job: bruit, instance: full }
             exp_annotations:
               summary: The agent at full cannot write to its data folder
-              runbook: docs/operations.md#bruitstatenotstored
+              runbook: docs/monitoring.md#bruitstatenotstored
           - exp_labels: { severity: critical, job: bruit, instance: hangs }
             exp_annotations:
               summary: The agent at hangs cannot write to its data folder
-              runbook: docs/operations.md#bruitstatenotstored
+              runbook: docs/monitoring.md#bruitstatenotstored
 
   # Writes are dropped at a running agent, and at one that has just started. Those of `earlier` are long past.
   - interval: 1m
@@ -314,11 +314,11 @@ tests:
           - exp_labels: { severity: critical, job: bruit, instance: running }
             exp_annotations:
               summary: The agent at running has dropped writes of shared keys
-              runbook: docs/operations.md#bruitwritesdropped
+              runbook: docs/monitoring.md#bruitwritesdropped
           - exp_labels: { severity: critical, job: bruit, instance: started }
             exp_annotations:
               summary: The agent at started has dropped writes of shared keys
-              runbook: docs/operations.md#bruitwritesdropped
+              runbook: docs/monitoring.md#bruitwritesdropped
       - eval_time: 10m
         alertname: BruitFoldWaits
       - eval_time: 16m
@@ -327,4 +327,4 @@ tests:
           - exp_labels: { severity: warning, job: bruit }
             exp_annotations:
               summary: The shared keys of bruit need room, and wait for a member
-              runbook: docs/operations.md#bruitfoldwaits
+              runbook: docs/monitoring.md#bruitfoldwaits

@@ -1,4 +1,4 @@
-# Alerts for clusters of bruit. docs/operations.md has an entry for each, with what to check and what to do.
+# Alerts for clusters of bruit. docs/monitoring.md has an entry for each, with what to check and what to do.
 #
 # Every agent reports what it sees itself, so most alerts look for the worst value among all agents of a job. Those with
 # the severity `critical` are meant to wake somebody up.
@@ -12,7 +12,7 @@ groups:
           severity: critical
         annotations:
           summary: The agent at {{ $labels.instance }} does not answer
-          runbook: docs/operations.md#bruitagentdown
+          runbook: docs/monitoring.md#bruitagentdown
 
       - alert: BruitMemberFailed
         expr: max by (job, zone) (bruit_members{state="dead"}) > 0
@@ -21,7 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} members of {{ $labels.job }} have failed in the zone '{{ $labels.zone }}'"
-          runbook: docs/operations.md#bruitmemberfailed
+          runbook: docs/monitoring.md#bruitmemberfailed
 
       # Agents forget a dead member after `down_retention`, which ends BruitMemberFailed. These two rules remember it.
       - record: job:bruit_members:up
@@ -51,7 +51,7 @@ groups:
           severity: critical
         annotations:
           summary: A failed member of {{ $labels.job }} has not come back; {{ $value }} are up
-          runbook: docs/operations.md#bruitmembermissing
+          runbook: docs/monitoring.md#bruitmembermissing
 
       - alert: BruitSplit
         # Prometheus reaches more members than one of them sees. This also holds when the sides have forgotten each other.
@@ -63,7 +63,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} is split: an agent sees only {{ $value }} of the members that run"
-          runbook: docs/operations.md#bruitsplit
+          runbook: docs/monitoring.md#bruitsplit
 
       - alert: BruitZoneUnreachable
         expr: max by (job, zone) (bruit_members{state="unreachable"}) > 0
@@ -72,7 +72,7 @@ groups:
           severity: critical
         annotations:
           summary: "Agents of {{ $labels.job }} cannot reach the zone '{{ $labels.zone }}'"
-          runbook: docs/operations.md#bruitzoneunreachable
+          runbook: docs/monitoring.md#bruitzoneunreachable
 
       - alert: BruitMinority
         expr: bruit_majority == 0
@@ -81,7 +81,7 @@ groups:
           severity: critical
         annotations:
           summary: The agent at {{ $labels.instance }} sees no majority of the voters
-          runbook: docs/operations.md#bruitminority
+          runbook: docs/monitoring.md#bruitminority
 
       - alert: BruitFenceExpired
         expr: bruit_fence_remaining_seconds == 0
@@ -90,7 +90,7 @@ groups:
           severity: critical
         annotations:
           summary: The agent at {{ $labels.instance }} has no valid fence
-          runbook: docs/operations.md#bruitfenceexpired
+          runbook: docs/monitoring.md#bruitfenceexpired
 
       - alert: BruitLoopStuck
         expr: bruit_last_round_age_seconds > 5
@@ -99,7 +99,7 @@ groups:
           severity: critical
         annotations:
           summary: The event loop of the agent at {{ $labels.instance }} stands still
-          runbook: docs/operations.md#bruitloopstuck
+          runbook: docs/monitoring.md#bruitloopstuck
 
       - alert: BruitNotJoined
         expr: bruit_joined == 0
@@ -108,7 +108,7 @@ groups:
           severity: warning
         annotations:
           summary: The agent at {{ $labels.instance }} is not a member of a cluster
-          runbook: docs/operations.md#bruitnotjoined
+          runbook: docs/monitoring.md#bruitnotjoined
 
       - alert: BruitMembersDisagree
         expr: |
@@ -119,7 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: Agents of {{ $labels.job }} see different numbers of members; the cluster may be split
-          runbook: docs/operations.md#bruitmembersdisagree
+          runbook: docs/monitoring.md#bruitmembersdisagree
 
       - alert: BruitUnhealthy
         expr: bruit_health_score >= 3
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: The agent at {{ $labels.instance }} gets too few answers in time
-          runbook: docs/operations.md#bruitunhealthy
+          runbook: docs/monitoring.md#bruitunhealthy
 
       - alert: BruitLimitNearlyReached
         expr: |
@@ -139,7 +139,7 @@ groups:
           severity: warning
         annotations:
           summary: "limits.{{ $labels.limit }} is used to {{ $value | humanizePercentage }} at {{ $labels.instance }}"
-          runbook: docs/operations.md#bruitlimitnearlyreached
+          runbook: docs/monitoring.md#bruitlimitnearlyreached
 
       - alert: BruitRumorsLost
         expr: increase(bruit_rumors_lost_total[10m]) > 0
@@ -147,7 +147,7 @@ groups:
           severity: warning
         annotations:
           summary: Rumors did not reach the agent at {{ $labels.instance }}
-          runbook: docs/operations.md#bruitrumorslost
+          runbook: docs/monitoring.md#bruitrumorslost
 
       - alert: BruitRumorsLate
         expr: |
@@ -157,7 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: "1 % of the urgent rumors of {{ $labels.job }} take longer than {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#bruitrumorslate
+          runbook: docs/monitoring.md#bruitrumorslate
 
       - alert: BruitDatagramsLost
         # Without the label `counter`, all these counters of an instance would have the same labels after `rate`.
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "The host of {{ $labels.instance }} loses {{ $value | humanize }} datagrams a second"
-          runbook: docs/operations.md#bruitdatagramslost
+          runbook: docs/monitoring.md#bruitdatagramslost
 
       - alert: BruitKeysInConflict
         expr: max by (job) (bruit_conflicts) > 0
@@ -178,7 +178,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} shared keys of {{ $labels.job }} are in conflict"
-          runbook: docs/operations.md#bruitkeysinconflict
+          runbook: docs/monitoring.md#bruitkeysinconflict
 
       - alert: BruitStateNotStored
         # The second part finds a disk that hangs: changes wait, and no attempt ends.
@@ -190,7 +190,7 @@ groups:
           severity: critical
         annotations:
           summary: The agent at {{ $labels.instance }} cannot write to its data folder
-          runbook: docs/operations.md#bruitstatenotstored
+          runbook: docs/monitoring.md#bruitstatenotstored
 
       - alert: BruitWritesDropped
         # The second part finds writes that were dropped before the first scrape, as after the restore of a backup.
@@ -201,7 +201,7 @@ groups:
           severity: critical
         annotations:
           summary: The agent at {{ $labels.instance }} has dropped writes of shared keys
-          runbook: docs/operations.md#bruitwritesdropped
+          runbook: docs/monitoring.md#bruitwritesdropped
 
       - alert: BruitFoldWaits
         expr: max by (job) (bruit_fold_waits) > 0
@@ -210,4 +210,4 @@ groups:
           severity: warning
         annotations:
           summary: The shared keys of {{ $labels.job }} need room, and wait for a member
-          runbook: docs/operations.md#bruitfoldwaits
+          runbook: docs/monitoring.md#bruitfoldwaits

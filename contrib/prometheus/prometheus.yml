@@ -1,4 +1,4 @@
-# Scrapes the agents of a cluster that run with `--http`, and loads the alerts. docs/operations.md explains both.
+# Scrapes the agents of a cluster that run with `--http`, and loads the alerts. docs/monitoring.md explains both.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
