@@ -17,7 +17,8 @@ not_run() {
 #
 # Continues the test as process 1 of new namespaces, which have no route out. The kernel ends all their processes with it.
 # Inside, the program BRUIT is in the PATH, and the files of Debian's packages are in /usr. The working folder is /run/test,
-# with copies of `contrib` and `docs`. Files named *.log there are shown if the test fails.
+# with copies of `contrib` and `docs`. Files named *.log there are shown if the test fails. If the test has a function `prepare`,
+# it is called before, with the path that the working folder has outside, and can bring in more.
 isolate() {
     if [ $$ = 1 ] && [ -n "${ENGINE_FOLDER:-}" ]; then
         make_mounts
@@ -42,6 +43,7 @@ isolate() {
     chmod -R a+rX "$folder"
     make_cgroups
     unpack iproute2 "${@:2}"
+    if declare -F prepare >/dev/null; then prepare "$folder"; fi
     (
         for cgroup in "${cgroups[@]}"; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done
         # Variables of the caller, such as a proxy or BRUIT_JOIN, must not reach the engine.
