@@ -19,6 +19,7 @@ mod generate;
 #[path = "../common/golden.rs"]
 mod golden;
 mod late_helpers;
+mod listings;
 mod namesake;
 #[path = "../../fuzz/body/node.rs"]
 mod node;

@@ -5,7 +5,7 @@ use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
 use crate::members::join::applicants::NOT_ADMITTED;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
-use crate::members::repair::anti_entropy::listing_room;
+use crate::members::repair::anti_entropy::{halves, listing_room};
 use crate::members::table::{Introduction, LOCAL_SLOT};
 use crate::members::updates::queue::UpdatePriority;
 use crate::types::{BootId, Incarnation, NodeId, Phase, Span};
@@ -109,8 +109,8 @@ impl Members {
         Some(Held { incarnation: entry.floor, boot: entry.boot, state: State::Dead, addr: None })
     }
 
-    /// Writes the claims about all members whose ids are in a range. If they do not fit into one datagram, another
-    /// message with the upper part of the range is queued, if the repair budget permits it.
+    /// Writes the claims about all members whose ids are in a range. If they have ceased to fit into one datagram
+    /// since the message was queued, another one with the upper part of the range is queued, if the budget permits it.
     pub(crate) fn write_listing(
         &mut self,
         cx: &mut Context,
@@ -121,9 +121,8 @@ impl Members {
         let now = cx.now();
         let requested_last = last;
         let room = listing_room(writer.datagram_len() - self.seal_len());
-        while self.table.range(first, last).count() > room && first < last {
-            let (a, b) = (first.as_u64(), last.as_u64());
-            last = NodeId::from_u64(a + (b - a) / 2);
+        while !self.fits_listing((first, last), room) {
+            [(_, last), _] = halves((first, last));
         }
         cx.put(writer, Kind::Listing, &RawListing::new(first, last));
         for slot in self.table.range(first, last) {

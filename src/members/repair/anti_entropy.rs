@@ -5,6 +5,7 @@
 //! sends the sums of all buckets. The other node answers with listings of the buckets whose sums differ. A listing
 //! contains a claim about each member in a range of ids. Then each node sends the profiles that the other one lacks.
 
+use arrayvec::ArrayVec;
 use zerocopy::little_endian::U64;
 
 use crate::bounded::{MemberSlot, boxed_slice};
@@ -15,8 +16,8 @@ use crate::members::zones::repair_lottery::RepairKind;
 use crate::types::{BootId, Instant, NodeId, Phase};
 use crate::wire::{BUCKETS, Claim, Listing, RawSums, RawWant, SECTION_HEADER, bucket_range};
 
-/// The maximum number of messages that list members, in the answer to one message with checksums of the table.
-const LISTINGS_MAX: usize = 32;
+/// The maximum number of ranges of buckets that are listed in the answer to one message with sums.
+const RANGES_MAX: usize = 32;
 /// The maximum number of profiles to request at once, and to send at once.
 const PROFILES_MAX: usize = 128;
 
@@ -125,6 +126,12 @@ impl Repair {
 pub(in crate::members) fn listing_room(datagram: usize) -> usize {
     let fixed = crate::wire::OVERHEAD_INTRO + SECTION_HEADER + size_of::<crate::wire::RawListing>();
     ((datagram - fixed) / size_of::<crate::wire::RawClaim>()).min(usize::from(u8::MAX) - 1)
+}
+
+/// Returns the lower and the upper half of a range of at least two ids.
+pub(in crate::members) fn halves((first, last): (NodeId, NodeId)) -> [(NodeId, NodeId); 2] {
+    let middle = first.as_u64() + (last.as_u64() - first.as_u64()) / 2;
+    [(first, NodeId::from_u64(middle)), (NodeId::from_u64(middle + 1), last)]
 }
 
 impl Members {
@@ -249,43 +256,53 @@ impl Members {
     }
 
     /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
+    ///
+    /// In a large cluster, the budget pays for only a part of them. So the answer begins at a random range, and lists
+    /// each range in full before the next. Then no difference is left out for ever.
     pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
         let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
         let room = listing_room(self.datagram_max(cx, slot) - self.seal_len());
-        let differs = |bucket: &usize| raw.sums[*bucket].get() != self.fingerprint.bucket(*bucket);
-        let mut ranges = arrayvec::ArrayVec::<(usize, usize), LISTINGS_MAX>::new();
-        for bucket in (0..BUCKETS).filter(differs) {
-            // One listing covers several buckets that differ, and the equal ones between them, if it fits into a
-            // datagram. This saves datagrams, because usually many buckets differ, but only in a few members.
-            let extended = ranges.last().map(|(first, _)| *first);
-            let extended = extended.filter(|first| self.count_in_buckets(*first, bucket) <= room);
-            if extended.is_some() {
-                ranges.pop();
-            }
-            if ranges.try_push((extended.unwrap_or(bucket), bucket)).is_err() {
-                break;
-            }
+        let mut ranges = self.ranges_that_differ(raw, room);
+        if ranges.len() > 1 {
+            let start = cx.rng.below(ranges.len() as u32);
+            ranges.rotate_left(start as usize);
         }
-        for (first, last) in ranges {
-            self.queue_listing(cx, sender, (bucket_range(first).0, bucket_range(last).1));
-        }
+        let is_queued = ranges.iter().take(RANGES_MAX).all(|range| self.queue_listings(cx, sender, *range, room));
+        cx.counters.budget_held += u64::from(!is_queued);
     }
 
-    /// Returns the number of members in this node's table whose ids are in the buckets `first..=last`.
-    fn count_in_buckets(&self, first: usize, last: usize) -> usize {
-        self.table.range(bucket_range(first).0, bucket_range(last).1).count()
+    /// Returns the ranges of ids of the buckets whose sums differ from `theirs`.
+    ///
+    /// One range covers several such buckets, and the equal ones between them, if it has at most `room` members. This
+    /// saves datagrams, because usually many buckets differ, but only in a few members.
+    fn ranges_that_differ(&self, theirs: &RawSums, room: usize) -> ArrayVec<(NodeId, NodeId), BUCKETS> {
+        let differs = |bucket: &usize| theirs.sums[*bucket].get() != self.fingerprint.bucket(*bucket);
+        let mut ranges = ArrayVec::<_, BUCKETS>::new();
+        for (first, last) in (0..BUCKETS).filter(differs).map(bucket_range) {
+            match ranges.last_mut() {
+                Some((begin, end)) if self.fits_listing((*begin, last), room) => *end = last,
+                _ => ranges.push((first, last)),
+            }
+        }
+        ranges
     }
 
-    /// Queues a listing of the members in a range of ids. If the listing does not fit into a datagram, its range is
-    /// split when the datagram is written.
-    fn queue_listing(&mut self, cx: &mut Context, to: Sender, (first, last): (NodeId, NodeId)) {
-        let now = cx.now();
-        if cx.budgets.repair.spend(now, 1) {
-            let queued = cx.answer(to, Message::Listing { first, last });
-            cx.counters.budget_held += u64::from(queued.is_err());
-        } else {
-            cx.counters.budget_held += 1;
+    /// Whether a range of ids has at most `room` members.
+    pub(in crate::members) fn fits_listing(&self, (first, last): (NodeId, NodeId), room: usize) -> bool {
+        first == last || self.table.range(first, last).nth(room).is_none()
+    }
+
+    /// Queues the listings of a range of ids. Returns `false` if the budget or the outbox ends before the range does.
+    ///
+    /// A range with more than `room` members is halved, and a random half comes first.
+    fn queue_listings(&self, cx: &mut Context, to: Sender, range: (NodeId, NodeId), room: usize) -> bool {
+        if self.fits_listing(range, room) {
+            let (first, last) = range;
+            return cx.budgets.repair.spend(cx.now(), 1) && cx.answer(to, Message::Listing { first, last }).is_ok();
         }
+        let mut halves = halves(range);
+        halves.rotate_left(cx.rng.below(2) as usize);
+        halves.into_iter().all(|half| self.queue_listings(cx, to, half, room))
     }
 
     /// Requests from the sender the profiles of the unknown members that the current datagram had claims about.

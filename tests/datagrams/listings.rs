@@ -1,0 +1,81 @@
+//! Tests that the repair of member tables reaches every member, although one answer can list only a part of a large table.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use bruit::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
+use bruit::{ClusterKey, Config, Identity, Input, Instant, Limits, Name, Node, NodeId, Params, Span};
+
+use crate::anna;
+use crate::cast::{CAST, LABEL};
+use crate::envelope::Envelope;
+use crate::golden;
+use crate::record::{Member, Record};
+
+/// The node `anna` with a large table, and its peer `berta`, which lacks the members of that table.
+struct Comparison {
+    node: Node,
+    now: Instant,
+    sent: u64,
+    lacking: BTreeSet<NodeId>,
+}
+
+impl Comparison {
+    /// Gives `anna` `count` further members, whose ids are in the first `buckets` buckets.
+    fn new(count: usize, buckets: usize) -> Self {
+        let params = Params::new(&Config::default(), &Limits::for_members(2 * count as u32)).expect("good parameters");
+        let [me, berta, ..] = CAST;
+        let name = Name::new(me.name).expect("a good name");
+        let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "z1", tags: &[] };
+        let mut node = Node::new(params, &identity, 1, anna::NOW).expect("a good identity");
+        node.handle_input(anna::NOW, Input::Join(&[])).expect("a fresh node may join");
+        anna::introduce(&mut node, berta);
+        let mut comparison = Self { node, now: anna::NOW, sent: 1, lacking: BTreeSet::new() };
+        let names = (0..u32::MAX).map(|number| format!("m{number}"));
+        for name in names.filter(|name| bucket_of(NodeId::from_name(name)) < buckets).take(count) {
+            let (subject, model) = (NodeId::from_name(&name), golden::profile(&berta));
+            let addr = SocketAddr::from(([192, 0, 2, 200], 1 + comparison.lacking.len() as u16));
+            comparison.lacking.insert(subject);
+            comparison.tell(Record::Profile(Member { claim: Claim { subject, ..model.claim }, addr, name, ..model }));
+        }
+        assert_eq!(comparison.node.members().count(), count + 2);
+        comparison
+    }
+
+    /// Sends a record from `berta`, and notes the members that `anna` lists in its answer.
+    fn tell(&mut self, record: Record) {
+        let [me, berta, ..] = CAST;
+        self.sent += 1;
+        let (bytes, _) = Envelope { counter: self.sent, ..anna::from(berta) }.seal(&[record], MIN_MAX_DATAGRAM);
+        self.node.handle_input(self.now, Input::Datagram { from: berta.addr, bytes: &bytes }).expect("a datagram");
+        let mut buf = [0; MIN_MAX_DATAGRAM];
+        while let Some(sent) = self.node.poll_transmit(self.now, &mut buf) {
+            if sent.to != berta.addr {
+                continue;
+            }
+            let datagram = Datagram::parse(&buf[..sent.len]).expect("a good datagram");
+            let receiver = datagram.header.receiver.map(|_| berta.boot);
+            let binding =
+                Binding { cluster: ClusterKey::from_label(LABEL), sender: me.boot, receiver, counter_high: 0 };
+            for record in Record::all(datagram.open(&binding).expect("a good checksum")) {
+                if let Record::Listing { claims, .. } = record {
+                    claims.iter().for_each(|claim| _ = self.lacking.remove(&claim.subject));
+                }
+            }
+        }
+    }
+}
+
+/// The second table has buckets as large as those of a cluster of 250,000.
+#[test]
+fn every_member_is_listed_in_the_end() {
+    for (count, buckets) in [(10_000, BUCKETS), (4_000, 2)] {
+        let mut comparison = Comparison::new(count, buckets);
+        // An answer lists about a tenth of the table. No sum ever agrees, so earlier answers do not help to find the rest.
+        for _ in 0..300 {
+            comparison.now = comparison.now + Span::secs(1);
+            comparison.tell(Record::Sums(Box::new([1; BUCKETS])));
+        }
+        assert_eq!(comparison.lacking.len(), 0, "of {count} members");
+    }
+}
