@@ -137,7 +137,8 @@ pub struct NodeHistograms {
     /// How late timers ran: the time from the moment at which a timer was due until the node ran it. If several were
     /// due, only the earliest one is recorded.
     pub lateness: Histogram,
-    /// The age of rumors at their arrival, for each [`Class`] of rumors.
+    /// The age of rumors at their arrival, for each [`Class`] of rumors. Those that were published before the node
+    /// joined are left out.
     pub rumor_age: [Histogram; Class::ALL.len()],
 }
 

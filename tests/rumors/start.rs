@@ -53,3 +53,26 @@ fn members_that_join_together_miss_nothing_of_the_first_burst() {
         assert_eq!(joiners.map(|host| world.observer.order.get(&host).map_or(0, Vec::len)), [200; 5], "seed {seed}");
     }
 }
+
+#[test]
+fn rumors_from_before_the_join_are_not_late() {
+    for start in [RumorStart::Now, RumorStart::Retained] {
+        let config = Config { rumor_start: start, ..Config::default() };
+        let (mut world, hosts) = cluster(1, 5, &config, 0);
+        for _ in 0..20 {
+            publish(&mut world, hosts[0], Class::Urgent);
+            world.run_for(Span::secs(1));
+        }
+        let params = world.node(hosts[0]).expect("it runs").params().clone();
+        let seeds = [world.addr(hosts[1])];
+        let joiner = world.start(&Spec::new("late", params), &seeds).expect("a good spec");
+        for _ in 0..10 {
+            world.run_for(Span::secs(1));
+            publish(&mut world, hosts[0], Class::Urgent);
+        }
+        world.run_for(Span::secs(10));
+        let node = world.node(joiner).expect("it runs");
+        assert!(node.counters().rumors_new > 10, "{start:?}: it has fetched earlier rumors");
+        assert_eq!(node.histograms().rumor_age[Class::Urgent as usize].summary().count, 10, "{start:?}");
+    }
+}

@@ -14,7 +14,7 @@ use super::store::NewRumor;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};
 use crate::members::Members;
-use crate::types::{Class, NodeId, RumorId, Span};
+use crate::types::{Class, Instant, NodeId, RumorId, Span};
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
@@ -340,7 +340,14 @@ impl Rumors {
         self.deliver_rumor(cx, members, index, &draft, age);
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
         cx.counters.rumors_new += 1;
-        cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
+        if self.was_member_at(draft.published_at) {
+            cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);
+        }
+    }
+
+    /// Whether this node had joined at `time`. The age of an earlier rumor says nothing about how fast rumors spread.
+    fn was_member_at(&self, time: Instant) -> bool {
+        self.joined_at.is_some_and(|joined_at| joined_at <= time)
     }
 
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a

@@ -72,7 +72,7 @@ impl Rumors {
         let first = room.index;
         self.deliver_run(cx, first, &run);
         self.spread_run(cx, members, first, &run, routes);
-        count_run(cx, &run);
+        self.count_run(cx, &run);
         // Store last: writing the payloads may miss the cache, which would stall all later writes.
         self.store_run(room, cx.now(), &run);
         true
@@ -199,18 +199,20 @@ impl Rumors {
         });
         self.store.push_run(room, drafts);
     }
-}
 
-/// Counts the rumors and their ages. Rumors that were published together have the same age, so they share one update of
-/// the histogram.
-fn count_run(cx: &mut Context, run: &Run<'_>) {
-    let now = cx.now();
-    cx.counters.rumors_new += run.rumors.len() as u64;
-    let (ages, mut rest) = (&mut cx.histograms.rumor_age[run.class as usize], &run.rumors[..]);
-    while let [first, later @ ..] = rest {
-        let alike = later.iter().position(|next| next.published_at != first.published_at).unwrap_or(later.len());
-        ages.record_many(now.since(first.published_at), 1 + alike as u32);
-        rest = &later[alike..];
+    /// Counts the rumors and their ages. Rumors that were published together have the same age, so they share one update
+    /// of the histogram.
+    fn count_run(&self, cx: &mut Context, run: &Run<'_>) {
+        let now = cx.now();
+        cx.counters.rumors_new += run.rumors.len() as u64;
+        let (ages, mut rest) = (&mut cx.histograms.rumor_age[run.class as usize], &run.rumors[..]);
+        while let [first, later @ ..] = rest {
+            let alike = later.iter().position(|next| next.published_at != first.published_at).unwrap_or(later.len());
+            if self.was_member_at(first.published_at) {
+                ages.record_many(now.since(first.published_at), 1 + alike as u32);
+            }
+            rest = &later[alike..];
+        }
     }
 }
 
