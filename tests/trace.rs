@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "4bb56c94a10a72b9";
+const RECORDED: &str = "85e27dedad15a365";
 
 #[test]
 fn recorded_trace_is_reproduced() {

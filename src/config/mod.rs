@@ -231,6 +231,7 @@ pub struct Config {
     /// The maximum of the local health score: 0 to 64. Default: 8 (Lifeguard's S). A node raises its score when it may
     /// be unhealthy itself, for example because its timers fire late. It multiplies its probe interval and its waits
     /// for acks by the score plus one. With a higher maximum, such a node slows down further. 0 switches this off.
+    /// The score of a node that is joining or alone is 0.
     pub health_max: u32,
     /// The longest delay with which a timer of the node may fire. If one fires later, the node is short of CPU time,
     /// see [`Config::lag_grace`]. Default: 20 ms (LAN), 100 ms (WAN), 20 ms (local). With a higher value, a node that

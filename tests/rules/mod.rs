@@ -11,6 +11,7 @@ mod families;
 mod fast_suspicion;
 mod full_size;
 pub mod graphs;
+mod health;
 mod histories;
 mod identity;
 mod join;

@@ -191,6 +191,9 @@ impl Members {
     /// Plans the next probe interval. The present one was due at the time `due`.
     pub(crate) fn schedule_probes(&mut self, cx: &mut Context, due: Instant) {
         let now = cx.now();
+        if self.up_count() == 1 {
+            self.health.reset();
+        }
         let interval = cx.params.probe_interval * self.health.factor();
         // Count from the time at which the timer was due, so that the interval is kept on average. If the timer fired a
         // whole interval late, count from now.

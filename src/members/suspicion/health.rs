@@ -36,6 +36,11 @@ impl Health {
     pub fn improve(&mut self) {
         self.score = self.score.saturating_sub(1);
     }
+
+    /// Sets the score to 0, because no member is left whose answers could lower it.
+    pub fn reset(&mut self) {
+        self.score = 0;
+    }
 }
 
 #[cfg(test)]

@@ -37,14 +37,17 @@ impl Members {
     }
 
     /// Handles timers that fired late by `lag`, which means that this node was paused. Declares no member dead for as
-    /// long as the pause lasted, up to a limit, and raises the local health score, which slows the probes.
+    /// long as the pause lasted, up to a limit, and raises the local health score, which slows the probes. Only answered
+    /// probes lower the score again, so it does not rise while there is nobody to probe.
     pub(crate) fn on_lag(&mut self, cx: &mut Context, lag: Span) {
         let now = cx.now();
         let forgiven = cx.params.pause_to_forgive;
         let grace = lag.min(forgiven + cx.params.ack_ceiling);
         self.grace_until = self.grace_until.max(now + grace);
         cx.counters.lag_extensions += 1;
-        self.health.worsen(1);
+        if cx.is_member() && self.up_count() > 1 {
+            self.health.worsen(1);
+        }
         if lag >= forgiven {
             self.reads_old_until = self.grace_until;
         }
