@@ -12,6 +12,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
+from prometheus_client import parser as classic_parser
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
 CONTRIB = Path(__file__).resolve().parents[3] / "contrib"
@@ -27,8 +28,15 @@ def expressions():
             yield target["expr"].replace("$__rate_interval", "1m").replace("$job", "bruit").replace("$instance", ".*")
 
 
+def fetch(address, accept):
+    """Returns the metrics that a client with this `Accept` header gets."""
+    request = urllib.request.Request(f"http://{address}/metrics", headers={"Accept": accept})
+    with urllib.request.urlopen(request) as answer:
+        return answer.read().decode()
+
+
 def metrics():
-    """Returns the metrics of an agent that has everything that they describe, such as a fence."""
+    """Returns the metrics of an agent that has all that they describe, as OpenMetrics and in the classic format."""
     with tempfile.TemporaryDirectory() as folder:
         options = "--bind 127.0.0.1:0 --http 127.0.0.1:0 --log-format json --voters 1 --fence-ttl 5s --zone".split()
         command = [BRUIT, "agent", "--name", "a", "--control", f"{folder}/a.sock", *options, 'a "quoted" \\ zone']
@@ -36,17 +44,19 @@ def metrics():
         with subprocess.Popen(command, stdout=subprocess.PIPE) as agent:
             try:
                 address = json.loads(agent.stdout.readline())["http"]
-                with urllib.request.urlopen(f"http://{address}/metrics") as answer:
-                    return answer.read().decode()
+                return fetch(address, "application/openmetrics-text"), fetch(address, "*/*")
             finally:
                 agent.kill()
 
 
 def main():
-    text = metrics()
+    text, classic = metrics()
     families = list(text_string_to_metric_families(text))
     samples = {sample.name for family in families for sample in family.samples}
     assert all(family.documentation for family in families), "every metric has a description"
+    subprocess.run([PROMTOOL, "check", "metrics"], input=classic, text=True, check=True)
+    in_classic = {sample.name for it in classic_parser.text_string_to_metric_families(classic) for sample in it.samples}
+    assert samples == in_classic, f"only one format has {samples ^ in_classic}"
 
     queries = list(expressions())
     alerts = (CONTRIB / "prometheus/bruit-alerts.yml").read_text()

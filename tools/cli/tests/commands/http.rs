@@ -36,6 +36,9 @@ pub fn address(agent: &Agent) -> String {
 }
 
 const LISTEN: [&str; 2] = ["--http", "127.0.0.1:0"];
+/// Several `Accept` headers count as one list.
+const ASKS_FOR_OPEN_METRICS: &str =
+    "GET /metrics HTTP/1.0\r\nAccept: text/plain;q=0.5\r\naccept: application/openmetrics-text\r\n\r\n";
 
 #[test]
 fn agents_answer_over_http() {
@@ -67,7 +70,7 @@ fn agents_answer_over_http() {
         shown.contains("2 of 2 alive") && shown.contains("\nb ")
     });
 
-    let metrics = get(&addr, "/metrics");
+    let metrics = send(&addr, ASKS_FOR_OPEN_METRICS);
     assert!(metrics.head.contains("application/openmetrics-text; version=1.0.0") && metrics.body.ends_with("# EOF\n"));
     for line in [
         "bruit_members{zone=\"\\\"eu\\\"\\\\\",state=\"alive\"} 1",
@@ -80,6 +83,28 @@ fn agents_answer_over_http() {
     assert_eq!(get(&addr, "/healthz").status, 200);
     until("the founder is ready", || get(&addr, "/readyz?verbose").status == 200);
     assert_eq!(get(&addr, "/secret").status, 404);
+}
+
+#[test]
+fn metrics_have_the_classic_format_unless_the_client_asks() {
+    let agent = Agent::start_with(&scratch("formats"), "a", &[], &LISTEN);
+    let addr = address(&agent);
+    let series = |answer: &Answer| -> Vec<String> {
+        let samples = answer.body.lines().filter(|line| !line.starts_with('#'));
+        samples.map(|line| line.rsplit_once(' ').expect("a value").0.to_owned()).collect()
+    };
+    // The zones are missing while the event loop is late.
+    until("both have the same series", || {
+        series(&get(&addr, "/metrics")) == series(&send(&addr, ASKS_FOR_OPEN_METRICS))
+    });
+    let (classic, open) = (get(&addr, "/metrics"), send(&addr, ASKS_FOR_OPEN_METRICS));
+    assert!(classic.head.contains("Content-Type: text/plain; version=0.0.4"), "{}", classic.head);
+    assert!([&classic, &open].iter().all(|answer| answer.head.contains("\r\nVary: Accept")));
+    assert!(open.body.contains("# TYPE bruit_build info\n"), "{}", open.body);
+    for line in ["# TYPE bruit_build_info gauge\nbruit_build_info{", "# TYPE bruit_probes_total counter\n"] {
+        assert!(classic.body.contains(line), "{line}: {}", classic.body);
+    }
+    assert!(!classic.body.contains("# EOF") && !classic.body.contains("# UNIT"), "{}", classic.body);
 }
 
 #[test]

@@ -92,11 +92,11 @@ fn wait_for_members(agent: &Agents, members: usize, progress: &Line) -> Result<S
     }
 }
 
-/// Connects, asks for the metrics, and returns the whole response.
+/// Connects, asks for the metrics in the format that Prometheus prefers, and returns the whole response.
 fn scrape(addr: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(addr)?;
     stream.set_read_timeout(Some(ANSWER_WITHIN))?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nAccept: application/openmetrics-text\r\n\r\n")?;
     let mut answer = String::with_capacity(128 << 10);
     stream.read_to_string(&mut answer)?;
     Ok(answer)

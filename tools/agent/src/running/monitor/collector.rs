@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
+use super::formats::classic;
 use super::history::Monitor;
 use super::metrics::{Scrape, encoded};
 use crate::running::shared::Shared;
@@ -40,26 +41,4 @@ impl Collector for Metrics {
             None => Ok(()),
         }
     }
-}
-
-/// Converts OpenMetrics to the format 0.0.4. That one has no units, no end marker and no type `info`, and it describes a
-/// family under the name of its samples.
-fn classic(open_metrics: &str) -> String {
-    let (mut text, mut help) = (String::with_capacity(open_metrics.len()), "");
-    for line in open_metrics.lines() {
-        let fields = |keyword: &str| line.strip_prefix(keyword)?.split_once(' ');
-        if let Some((_, words)) = fields("# HELP ") {
-            help = words;
-        } else if let Some((name, kind)) = fields("# TYPE ") {
-            let (suffix, kind) = match kind {
-                "counter" => ("_total", kind),
-                "info" => ("_info", "gauge"),
-                _ => ("", kind),
-            };
-            text += &format!("# HELP {name}{suffix} {help}\n# TYPE {name}{suffix} {kind}\n");
-        } else if !line.starts_with('#') {
-            text.extend([line, "\n"]);
-        }
-    }
-    text
 }

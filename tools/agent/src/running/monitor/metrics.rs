@@ -20,8 +20,6 @@ use crate::protocol::status::Counts;
 use crate::running::load;
 use crate::running::shared::Shared;
 
-/// The media type of the answer.
-pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The description of the metric `bruit_joined`.
 const JOINED_HELP: &str = "Whether the agent is a member of a cluster.";
 

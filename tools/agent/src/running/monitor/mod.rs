@@ -5,6 +5,7 @@
 //! for. While the event loop stands still, the answer contains the last known values.
 
 mod collector;
+mod formats;
 mod health;
 pub mod history;
 mod keys_in_conflict;
@@ -16,7 +17,8 @@ mod snapshot;
 mod status;
 
 pub use collector::Metrics;
+pub use formats::{CLASSIC, OPEN_METRICS, classic};
 pub use health::{healthy, ready};
-pub use metrics::{CONTENT_TYPE, metrics, metrics_without_node};
+pub use metrics::{metrics, metrics_without_node};
 pub use snapshot::SLOW_AFTER;
 pub use status::{status, status_without_node};

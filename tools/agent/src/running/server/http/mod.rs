@@ -7,6 +7,7 @@
 //! The agent uses no HTTP framework. It has a few fixed paths and no uploads, and a framework would bring an
 //! asynchronous runtime into every agent.
 
+mod accept;
 pub mod request;
 pub mod response;
 
@@ -182,11 +183,15 @@ fn respond(request: &Request, server: &Server) -> Response {
             Response::new(200, "application/json", output::json(&status) + "\n")
         }
         "/metrics" => {
-            match agent.map_or_else(
+            let text = agent.map_or_else(
                 |_| monitor::metrics_without_node(),
                 |shared| monitor::metrics(&shared, &server.gate.monitor),
-            ) {
-                Ok(text) => Response::new(200, monitor::CONTENT_TYPE, text),
+            );
+            match text {
+                Ok(text) if request.prefers_open_metrics => {
+                    Response::new(200, monitor::OPEN_METRICS, text).negotiated()
+                }
+                Ok(text) => Response::new(200, monitor::CLASSIC, monitor::classic(&text)).negotiated(),
                 Err(_) => Response::text(500, "the metrics cannot be written"),
             }
         }

@@ -4,6 +4,8 @@ use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
 use std::time::Instant;
 
+use super::accept;
+
 /// The longest head of a request, in bytes.
 const HEAD_MAX: usize = 8 << 10;
 /// The most headers of a request.
@@ -27,6 +29,8 @@ pub struct Request {
     pub path: String,
     /// The host in the target, or else the value of the `Host` header. Only requests of HTTP/1.0 may be without one.
     pub host: Option<String>,
+    /// Whether the `Accept` header asks for OpenMetrics.
+    pub prefers_open_metrics: bool,
 }
 
 /// The reason why a request is not answered.
@@ -110,7 +114,15 @@ pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
     if !authority.into_iter().chain(host.as_deref()).flat_map(str::bytes).all(is_of_host) {
         return refuse(400, "the host must be a name or an address, with or without a port");
     }
-    Ok(Some(Request { method, path: path.to_owned(), host: authority.map(str::to_owned).or(host) }))
+    let accepts = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("accept"));
+    let accepts: Vec<_> = accepts.map(|header| String::from_utf8_lossy(header.value)).collect();
+    let prefers_open_metrics = accept::prefers_open_metrics(&accepts.join(","));
+    Ok(Some(Request {
+        method,
+        path: path.to_owned(),
+        host: authority.map(str::to_owned).or(host),
+        prefers_open_metrics,
+    }))
 }
 
 /// Returns the host and the path in the target of a request (RFC 9112, 3.2), or `None` if the target is not valid.
@@ -133,10 +145,14 @@ mod tests {
         parse(head.as_bytes()).map_or_else(|refusal| refusal.status, |request| if request.is_some() { 200 } else { 0 })
     }
 
+    fn get(host: &str, path: &str) -> Request {
+        Request { method: Method::Get, path: path.into(), host: Some(host.into()), prefers_open_metrics: false }
+    }
+
     #[test]
     fn valid_requests_are_parsed() {
         let request = parse(b"GET /metrics?x=1 HTTP/1.1\r\nHost: a:1\r\n\r\n").expect("valid").expect("complete");
-        assert_eq!(request, Request { method: Method::Get, path: "/metrics".into(), host: Some("a:1".into()) });
+        assert_eq!(request, get("a:1", "/metrics"));
         assert_eq!(status("HEAD / HTTP/1.0\r\n\r\n"), 200, "HTTP/1.0 needs no host");
     }
 
@@ -144,7 +160,7 @@ mod tests {
     fn a_url_as_the_target_names_the_host() {
         for (target, host, path) in [("http://b:2/healthz?x", "b:2", "/healthz"), ("HTTP://[::1]?a/b", "[::1]", "/")] {
             let request = parse(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
-            assert_eq!(request, Ok(Some(Request { method: Method::Get, path: path.into(), host: Some(host.into()) })));
+            assert_eq!(request, Ok(Some(get(host, path))));
         }
     }
 

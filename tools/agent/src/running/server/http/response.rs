@@ -17,13 +17,14 @@ pub struct Response {
     status: u16,
     media_type: &'static str,
     policy: String,
+    is_negotiated: bool,
     body: String,
 }
 
 impl Response {
     /// Creates a response.
     pub fn new(status: u16, media_type: &'static str, body: String) -> Self {
-        Self { status, media_type, policy: NOTHING.to_owned(), body }
+        Self { status, media_type, policy: NOTHING.to_owned(), is_negotiated: false, body }
     }
 
     /// Creates a response with a line of text.
@@ -34,6 +35,12 @@ impl Response {
     /// Sets what a browser may load and run for this page: the `Content-Security-Policy`.
     pub fn with_policy(mut self, policy: String) -> Self {
         self.policy = policy;
+        self
+    }
+
+    /// Tells caches that the content depends on the `Accept` header of the request.
+    pub const fn negotiated(mut self) -> Self {
+        self.is_negotiated = true;
         self
     }
 
@@ -48,6 +55,7 @@ impl Response {
         let more = match status {
             405 => "Allow: GET, HEAD\r\n",
             503 => "Retry-After: 1\r\n",
+            _ if self.is_negotiated => "Vary: Accept\r\n",
             _ => "",
         };
         let mut all = format!(
