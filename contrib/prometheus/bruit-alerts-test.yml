@@ -152,6 +152,40 @@ tests:
       - eval_time: 40m
         alertname: BruitMemberMissing
 
+  # A cluster shrinks from six members to four. Later, one of them fails, and is replaced under another name.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="bruit", instance="a", zone="", state="alive"}
+        values: 6x1 4x17 3x2 4x30
+      - series: bruit_members{job="bruit", instance="a", zone="", state="dead"}
+        values: 0x19 1x9 0x23
+      - series: bruit_members{job="bruit", instance="a", zone="", state="left"}
+        values: 0x1 2x9 0x41
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: BruitMemberMissing
+
+  # Prometheus has no data for two hours. In `down`, a member is missing before and after. In `back`, it has returned
+  # before, and another one has left meanwhile.
+  - interval: 1m
+    input_series:
+      - series: bruit_members{job="down", instance="a", zone="", state="alive"}
+        values: 4x4 3x24 _x120 3x10
+      - series: bruit_members{job="down", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x14 _x120 0x10
+      - series: bruit_members{job="back", instance="a", zone="", state="alive"}
+        values: 4x4 3x19 4x4 _x120 3x10
+      - series: bruit_members{job="back", instance="a", zone="", state="dead"}
+        values: 0x4 1x9 0x14 _x120 0x10
+    alert_rule_test:
+      - eval_time: 155m
+        alertname: BruitMemberMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: down }
+            exp_annotations:
+              summary: A failed member of down has not come back; 3 are up
+              runbook: docs/monitoring.md#bruitmembermissing
+
   # Four agents are cut into halves after 5 minutes. They forget each other after 15, and meet again after an hour.
   - interval: 1m
     input_series:

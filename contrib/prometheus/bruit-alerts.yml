@@ -23,17 +23,18 @@ groups:
           summary: "{{ $value }} members of {{ $labels.job }} have failed in the zone '{{ $labels.zone }}'"
           runbook: docs/monitoring.md#bruitmemberfailed
 
-      # Agents forget a dead member after `down_retention`, which ends BruitMemberFailed. These two rules remember it.
+      # Agents forget a dead member after `down_retention`, which ends BruitMemberFailed. These three rules remember it.
+      # They read their own last values by `last_over_time`, which bridges a time in which Prometheus was down.
       - record: job:bruit_members:up
         expr: max by (job) (sum by (job, instance) (bruit_members{state=~"alive|suspect"}))
 
       # The size of the cluster before an agent forgot a dead member: it had fewer dead ones, and no more in other states.
-      # A member that returns or is removed changes to another state. The rule keeps its own value until that many members
-      # are up, or as many as at any time in the last day.
+      # A member that returns or is removed changes to another state. The rule keeps its value until that many members are
+      # up, or as many as before the failure, or as at any time in the last day. Otherwise it is 0.
       - record: job:bruit_members:before_loss
         expr: |
           (
-            job:bruit_members:before_loss
+            last_over_time(job:bruit_members:before_loss[1d]) > 0
             or max by (job) (
               sum by (job, instance) (bruit_members{state!="left"} offset 1m)
               and sum by (job, instance) (bruit_members{state="dead"})
@@ -41,11 +42,21 @@ groups:
               and sum by (job, instance) (bruit_members{state!="dead"})
                 <= sum by (job, instance) (bruit_members{state!="dead"} offset 1m)
             )
-          ) > last_over_time(job:bruit_members:up[1h])
-          and last_over_time(job:bruit_members:up[1h]) < max_over_time(job:bruit_members:up[1d])
+          ) > job:bruit_members:up
+          and job:bruit_members:up < last_over_time(job:bruit_members:before_failure[1d])
+          and job:bruit_members:up < max_over_time(job:bruit_members:up[1d])
+          or 0 * job:bruit_members:up
+
+      # The members that are up. The value does not fall while one is dead, unreachable or missing. So a successor with
+      # another name makes up for a dead member, although the agents count both for a while.
+      - record: job:bruit_members:before_failure
+        expr: |
+          last_over_time(job:bruit_members:before_failure[1d]) > job:bruit_members:up
+          and (max by (job) (bruit_members{state=~"dead|unreachable"}) > 0 or job:bruit_members:before_loss > 0)
+          or job:bruit_members:up
 
       - alert: BruitMemberMissing
-        expr: last_over_time(job:bruit_members:up[1h]) and job:bruit_members:before_loss
+        expr: last_over_time(job:bruit_members:up[1h]) and last_over_time(job:bruit_members:before_loss[1h]) > 0
         for: 2m
         labels:
           severity: critical
