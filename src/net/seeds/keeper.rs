@@ -104,6 +104,11 @@ impl Seeds {
         (Self { resolver, orders, resolved: Mutex::new(seeds) }, Orders(receiver))
     }
 
+    /// Returns the seeds, as names or addresses.
+    pub fn list(&self) -> Vec<Seed> {
+        self.resolved().clone()
+    }
+
     /// Returns the results of the last lookups of the seeds.
     pub fn names(&self) -> Vec<LastLookup> {
         let seeds = self.resolved().clone();

@@ -76,7 +76,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     if let Some(mismatch) = families::mismatch(snapshot.info.local_addr, snapshot.info.addr, &snapshot.members) {
         found.add(Severity::Critical, "address_family", mismatch.text, mismatch.advice);
     }
-    of_agent(status, obstacle.map(|(_, remedy)| *remedy), &mut found);
+    of_agent(status, &snapshot.seeds, obstacle.map(|(_, remedy)| *remedy), &mut found);
     of_seeds(&status.seed_names, Severity::Warning, &mut found);
     of_members(status, &monitor.missing, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
@@ -140,8 +140,9 @@ fn of_seeds(seeds: &[SeedName], severity: Severity, found: &mut Found) {
 }
 
 /// Finds the problems of the agent itself. `obstacle` is the remedy for the reason why it cannot join, if that is known.
-fn of_agent(status: &Status, obstacle: Option<&str>, found: &mut Found) {
+fn of_agent(status: &Status, seeds: &[String], obstacle: Option<&str>, found: &mut Found) {
     let agent = &status.agent;
+    let seeds = if seeds.is_empty() { String::new() } else { format!(" ({})", named(seeds)) };
     if u128::from(agent.since_last_round_ms) >= super::snapshot::STILL_AFTER.as_millis() {
         let time = micros(agent.since_last_round_ms * 1_000);
         found.add(
@@ -156,9 +157,9 @@ fn of_agent(status: &Status, obstacle: Option<&str>, found: &mut Found) {
             Severity::Critical,
             "not_joined",
             "This agent is still joining".to_owned(),
-            obstacle.unwrap_or(
-                "Check that its seeds run, have the same cluster label and keys, and can be reached over UDP",
-            ),
+            obstacle.unwrap_or(&format!(
+                "Check that its seeds{seeds} run, have the same cluster label and keys, and can be reached over UDP"
+            )),
         ),
         "leaving" | "left" => {
             found.add(Severity::Warning, "leaving", "This agent is leaving the cluster".to_owned(), "");

@@ -47,6 +47,8 @@ pub struct Snapshot {
     pub storage: Option<Storage>,
     /// The member for which a fold of the shared keys waits.
     pub fold_waits_for: Option<String>,
+    /// The seeds, as they were given.
+    pub seeds: Vec<String>,
 }
 
 impl Snapshot {
@@ -72,6 +74,7 @@ impl Snapshot {
             older: convert::older_members(handle),
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
+            seeds: shared.seeds.list().iter().map(ToString::to_string).collect(),
             stats: handle.stats(),
             missing_key: handle.missing_key(),
             ranges: handle.ranges(),
