@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
 use std::process::Stdio;
+use std::time::Duration;
 
 use bruit::net::{Builder, Handle};
 use bruit::{Class, Profile, Write};
@@ -135,6 +136,23 @@ fn unreachable_agents_are_critical() {
     let b = Agent::start_with(&dir, "b", &[&a.addr], &["--advertise", &addr]);
     let out = until_said(&b, &["--local"], "address", &format!("critical: Members cannot reach this agent at {addr}"));
     assert_eq!(out.code, 4, "{out:?}");
+}
+
+#[test]
+fn doctor_blames_a_silent_seed_and_not_the_load() {
+    let silent = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    let seed = silent.local_addr().expect("it is bound").to_string();
+    let agent = Agent::start(&scratch("doctor-seed"), "a", &[&seed]);
+    // A member with that many late timers would count as unhealthy until probes are answered.
+    until("timers were late", || {
+        agent.signal("STOP");
+        std::thread::sleep(Duration::from_millis(300));
+        agent.signal("CONT");
+        agent.ask(&["stat", "--json"]).json()["counters"]["lag_extensions"].as_u64().expect("a counter") >= 3
+    });
+    let out = until_said(&agent, &[], "process", "ok: ");
+    assert!(said(&out, "joined").contains(&format!("still joining -> Check that its seeds ({seed}) run")), "{out:?}");
+    assert!(!out.stdout.contains("load of its host"), "{out:?}");
 }
 
 #[test]
