@@ -4,10 +4,7 @@
 #   kubectl exec bruit-0 -- /bruit members
 #   kubectl port-forward bruit-0 9464        # then open http://127.0.0.1:9464/
 #
-# Kubernetes cannot add volumeClaimTemplates to a StatefulSet that exists. Replace the object and keep its pods, which
-# then restart one after the other:
-#
-#   kubectl delete statefulset bruit --cascade=orphan && kubectl apply -f statefulset.yaml
+# docs/kubernetes.md says how to upgrade and resize it, and how to replace its key.
 #
 # To encrypt, make a Secret before the first start, and remove the `#` from the lines about the key at three places below:
 #
@@ -84,9 +81,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # The cluster's label. If agents with another label are running, see "Change the label" in docs/operations.md.
+            # The cluster's label. If agents with another label are running, see "Upgrade" in docs/kubernetes.md.
             - name: BRUIT_CLUSTER
               value: bruit.$(POD_NAMESPACE)
+            # The name of the service exists only after a pod has started, and the cluster's resolver keeps "no such name"
+            # for 30 s.
+            - name: BRUIT_JOIN_DELAY
+              value: 2s
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
             #- name: BRUIT_KEY_FILE
@@ -106,7 +107,8 @@ spec:
             httpGet:
               path: /readyz
               port: http
-            periodSeconds: 5
+            periodSeconds: 1
+            failureThreshold: 10
           resources:
             requests:
               cpu: 10m

@@ -55,6 +55,8 @@ pub struct Settings {
     pub leave_delay: Duration,
     /// Whether the agent leaves the cluster on SIGTERM and SIGINT, or just stops.
     pub leave_on_term: bool,
+    /// The time between the start of the agent and the first lookup of its seeds' names.
+    pub join_delay: Duration,
     /// Whether the agent gives up if it cannot join soon. Otherwise it tries for ever.
     pub join_once: bool,
     /// The number of voters, the members that count for a majority. The agent needs it to tell whether it sees more
@@ -124,6 +126,7 @@ impl Settings {
             leave_timeout: Duration::from_secs(3),
             leave_delay: Duration::ZERO,
             leave_on_term: true,
+            join_delay: Duration::ZERO,
             join_once: false,
             voters: None,
             voter_tag: None,

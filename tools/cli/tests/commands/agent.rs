@@ -453,6 +453,27 @@ fn name_conflicts_reject_the_newer_node() {
 }
 
 #[test]
+fn seeds_are_looked_up_after_the_join_delay() {
+    let dir = scratch("join-delay");
+    let seed = Agent::start(&dir, "a", &[]);
+    let name_of_seed = seed.addr.replace("127.0.0.1", "localhost");
+    let start = |name: &str, delay: &str| {
+        let control = dir.join(format!("{name}.sock")).to_str().expect("a plain path").to_owned();
+        let args = ["agent", "--name", name, "--bind", "127.0.0.1:0", "--cluster", "test", "--control", &control];
+        let mut agent = command(&[&args[..], &["--join", &name_of_seed, "--join-delay", delay]].concat());
+        (agent.stderr(Stdio::null()).spawn().expect("the binary runs"), control)
+    };
+    let mut agents = [start("b", "1h"), start("c", "1s")];
+    seed.wait(&["--members", "2"]);
+    let members = seed.ask(&["members", "--json"]).json();
+    for (agent, control) in &mut agents {
+        until("the agent takes the request", || bruit(&["leave", "--control", control], "").code == 0);
+        assert_eq!(end_of(agent, PATIENCE), Some(0));
+    }
+    assert_eq!((&members["members"][1]["name"], members["members"].get(2)), (&json!("c"), None), "{members}");
+}
+
+#[test]
 fn only_join_once_gives_up() {
     // This socket is bound but never answers, so no ICMP error reports that the port is unreachable.
     let silent = UdpSocket::bind("127.0.0.1:0").expect("a port");

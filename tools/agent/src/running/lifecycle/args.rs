@@ -78,6 +78,10 @@ pub struct Args {
     /// not look like a departure [default: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     leave_on_term: Option<bool>,
+    /// Wait this long before the first lookup of the seeds' names. Use it if the names come into being with the agent, as on
+    /// Kubernetes, since resolvers remember that a name does not exist [default: 0s]
+    #[arg(long, value_name = "TIME")]
+    join_delay: Option<humantime::Duration>,
     /// Give up if joining does not succeed soon, instead of trying forever
     #[arg(long)]
     join_once: bool,
@@ -160,6 +164,7 @@ impl Args {
         flag!(leave_timeout, self.leave_timeout.map(|time| *time));
         flag!(leave_delay, self.leave_delay.map(|time| *time));
         flag!(leave_on_term, self.leave_on_term);
+        flag!(join_delay, self.join_delay.map(|time| *time));
         flag!(join_once, self.join_once.then_some(true));
         flag!(voters, self.voters.map(Some));
         flag!(voter_tag, self.voter_tag.clone().map(Some));

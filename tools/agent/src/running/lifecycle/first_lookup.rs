@@ -69,6 +69,13 @@ fn first(
         let wrong: Vec<String> = settings.join.iter().filter_map(|seed| seed.parse::<Seed>().err()).collect();
         return Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))));
     }
+    if !settings.join_delay.is_zero() && seeds.iter().any(|seed| seed.addr().is_none()) {
+        let delay = humantime::format_duration(settings.join_delay);
+        log.say(Level::Info, &format!("looking up the seeds in {delay}, because of join_delay"));
+        if let Ok(Message::Signal(signal)) = inbox.recv_timeout(settings.join_delay) {
+            return Ok(Err(signal));
+        }
+    }
     let began = Instant::now();
     let mut logged = Failures::default();
     let mut pause = PAUSE_MIN;
