@@ -10,7 +10,7 @@ use bruit::seal::{Key, KeyId};
 use bruit_terminal::failure::{Code, Failure};
 use zeroize::Zeroizing;
 
-use super::key_file::{parse, read_text};
+use super::key_file::{is_in_secret, parse, read_text};
 use super::private_file;
 
 /// Changes a key file. Adds the keys in the text `added`, moves the
@@ -26,9 +26,12 @@ pub fn edit(path: &Path, added: &str, first: Option<KeyId>, removed: &BTreeSet<K
         .map_err(|wrong| Failure::new(Code::Invalid, format_args!("{name} would not be valid any more: {wrong}")))?;
     if *after != *before {
         replace(path, &after).map_err(|error| {
-            Failure::new(Code::Failed, format_args!("cannot replace the key file {name}: {error}")).advise(
-                "run the command as root, or as the owner of the file and its folder; change a Secret where it comes from",
-            )
+            let advice = if is_in_secret(path) {
+                "change the Secret with kubectl; the agents read it without a restart"
+            } else {
+                "run the command as root, or as the owner of the file and its folder; change a Secret where it comes from"
+            };
+            Failure::new(Code::Failed, format_args!("cannot replace the key file {name}: {error}")).advise(advice)
         })?;
     }
     Ok(())

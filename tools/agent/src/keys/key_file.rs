@@ -67,3 +67,9 @@ pub fn text_of(stream: impl Read, name: &str) -> Result<Zeroizing<String>, Failu
     KEY_FILE.read_into(stream, name, &mut bytes)?;
     Ok(Zeroizing::new(text::decode(&bytes).map_err(|wrong| invalid(format!("{name}: {wrong}")))?))
 }
+
+/// Whether a key file is in a Secret of Kubernetes, which nobody in the pod can change. The folder of such a volume has
+/// a link `..data` to its present contents.
+pub fn is_in_secret(path: &Path) -> bool {
+    path.with_file_name("..data").is_symlink()
+}

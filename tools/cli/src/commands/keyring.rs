@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bruit_agent::keys::key_edit::edit;
-use bruit_agent::keys::key_file::{parse, read_text, text_of};
+use bruit_agent::keys::key_file::{is_in_secret, parse, read_text, text_of};
 use bruit_agent::protocol::keyring::{self, Keyring};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, Control, Request};
@@ -116,19 +116,36 @@ fn table(doc: &Keyring, paint: Paint) -> String {
     for key in &doc.keys {
         let first = key.first_in_file.iter().filter(|name| !key.only_in_file.contains(name));
         let first: Vec<String> = first.cloned().collect();
-        text += &in_files(&key.key, &first, "will encrypt with it after a restart");
-        text += &in_files(&key.key, &key.only_in_file, "will accept it again after a restart");
+        text += &in_files(doc, &key.key, &first, STILL_FIRST);
+        text += &in_files(doc, &key.key, &key.only_in_file, STILL_THERE);
     }
     text
 }
 
+/// A difference between a key file and the keys in use.
+#[derive(Clone, Copy)]
+struct Outdated {
+    effect: &'static str,
+    remedy_for_secret: &'static str,
+}
+
+const STILL_FIRST: Outdated =
+    Outdated { effect: "will encrypt with it after a restart", remedy_for_secret: "move it to the end of the Secret" };
+const STILL_THERE: Outdated =
+    Outdated { effect: "will accept it again after a restart", remedy_for_secret: "remove it from the Secret" };
+
 /// Returns a line about members whose files differ from the keys that they use. Returns nothing if there are none.
-fn in_files(key: &str, members: &[String], effect: &str) -> String {
+fn in_files(doc: &Keyring, key: &str, members: &[String], outdated: Outdated) -> String {
     if members.is_empty() {
         return String::new();
     }
-    let members = members.join(", ");
-    format!("{key} is still in the key file of {members}, which {effect}; run `bruit keyring install` there as root\n")
+    let remedy = if has_secret(doc) { outdated.remedy_for_secret } else { "run `bruit keyring install` there as root" };
+    format!("{key} is still in the key file of {}, which {}; {remedy}\n", members.join(", "), outdated.effect)
+}
+
+/// Whether the agent has its keys from a Secret of Kubernetes. The other members are assumed to have the same one.
+fn has_secret(doc: &Keyring) -> bool {
+    is_in_secret(Path::new(&doc.file))
 }
 
 fn install(args: &Install) -> Result<(), Failure> {
@@ -248,7 +265,7 @@ fn remove(to: &To) -> Result<(), Failure> {
             .advise("the others follow when they are reachable; `bruit keyring list` shows the progress"));
     }
     let rest = doc.key(&key).map_or(&[][..], |key| &key.only_in_file);
-    let rest = in_files(&key, rest, "will accept it again after a restart");
+    let rest = in_files(&doc, &key, rest, STILL_THERE);
     let (which, absent) = not_reached(&doc, "the key with which the others encrypt");
     output::print(&format!("none of {} {which} has the key {key} any more\n{rest}{absent}", doc.members))
 }
@@ -259,8 +276,9 @@ fn not_reached(doc: &Keyring, needed: &str) -> (&'static str, String) {
     if doc.unreachable.is_empty() {
         return ("members", String::new());
     }
+    let remedy = if has_secret(doc) { "add it to its Secret" } else { "run `bruit keyring install` there" };
     let line = format!(
-        "not reached: {}; each follows when it is back, if it has {needed}; otherwise run `bruit keyring install` there\n",
+        "not reached: {}; each follows when it is back, if it has {needed}; otherwise {remedy}\n",
         doc.unreachable.join(", ")
     );
     ("reachable members", line)

@@ -143,6 +143,23 @@ fn agents_remember_the_key_if_they_cannot_write_it() {
 }
 
 #[test]
+fn advice_fits_a_secret() {
+    let dir = scratch("keyring-secret");
+    std::os::unix::fs::symlink(".", dir.join("..data")).expect("our own folder");
+    let [a]: [Agent; 1] = cluster(&dir, &format!("{OLD}{NEW}"));
+    fs::create_dir(dir.join(format!(".a.key.{}", a.pid()))).expect("our own folder");
+    let old = present_key(&a);
+    let id = other_key(&a, &old);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--key-file", &key_file(&dir, "b.key", OLD)]);
+    until("a knows the keys of b", || listed(&a)["keys"].to_string().contains(r#""missing":["b"]"#));
+    check(&a.ask(&["keyring", "use", &id, "--timeout", "1ms"]), 4, "add the key to the Secret");
+    check(&b.ask(&["leave"]), 0, "");
+    check(&a.ask(&["keyring", "use", &id, "--timeout", TIMEOUT]), 0, "encrypt with the key");
+    until("a says so", || a.ask(&["keyring", "list"]).stdout.contains("; move it to the end of the Secret\n"));
+    check(&a.ask(&["keyring", "remove", &old, "--timeout", TIMEOUT]), 0, "; remove it from the Secret\n");
+}
+
+#[test]
 fn programs_and_agents_follow_each_other() {
     let dir = scratch("keyring-program");
     let [a]: [Agent; 1] = cluster(&dir, &format!("{OLD}{NEW}"));

@@ -10,7 +10,7 @@ use bruit::net::{ClusterKeys, ClusterKeysError, KeyringChange, SetSealingError};
 use bruit::seal::{KeyId, Sealing};
 use bruit_terminal::failure::{Code, Failure};
 
-use crate::keys::key_edit;
+use crate::keys::{key_edit, key_file};
 use crate::protocol::event::Level;
 use crate::running::context::Context;
 use crate::running::threads::locked;
@@ -71,9 +71,14 @@ impl Following {
         // The file may have a new key that the agent has not read yet, which must stay.
         let removed = change.stored.iter().filter(|id| !change.keys.contains(id)).copied().collect();
         let Err(failure) = key_edit::edit(&path, "", change.keys.first().copied(), &removed) else { return true };
+        let remedy = if key_file::is_in_secret(&path) {
+            format!("give the Secret the keys {}, in this order", listed(&change.keys))
+        } else {
+            "run `bruit keyring install` as root on this host".to_owned()
+        };
         let warning = format!(
             "after a restart, this agent will use the keys {} again, because it cannot change its key file: {}; to \
-             change the file, run `bruit keyring install` as root on this host",
+             change the file, {remedy}",
             listed(&change.stored),
             failure.cause
         );

@@ -9,6 +9,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
 use super::following::Following;
+use crate::keys::key_file;
 use crate::protocol::keyring::{self, Held, Keyring};
 use crate::running::clients::asker::Asker;
 use crate::running::inbox::Message;
@@ -31,7 +32,12 @@ pub fn use_key(following: &Following, replica: &Replica, asker: Asker<'_>, key: 
         Err(ClusterKeysError::Missing(_) | ClusterKeysError::Unknown(_)) => {
             let lacking = lacking(&doc, &found.missing);
             let cause = format!("{} of {} members have the key {key}: {lacking}", found.held, doc.members);
-            Err(Failure::new(Code::NotMet, cause).advise("`bruit keyring install FILE` adds a key on their hosts"))
+            let advice = if following.path().is_some_and(|path| key_file::is_in_secret(&path)) {
+                "add the key to the Secret; Kubernetes passes it to the pods within about a minute"
+            } else {
+                "`bruit keyring install FILE` adds a key on their hosts"
+            };
+            Err(Failure::new(Code::NotMet, cause).advise(advice))
         }
         Err(error) => Err(failed(error)),
     }
