@@ -1,14 +1,9 @@
 # Runs a load test on several Kubernetes nodes: starts agents, publishes rumors through the first one, prints one report,
-# and ends all agents. Needs Kubernetes 1.28 or later, and an image with the program `bruit` and a shell.
+# and ends all agents. docs/load.md has the commands.
 #
-#   kubectl apply -f kubernetes.yaml
-#   kubectl wait --for=condition=complete --timeout=10m job/bruit-load
-#   kubectl logs -l batch.kubernetes.io/job-name=bruit-load,batch.kubernetes.io/job-completion-index=0 --tail=-1
-#   kubectl delete -f kubernetes.yaml
-#
-# To change the number of agents, change `parallelism`, `completions` and AGENTS.
+# To change the number of agents, change `parallelism`, `completions` and `--agents`.
 ---
-# Gives each pod a name in DNS. The names must exist before the pods are ready, since the agents join through them.
+# The agents join through the name of this service, which stands for all pods, whether they are ready or not.
 apiVersion: v1
 kind: Service
 metadata:
@@ -32,6 +27,7 @@ metadata:
   labels:
     app.kubernetes.io/name: bruit-load
 spec:
+  # The pods have the host names bruit-load-0, bruit-load-1 and so on, and the agents are named after them.
   completionMode: Indexed
   completions: 4
   parallelism: 4
@@ -43,8 +39,6 @@ spec:
       labels:
         app.kubernetes.io/name: bruit-load
     spec:
-      # With the name of the service, the pod of index 0 is `bruit-load-0.bruit-load`.
-      subdomain: bruit-load
       restartPolicy: Never
       terminationGracePeriodSeconds: 5
       automountServiceAccountToken: false
@@ -69,38 +63,25 @@ spec:
           # For a registry of your own, change both lines.
           image: bruit:latest
           imagePullPolicy: Never
+          args: [load, --cluster, --agents, "4", --rate, "1000", --size, "64", --duration, 30s]
           env:
-            - name: AGENTS
-              value: "4"
-            - name: LOAD
-              value: --rate 1000 --size 64 --duration 30s
             - name: BRUIT_JOIN
-              value: bruit-load-0.bruit-load
+              value: bruit-load
+            # The name exists only after a pod has started, and the cluster's resolver keeps "no such name" for 30 s.
+            - name: BRUIT_JOIN_DELAY
+              value: 2s
             - name: BRUIT_CLUSTER
               value: bruit-load
             - name: BRUIT_CONTROL
-              value: /run/bruit/agent.sock
-          command: ["/bin/sh", "-euc"]
-          args:
-            - |
-              bruit agent 2>"${BRUIT_CONTROL%.sock}.log" &
-              agent=$!
-              trap 'kill "$agent"; wait "$agent" || true' EXIT
-              trap 'exit 143' TERM
-              bruit wait --members "$AGENTS" --timeout 2m >/dev/null || { cat "${BRUIT_CONTROL%.sock}.log"; exit 1; }
-              if [ "$JOB_COMPLETION_INDEX" = 0 ]; then
-                  bruit load --cluster $LOAD
-              else
-                  # The first agent leaves the cluster after the report.
-                  bruit wait --members 1 --state left --timeout 1h >/dev/null
-              fi
+              value: /run/bruit/bruit.sock
           ports:
             - name: gossip
               containerPort: 4100
               protocol: UDP
           resources:
             requests:
-              cpu: "1"
+              # Enough for the rate above. For higher ones, request up to a whole core, or other pods distort the ages.
+              cpu: 100m
               memory: 128Mi
             limits:
               memory: 256Mi

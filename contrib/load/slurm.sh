@@ -15,45 +15,6 @@
 #SBATCH --output=bruit-load-%j.txt
 set -euo pipefail
 
-# Removes the folder of a task, and ends its agent. The folder goes first, since Slurm may kill the task while it waits.
-clean_up() {
-    # When another task fails, Slurm sends this signal to all processes, also to `rm`.
-    trap '' TERM
-    rm -rf "$run"
-    # shellcheck disable=SC2046
-    kill $(jobs -p) 2>/dev/null || true
-    wait
-}
-
-# Runs on each node.
-member() {
-    set -euo pipefail
-    run=
-    trap clean_up EXIT
-    trap 'clean_up; exit 143' TERM
-    run=$(mktemp -d)
-    export BRUIT_CONTROL=$run/agent.sock
-    # A host's name can be the same as that of another one until the first dot.
-    bruit agent --name "$SLURM_PROCID-$(hostname)" 2>"$run/agent.log" &
-    agent=$!
-    bruit wait --members "$SLURM_NTASKS" --timeout 2m >/dev/null &
-    waiter=$!
-    # An agent that cannot start ends this wait at once.
-    while kill -0 "$agent" 2>/dev/null && kill -0 "$waiter" 2>/dev/null; do sleep 0.1; done
-    if ! kill -0 "$agent" 2>/dev/null || ! wait "$waiter"; then
-        echo "the agent on $(hostname) has not joined all others. Its log:" >&2
-        cat "$run/agent.log" >&2
-        exit 1
-    fi
-    if [ "$SLURM_PROCID" -eq 0 ]; then
-        bruit load --cluster "$@"
-    else
-        # The first agent leaves the cluster after the report.
-        bruit wait --members 1 --state left --timeout 24h >/dev/null
-    fi
-}
-export -f clean_up member
-
 # Task 0 runs on the first node of the list. Only Slurm needs to know that name, so the agents join by its NodeAddr.
 nodes=$(scontrol show hostnames "$SLURM_JOB_NODELIST")
 seed=${nodes%%$'\n'*}
@@ -67,4 +28,8 @@ export BRUIT_BIND=${BRUIT_BIND:-$any:$((20000 + SLURM_JOB_ID % 10000))}
 export BRUIT_JOIN=$seed:${BRUIT_BIND##*:}
 # Agents of other jobs must not join.
 export BRUIT_CLUSTER=bruit-load-$SLURM_JOB_ID
-srun --kill-on-bad-exit=1 bash -c 'member "$@"' member "$@"
+# That socket would belong to another agent.
+unset BRUIT_CONTROL
+# The agent with the first name publishes. A host's name can be the same as that of another one until the first dot.
+# shellcheck disable=SC2016 # The shell of each task expands these.
+srun --kill-on-bad-exit=1 bash -c 'BRUIT_NAME=$SLURM_PROCID-$(hostname) exec bruit load --cluster --agents "$SLURM_NTASKS" "$@"' task "$@"

@@ -94,6 +94,7 @@ read -ra documented < <(grep -m 1 '^sbatch ' ../docs/load.md)
 job=$(as_user "${documented[@]}" | grep -o '[0-9]*$')
 check "the command of docs/load.md gives one report of 16 agents" ends_as COMPLETED "$job" '^16 agents, of which 0-n1 publishes'
 cat "bruit-load-$job.txt"
+check "the other agents have the names of their own hosts" grep -Eq '^[0-9]+-n([2-9]|1[0-6]) ' "bruit-load-$job.txt"
 check "it leaves nothing" nothing_is_left
 
 short=(--rate 100 --duration 1s)

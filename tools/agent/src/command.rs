@@ -3,6 +3,8 @@
 pub use crate::running::lifecycle::args::Args;
 pub use crate::running::lifecycle::node_settings::{check, params};
 pub use crate::running::lifecycle::supervise::run;
+#[doc(hidden)]
+pub use crate::running::lifecycle::task::{OwnAgent, run_for};
 use bruit_terminal::failure::Failure;
 use clap::{Args as _, Command, FromArgMatches};
 

@@ -12,6 +12,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::plot;
 
 use crate::load::find_max::{self, Bounds};
+use crate::load::job::{self, Job};
 use crate::load::{self, Load, PATIENCE, STAMP, Show, agents, cluster};
 
 /// The highest number of nodes in this process. Each takes up to three threads: for its event loop, its reader and its
@@ -37,6 +38,8 @@ const STEP_DURATION: Duration = Duration::from_secs(2);
 /// How long `--find-max` waits for the last rumors at each rate. The time is short, because a rate at which rumors take
 /// longer is too high in any case.
 const STEP_PATIENCE: Duration = Duration::from_secs(3);
+/// The arguments that do not go with `--agents`. The parser does not demand a required argument that would be in conflict.
+const NOT_IN_A_JOB: [&str; 8] = ["control", "nodes", "publishers", "find_max", "flat_out", "spin", "loops", "encrypt"];
 
 /// Publish rumors at a given rate, and measure their age when they are read
 ///
@@ -62,6 +65,15 @@ pub struct Args {
     /// or else the only agent of this user
     #[arg(long, conflicts_with_all = ["nodes", "publishers", "find_max", "flat_out"])]
     cluster: bool,
+    /// With --cluster, as one of this many tasks of a batch job: run an agent with the settings in BRUIT_JOIN, BRUIT_NAME
+    /// and so on, and wait for the others. The task whose agent has the first name publishes and prints the report. Then
+    /// all end, with exit code 0 only if every agent has reported
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..), requires = "cluster")]
+    #[arg(conflicts_with_all = NOT_IN_A_JOB)]
+    agents: Option<u32>,
+    /// How long to wait for the agents of --agents
+    #[arg(long, value_name = "TIME", default_value = "2m", requires = "agents", conflicts_with_all = NOT_IN_A_JOB)]
+    timeout: humantime::Duration,
     /// Rumors per second, of all publishers together
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=RATE_MAX))]
     rate: u32,
@@ -113,8 +125,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     // Check now whether the plot can be written, and not only after a long load test.
     plot::writable(args.svg.as_deref())?;
     let show = Show { json: args.json, svg: args.svg.clone() };
+    if let Some(agents) = args.agents {
+        return job::play(Job { agents: agents as usize, timeout: args.timeout }, load, show);
+    }
     if args.cluster {
-        return cluster::play(&load, &Control::at(args.control.first().cloned()), &show);
+        return cluster::play(&load, &Control::at(args.control.first().cloned()), &show).map(drop);
     }
     if !args.control.is_empty() {
         return agents::play(&load, &args.control, &show);

@@ -4,8 +4,8 @@
 //! The rate is a schedule. If a rumor is published late, the delay counts as part of its age (no coordinated omission).
 //! [`flat_out`] has no schedule: it publishes the next rumors when earlier ones have been read. [`here`] runs the load
 //! test among nodes in this process, and [`agents`] among running agents through their control sockets. With
-//! [`cluster`], all agents of a cluster count the rumors themselves, on any number of hosts. [`find_max`] runs the load
-//! test again and again to find the highest rate that the cluster can handle.
+//! [`cluster`], all agents of a cluster count the rumors themselves, on any number of hosts. A [`job`] also starts those
+//! agents. [`find_max`] runs the load test again and again to find the highest rate that the cluster can handle.
 
 pub mod agents;
 mod ages;
@@ -14,6 +14,7 @@ mod counted;
 pub mod find_max;
 mod flat_out;
 mod here;
+pub mod job;
 mod nodes;
 mod picture;
 mod publisher;

@@ -1,13 +1,14 @@
-//! Runs the scripts in `contrib/load` on loopback, with stubs of the programs that start them on several hosts.
+//! Runs `bruit load --agents` and the jobs in `contrib/load` on loopback, with stubs of the programs that start them on
+//! several hosts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::{run, scratch};
+use crate::support::{self, Outcome, PATIENCE, bruit, end_of, run, scratch, until};
 
 const AGENTS: usize = 3;
 const LOAD: &str = "--rate 100 --duration 200ms --json";
@@ -78,28 +79,108 @@ fn slurm_script_prints_one_report() {
     assert_eq!(left, 2, "only the stubs remain");
 }
 
+/// A task of a job, which is killed when this value is dropped.
+struct Task {
+    child: Child,
+    control: PathBuf,
+}
+
+impl Task {
+    /// Starts the task with this index in the cluster of one test.
+    fn start(dir: &Path, (test, index): (u8, usize), args: &[&str]) -> Self {
+        let (hosts, control) = (hosts(test), dir.join(format!("{index}.sock")));
+        let mut task = support::command(args);
+        task.env("BRUIT_NAME", format!("task-{index}")).env("BRUIT_CLUSTER", "bruit-load");
+        task.env("BRUIT_BIND", format!("{hosts}.{}:4100", index + 1)).env("BRUIT_JOIN", format!("{hosts}.1"));
+        task.env("BRUIT_CONTROL", &control).stdin(Stdio::null());
+        let file = |ending| fs::File::create(control.with_extension(ending)).expect("a folder of our own");
+        Self { child: task.stdout(file("out")).stderr(file("err")).spawn().expect("the binary runs"), control }
+    }
+
+    /// Starts all tasks of a job, and waits until they count rumors.
+    fn start_all(dir: &Path, test: u8, duration: &str) -> [Self; AGENTS] {
+        let args = ["load", "--cluster", "--agents", "3", "--rate", "10", "--duration", duration];
+        let tasks = [0, 1, 2].map(|index| Self::start(dir, (test, index), &args));
+        until("the agents count", || tasks[1..].iter().all(Self::counts));
+        tasks
+    }
+
+    fn counts(&self) -> bool {
+        let info = bruit(&["info", "--json", "--control", self.control.to_str().expect("a plain path")], "");
+        info.code == 0 && info.json()["limits"]["topics"]["used"] == 1
+    }
+
+    fn end(mut self) -> Outcome {
+        let code = end_of(&mut self.child, PATIENCE).expect("the task ends");
+        assert!(!self.control.exists(), "the socket remains");
+        let text = |ending| fs::read_to_string(self.control.with_extension(ending)).expect("our own file");
+        Outcome { code, stdout: text("out"), stderr: text("err") }
+    }
+
+    fn fails(self, code: i32, cause: &str) -> Outcome {
+        let out = self.end();
+        assert!(out.code == code && out.stderr.contains(cause), "{out:?}");
+        out
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        // These calls fail only if the task has already ended.
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}
+
 #[test]
 fn kubernetes_pods_print_one_report() {
     let dir = scratch("load-kubernetes");
     let manifest = fs::read_to_string(script_file("kubernetes.yaml")).expect("the manifest");
-    let (_, script) = manifest.split_once("args:\n            - |\n").expect("the script of the container");
-    let script: Vec<&str> = script.lines().map_while(|line| line.strip_prefix("              ")).collect();
-    let hosts = hosts(2);
-    let pods: Vec<_> = (0..AGENTS)
-        .map(|index| {
-            let mut pod = command("/bin/sh", &dir);
-            pod.args(["-euc", &script.join("\n")]);
-            pod.env("AGENTS", AGENTS.to_string()).env("LOAD", LOAD).env("JOB_COMPLETION_INDEX", index.to_string());
-            pod.env("BRUIT_NAME", format!("bruit-load-{index}")).env("BRUIT_CLUSTER", "bruit-load");
-            pod.env("BRUIT_BIND", format!("{hosts}.{}:4100", index + 1)).env("BRUIT_JOIN", format!("{hosts}.1"));
-            pod.env("BRUIT_CONTROL", dir.join(format!("{index}.sock")));
-            pod.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a shell")
-        })
-        .collect();
+    let args = manifest.lines().find_map(|line| line.trim().strip_prefix("args: [")).expect("the arguments");
+    let (args, _) = args.split_once(", \"4\", --rate").expect("the number of agents, and then the load");
+    let agents = AGENTS.to_string();
+    let args: Vec<&str> = args.split(", ").chain([agents.as_str()]).chain(LOAD.split(' ')).collect();
+    let pods: Vec<Task> = (0..AGENTS).map(|index| Task::start(&dir, (2, index), &args)).collect();
     for (index, pod) in pods.into_iter().enumerate() {
-        let out = pod.wait_with_output().expect("our child");
-        let (stdout, stderr) = (String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
-        assert!(out.status.success(), "{index}: {stdout}{stderr}");
-        if index == 0 { check(&stdout) } else { assert_eq!(stdout, "", "{index}") }
+        let out = pod.end();
+        assert_eq!((out.code, out.stderr.as_str()), (0, ""), "{index}: {out:?}");
+        if index == 0 { check(&out.stdout) } else { assert_eq!(out.stdout, "", "{index}") }
+    }
+}
+
+#[test]
+fn all_tasks_fail_if_the_publisher_is_ended() {
+    let [publisher, others @ ..] = Task::start_all(&scratch("load-job-publisher"), 3, "1h");
+    assert!(Command::new("kill").arg(publisher.child.id().to_string()).status().expect("kill(1)").success());
+    assert_eq!(publisher.fails(3, "agent").stdout, "");
+    for task in others {
+        task.fails(3, "the publisher `task-0` has gone without a complete report");
+    }
+}
+
+#[test]
+fn all_tasks_fail_if_a_member_dies() {
+    let [publisher, member, killed] = Task::start_all(&scratch("load-job-member"), 4, "8s");
+    drop(killed);
+    let out = publisher.fails(4, "the report lacks 1 of 3 agents, among them `task-2`");
+    assert!(out.stdout.starts_with("2 agents, of which task-0 publishes"), "{out:?}");
+    member.fails(3, "the publisher `task-0` has gone");
+}
+
+#[test]
+fn a_task_says_why_it_cannot_begin() {
+    let dir = scratch("load-job-alone");
+    let args = ["load", "--cluster", "--agents", "2", "--timeout", "200ms"];
+    Task::start(&dir, (5, 0), &args).fails(4, "this agent knows 1 of 2 agents after 200ms");
+    let _taken = std::net::UdpSocket::bind(format!("{}.1:4100", hosts(5))).expect("an address of our own");
+    Task::start(&dir, (5, 0), &args).fails(1, "in use");
+    for wrong in [
+        "--agents 2",
+        "--agents 2 --flat-out",
+        "--timeout 1s --flat-out",
+        "--cluster --agents 1",
+        "--cluster --timeout 1s",
+    ] {
+        let args: Vec<&str> = ["load"].into_iter().chain(wrong.split(' ')).collect();
+        assert_eq!(bruit(&args, "").code, 2, "{wrong}");
     }
 }

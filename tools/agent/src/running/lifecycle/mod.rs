@@ -13,3 +13,4 @@ mod reload;
 mod runner;
 mod start;
 pub mod supervise;
+pub mod task;

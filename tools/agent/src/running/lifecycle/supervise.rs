@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use bruit::net::seeds::Resolver;
@@ -30,10 +30,19 @@ use crate::running::threads::no_thread;
 
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
 pub fn run(args: Args) -> Result<(), Failure> {
+    run_with(args, |settings| Log::start(&settings.name, settings.log_format), |_, _| Ok(()))
+}
+
+/// Runs the agent with another log. Calls `listens` with the log and the way to the main thread when clients can connect.
+pub(super) fn run_with(
+    args: Args,
+    start_log: fn(&Settings) -> io::Result<Log>,
+    listens: impl FnOnce(&Log, &Sender<Message>) -> io::Result<()>,
+) -> Result<(), Failure> {
     let mut resolved = args.resolve()?;
     let settings = &resolved.settings;
     settings.params()?;
-    let log = Log::start(&settings.name, settings.log_format).map_err(no_thread)?;
+    let log = start_log(settings).map_err(no_thread)?;
     let (main, inbox) = channel();
     signals::listen(main.clone())?;
     let resolver = Resolver::of_system();
@@ -45,6 +54,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     children::reap_orphans(&children).map_err(no_thread)?;
     systemd::start(&listening.gate).map_err(no_thread)?;
     listening.begin(http, &log).map_err(no_thread)?;
+    listens(&log, &main).map_err(no_thread)?;
     let waiting = (&*listening.gate, &resolver, &log);
     let Some(found) = first_lookup::until_resolved(&args, &mut resolved.settings, waiting, (&main, &inbox))? else {
         return Ok(());

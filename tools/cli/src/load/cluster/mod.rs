@@ -29,11 +29,12 @@ use member::{Answer, Replies, Silent};
 
 pub use hosts::{Hosts, Overhead};
 
-/// Runs the load test in the cluster of the agent that `control` names, and reports the results.
+/// Runs the load test in the cluster of the agent that `control` names, and reports the results. Returns the names of
+/// the agents that have published or reported.
 ///
 /// # Errors
 /// If the agent is the only member, if another load test is running, or if no agent takes part.
-pub fn play(load: &Load, control: &Control, show: &Show) -> Result<(), Failure> {
+pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, Failure> {
     let publishing = Publishing {
         run: number(),
         rumors: load.rumors(),
@@ -69,8 +70,9 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<(), Failure> 
     };
     let own = (&before, &settled);
     let names = [inquiry.info.name.clone()].into_iter().chain(answers.iter().map(|(host, ..)| host.name.clone()));
+    let names: Vec<String> = names.collect();
     let mut measured = merge(&answers, own);
-    measured.agents = Some(names.collect());
+    measured.agents = Some(names.clone());
     measured.elapsed = reports - start;
     measured.hosts = Some(Hosts::new(&inquiry.info.name, own, &told, &answers, silent, overhead));
     measured.published = Published {
@@ -81,7 +83,8 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<(), Failure> 
         latest: Duration::from_micros(told.latest_us),
     };
     drop(inquiry);
-    show.show(&Outcome::new(&Load { nodes: answers.len() + 1, ..*load }, measured))
+    show.show(&Outcome::new(&Load { nodes: answers.len() + 1, ..*load }, measured))?;
+    Ok(names)
 }
 
 /// Returns a random number that identifies this load test.
