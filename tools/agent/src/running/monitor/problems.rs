@@ -64,7 +64,8 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     let mut found = Found(Vec::new());
     if let Some(key) = snapshot.missing_key {
         let text = format!("This agent is locked out: the other members encrypt with the key {key}, which it lacks");
-        found.add(Severity::Critical, "locked_out", text, "Run `bruit keyring install FILE` on its host");
+        let advice = "Run `bruit keyring install FILE` on its host, or in Kubernetes add the key to its Secret";
+        found.add(Severity::Critical, "locked_out", text, advice);
     }
     let lines = recent.warnings(&NOTICES, NOTICE_FOR);
     let obstacle = OBSTACLES.iter().find(|(event, _)| lines.iter().any(|line| line.event == *event));
