@@ -5,7 +5,6 @@ pub use crate::running::lifecycle::node_settings::{check, params};
 pub use crate::running::lifecycle::supervise::run;
 #[doc(hidden)]
 pub use crate::running::lifecycle::task::{OwnAgent, run_for};
-use bruit_terminal::failure::Failure;
 use clap::{Args as _, Command, FromArgMatches};
 
 /// The greatest width of `--help`, in columns.
@@ -17,11 +16,10 @@ pub fn command() -> Command {
     Args::augment_args(Command::new("agent").bin_name("bruit agent").max_term_width(HELP_WIDTH_MAX))
 }
 
-/// Runs the agent with the arguments of this process, the first of which is `agent`.
+/// Parses the arguments of this process, the first of which is `agent`.
 ///
 /// # Errors
-/// If the configuration is not valid, or if the agent cannot start or cannot go on.
-pub fn main() -> Result<(), Failure> {
-    let mut matches = command().get_matches_from(std::env::args_os().skip(1));
-    run(Args::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit()))
+/// If they are not valid, or ask for help.
+pub fn arguments() -> Result<Args, clap::Error> {
+    Args::from_arg_matches_mut(&mut command().try_get_matches_from(std::env::args_os().skip(1))?)
 }

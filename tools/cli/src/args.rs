@@ -6,8 +6,8 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     agg, answer, ask, completions, config_check, conflicts, decode, demo, doctor, events, export, get, import, info,
-    join, keygen, keyring, keys, leave, load, man, members, owner, publish, remove, reset_state, set, stat, subscribe,
-    tags, top, trace, unset, views, wait, watch, zones,
+    join, keygen, keyring, keys, leave, load, man, members, owner, publish, reload, remove, reset_state, set, stat,
+    subscribe, tags, top, trace, unset, views, wait, watch, zones,
 };
 use crate::deferred::Deferred;
 
@@ -64,6 +64,7 @@ pub enum Command {
     Leave(leave::Args),
     Remove(remove::Args),
     Tags(tags::Args),
+    Reload(reload::Args),
     Keygen(keygen::Args),
     /// Show the keys with which the members of a cluster encrypt, and replace them while the cluster runs
     #[command(subcommand)]

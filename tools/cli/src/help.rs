@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Replicated keys", &["keys", "watch", "unset", "conflicts", "agg", "export", "import"]),
     ("Owners and questions", &["owner", "ask", "answer"]),
     ("Diagnosis and repair", &["info", "stat", "trace", "views", "decode", "reset-state"]),
-    ("Configuration and encryption", &["config", "keygen", "keyring"]),
+    ("Configuration and encryption", &["config", "reload", "keygen", "keyring"]),
     ("Planning and measuring", &["plan", "load", "sim"]),
     ("Shell and manual", &["completions", "man"]),
 ];

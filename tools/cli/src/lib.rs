@@ -18,12 +18,15 @@ mod load;
 mod member_state;
 mod pairs;
 mod program;
+mod usage;
 mod watch;
 
 use std::io::Write;
 use std::process::ExitCode;
 
+use bruit_agent::command as agent;
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::journal;
 use bruit_terminal::output::{BAD, Paint};
 use bruit_terminal::screen::in_order;
 use clap::Parser;
@@ -32,9 +35,9 @@ use clap::Parser;
 /// memory for as long as the agent runs.
 fn run() -> Result<(), Failure> {
     if std::env::args_os().nth(1).is_some_and(|command| command == "agent") {
-        return bruit_agent::command::main();
+        return agent::run(agent::arguments().unwrap_or_else(|error| usage::exit(error)));
     }
-    commands::run(args::Cli::try_parse().unwrap_or_else(|error| help::grouped(error).exit()).command)
+    commands::run(args::Cli::try_parse().unwrap_or_else(|error| usage::exit(help::grouped(error))).command)
 }
 
 /// Runs the program, and returns its exit code.
@@ -47,9 +50,11 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if failure.code != Code::PipeClosed {
-                let text = in_order(&failure.to_string());
+                let text = journal::error(&format!("error: {failure}")).unwrap_or_else(|| {
+                    format!("{} {}", Paint::stderr().paint(BAD, "error:"), in_order(&failure.to_string()))
+                });
                 // Ignore an error here: a closed terminal or a full disk must not change the exit code.
-                let _ = writeln!(std::io::stderr(), "{} {text}", Paint::stderr().paint(BAD, "error:"));
+                let _ = writeln!(std::io::stderr(), "{text}");
             }
             ExitCode::from(failure.code as u8)
         }

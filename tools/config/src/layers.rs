@@ -6,6 +6,7 @@ use std::path::Path;
 
 use bruit::{Name, Profile};
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::screen::printable;
 
 use super::{KEYS, Key, Settings, check, file, nearest};
 
@@ -99,7 +100,8 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     mistakes.sort();
     mistakes.dedup();
     if !mistakes.is_empty() {
-        let lines: Vec<String> = mistakes.into_iter().map(|(_, what)| what).collect();
+        // Each mistake is one line, whatever the values contain.
+        let lines: Vec<String> = mistakes.iter().map(|(_, what)| printable(what)).collect();
         return Err(Failure::new(Code::Invalid, lines.join("\n")));
     }
     resolved.unusable_seeds = check::unusable_seeds(&resolved, &file.name);

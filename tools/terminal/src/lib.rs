@@ -3,6 +3,7 @@
 
 pub mod failure;
 pub mod input;
+pub mod journal;
 pub mod memory;
 mod opened;
 pub mod output;

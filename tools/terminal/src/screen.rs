@@ -58,6 +58,13 @@ pub fn printable(text: &str) -> String {
     text.replace(is_unprintable, "\u{fffd}")
 }
 
+/// Returns a message for a log: [`printable`], but with its line feeds. Later lines are indented, so that none of them
+/// looks like another message.
+pub fn indented(message: &str) -> String {
+    let lines = message.lines().filter(|line| !line.trim().is_empty());
+    lines.map(|line| printable(line.strip_prefix("  ").unwrap_or(line))).collect::<Vec<_>>().join("\n  ")
+}
+
 /// Returns the text with a replacement for each character that changes its direction. Colours and the ends of lines stay.
 pub fn in_order(text: &str) -> String {
     text.replace(changes_direction, "\u{fffd}")

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::request::{NOT_A_REQUEST, Refused, Request};
-use super::sockets::{self, Stream};
+use super::sockets::{self, Stream, service};
 
 /// Which agent to talk to.
 #[derive(Debug, clap::Args)]
@@ -39,6 +39,9 @@ impl Control {
 
 /// How long the agent may take to answer. It needs little time, since it answers from memory.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// The end of the error message for a request that the agent does not know.
+pub const EARLIER: &str = "is of an earlier version, and does not know this request";
 
 /// The most bytes that are read from the socket at once.
 const READ_MAX: usize = 64 << 10;
@@ -250,7 +253,7 @@ pub fn parse<'a, T: Deserialize<'a>>(line: &'a str) -> Result<T, Failure> {
 /// Returns the failure for a request that the agent does not know. All requests of this program are valid, so the agent
 /// must be of an earlier version.
 fn earlier(path: &Path) -> Failure {
-    let cause = format!("the agent at {} is of an earlier version, and does not know this request", path.display());
+    let cause = format!("the agent at {} {EARLIER}", path.display());
     Failure::new(Code::Failed, cause).advise("restart the agent with this version, or use the `bruit` of its version")
 }
 
@@ -260,7 +263,10 @@ fn silent(path: &Path) -> Failure {
 }
 
 fn unreachable(path: &Path, error: &std::io::Error) -> Failure {
+    let is_service = path == Path::new(service::SOCKET);
     let advice = match error.kind() {
+        ErrorKind::NotFound | ErrorKind::ConnectionRefused if is_service => service::NOT_RUNNING,
+        ErrorKind::PermissionDenied if is_service => service::ONLY_ROOT,
         ErrorKind::NotFound => {
             "no agent has this socket; start one with `bruit agent`, or name its socket with --control"
         }
@@ -293,8 +299,8 @@ fn only_socket(folders: &[PathBuf]) -> Result<PathBuf, Failure> {
         ([], None) => {
             let folders: Vec<String> = folders.iter().map(|folder| folder.display().to_string()).collect();
             let cause = format!("no agent has a control socket in {}", folders.join(" or "));
-            Err(Failure::new(Code::Unreachable, cause)
-                .advise("start one with `bruit agent`, or name its socket with --control or BRUIT_CONTROL"))
+            let start = "start one with `bruit agent`, or name its socket with --control or BRUIT_CONTROL";
+            Err(Failure::new(Code::Unreachable, cause).advise(service::advice().unwrap_or(start)))
         }
         ([_, ..], _) => {
             let list: Vec<String> = alive.iter().map(|p| format!("--control {}", p.display())).collect();

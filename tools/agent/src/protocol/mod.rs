@@ -26,6 +26,7 @@ pub(crate) mod names;
 pub(crate) mod notice;
 pub mod owners;
 pub mod questions;
+pub mod reloaded;
 mod request;
 pub mod rumor;
 pub mod sockets;
@@ -33,5 +34,5 @@ pub mod state;
 pub mod status;
 pub mod view;
 
-pub use client::{ANSWER_WITHIN, Client, Control, Next, Sender, line, parse};
+pub use client::{ANSWER_WITHIN, Client, Control, EARLIER, Next, Sender, line, parse};
 pub use request::{Framing, NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};

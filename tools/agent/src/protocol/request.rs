@@ -197,6 +197,8 @@ pub enum Request {
     },
     /// Read the agent's key file again.
     ReloadKeys {},
+    /// Read the agent's configuration again. The answer comes when it is applied or refused.
+    Reload {},
 }
 
 /// A rumor to publish.

@@ -1,13 +1,14 @@
 //! The messages that other threads send to the main thread.
 
 use std::io;
-use std::sync::mpsc::SyncSender;
+use std::sync::mpsc::{Sender, SyncSender, sync_channel};
 use std::time::Duration;
 
 use bruit::Event;
 use bruit::net::seeds::Found;
-use bruit_terminal::failure::Failure;
+use bruit_terminal::failure::{Code, Failure};
 
+use crate::protocol::reloaded::Reloaded;
 use crate::protocol::view::Left;
 
 /// A message to the main thread.
@@ -23,6 +24,8 @@ pub enum Message {
     Resolved(Found),
     /// A client asks the agent to read its key file again, and waits for the result.
     ReloadKeys(SyncSender<Result<(), Failure>>),
+    /// A client asks the agent to read its configuration again, and waits for the result.
+    Reload(SyncSender<Result<Reloaded, Failure>>),
     /// The node emitted an event that the main thread may act on.
     Event(Event),
     /// The node's loop has ended.
@@ -41,3 +44,11 @@ pub enum Signal {
 
 /// The channel on which a client's thread receives the result of leaving, and a token that [`Message::Leave`] explains.
 pub type LeaveReply = SyncSender<(Left, SyncSender<()>)>;
+
+/// Makes the main thread reload the configuration, and waits for the result.
+pub fn reload(main: &Sender<Message>) -> Result<Reloaded, Failure> {
+    let (reply, outcome) = sync_channel(1);
+    let ending = || Failure::new(Code::Unreachable, "the agent is ending");
+    main.send(Message::Reload(reply)).map_err(|_| ending())?;
+    outcome.recv().map_err(|_| ending())?
+}

@@ -25,6 +25,7 @@ pub mod man;
 pub mod members;
 pub mod owner;
 pub mod publish;
+pub mod reload;
 pub mod remove;
 pub mod reset_state;
 pub mod set;
@@ -80,6 +81,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::Leave(args) => leave::run(&args),
         Command::Remove(args) => remove::run(args),
         Command::Tags(args) => tags::run(args),
+        Command::Reload(args) => reload::run(&args),
         Command::Keygen(args) => keygen::run(&args),
         Command::Keyring(command) => keyring::run(&command),
         Command::Load(Deferred(args)) => load::run(&args),

@@ -101,7 +101,11 @@ fn commands_work_on_a_program() {
     assert_eq!(next_of(&mut events, "leaving")["name"], "program");
     assert_eq!(a.ask(&["members", "--json"]).json()["members"][1]["leaving"], true);
 
-    for (args, remedy) in [(&["leave"][..], "stop that program"), (&["subscribe", "news"], "subscribe at an agent")] {
+    for (args, remedy) in [
+        (&["leave"][..], "stop that program"),
+        (&["subscribe", "news"], "subscribe at an agent"),
+        (&["reload"], "change the settings of that program"),
+    ] {
         let out = ask(&attached, args);
         assert!(out.code == 1 && out.stderr.contains("is part of a program") && out.stderr.contains(remedy), "{out:?}");
     }

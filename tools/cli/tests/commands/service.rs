@@ -101,7 +101,7 @@ fn the_service_starts_and_reloads_without_a_seed() {
 }
 
 /// A process that is killed when this value is dropped.
-struct Running(std::process::Child);
+pub struct Running(pub std::process::Child);
 
 impl Drop for Running {
     fn drop(&mut self) {

@@ -1,5 +1,6 @@
 //! Finds the control sockets of agents, and connects to them.
 
+pub(crate) mod service;
 #[cfg(unix)]
 pub(crate) mod unix;
 #[cfg(windows)]

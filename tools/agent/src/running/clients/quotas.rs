@@ -90,6 +90,7 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
         | Request::Tags { .. }
+        | Request::Reload {}
         | Request::SetAttributes(_)
         | Request::Reply(_)
         | Request::Decline { .. }

@@ -12,7 +12,8 @@ use bruit_terminal::failure::Failure;
 /// Each argument can also be set in a TOML file (--config), under its name with `_` in place of `-`, or in the
 /// environment, as BRUIT_NAME, BRUIT_BIND and so on. Flags take precedence over the environment, the environment over
 /// the file, and the file over the profile. `bruit config check` lists all keys. On SIGINT or SIGTERM, the agent leaves
-/// the cluster; a second signal ends it at once, or ends the delay of --leave-delay. SIGHUP reloads the configuration.
+/// the cluster; a second signal ends it at once, or ends the delay of --leave-delay. `bruit reload` and SIGHUP reload
+/// the configuration.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 pub struct Args {

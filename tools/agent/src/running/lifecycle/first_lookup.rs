@@ -4,10 +4,11 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use bruit::net::seeds::{ANSWER_WITHIN, Failures, Found, PAUSE_MAX, PAUSE_MIN, Resolver};
-use bruit_config::{Resolved, Seed, Settings};
+use bruit_config::{Seed, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::args::Args;
+use super::reload::reload_seeds;
 use crate::protocol::event::Level;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
@@ -33,23 +34,22 @@ pub fn until_resolved(
                 }
                 return Ok(Some(found));
             }
-            Err(Signal::End) => return Ok(None),
-            Err(Signal::Reload) => match args.resolve() {
-                Ok(Resolved { settings: new, .. }) => {
-                    was_reloaded = true;
-                    gate.wait_for(seeds::of(&new));
-                    settings.join = new.join;
-                    log.say(Level::Info, "reloaded: join; other changes follow when a seed has an address");
+            Err(Message::Signal(Signal::End)) => return Ok(None),
+            Err(request) => {
+                let reloaded = reload_seeds(args, settings, gate, log);
+                was_reloaded |= reloaded.is_ok();
+                if let Message::Reload(reply) = request {
+                    // Ignore an error: the client has gone.
+                    let _ = reply.try_send(reloaded);
                 }
-                Err(failure) => log.say(Level::Error, &format!("the configuration is not reloaded: {failure}")),
-            },
+            }
         }
     }
 }
 
 /// Resolves the seeds again and again until at least one has an address. The node starts only after that, because
 /// without any seed address it would found a cluster of its own. A node with a stored snapshot does not wait, since it
-/// knows the addresses of members. Returns a signal that arrives meanwhile.
+/// knows the addresses of members. Returns a signal or a request to reload that arrives meanwhile.
 ///
 /// # Errors
 /// [`Code::Unreachable`] if `join_once` is set and no seed gets an address in time. [`Code::Invalid`] if none of the
@@ -59,7 +59,7 @@ fn first(
     resolver: &Resolver,
     log: &Log,
     (main, inbox): (&Sender<Message>, &Receiver<Message>),
-) -> Result<Result<Found, Signal>, Failure> {
+) -> Result<Result<Found, Message>, Failure> {
     let seeds = seeds::of(settings);
     if settings.join.is_empty() {
         return Ok(Ok(Found::default()));
@@ -72,8 +72,8 @@ fn first(
     if !settings.join_delay.is_zero() && seeds.iter().any(|seed| seed.addr().is_none()) {
         let delay = humantime::format_duration(settings.join_delay);
         log.say(Level::Info, &format!("looking up the seeds in {delay}, because of join_delay"));
-        if let Ok(Message::Signal(signal)) = inbox.recv_timeout(settings.join_delay) {
-            return Ok(Err(signal));
+        if let Ok(request @ (Message::Signal(_) | Message::Reload(_))) = inbox.recv_timeout(settings.join_delay) {
+            return Ok(Err(request));
         }
     }
     let began = Instant::now();
@@ -87,9 +87,9 @@ fn first(
         let found = loop {
             match inbox.recv() {
                 Ok(Message::Resolved(found)) => break found,
-                Ok(Message::Signal(signal)) => return Ok(Err(signal)),
+                Ok(request @ (Message::Signal(_) | Message::Reload(_))) => return Ok(Err(request)),
                 Ok(_) => {}
-                Err(_) => return Ok(Err(Signal::End)),
+                Err(_) => return Ok(Err(Message::Signal(Signal::End))),
             }
         };
         logged.report_new(&found, |seed, why| seeds::log_failure(log, seed, why));
@@ -104,7 +104,7 @@ fn first(
         }
         log.say(Level::Warn, &format!("no seed has an address; trying again in {} s", pause.as_secs()));
         match inbox.recv_timeout(pause) {
-            Ok(Message::Signal(signal)) => return Ok(Err(signal)),
+            Ok(request @ (Message::Signal(_) | Message::Reload(_))) => return Ok(Err(request)),
             Ok(_) | Err(_) => pause = (pause * 2).min(PAUSE_MAX),
         }
     }

@@ -72,7 +72,11 @@ impl Agent {
         loop {
             match self.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
                 Ok(
-                    Message::Event(_) | Message::Resolved(_) | Message::ReloadKeys(_) | Message::Signal(Signal::Reload),
+                    Message::Event(_)
+                    | Message::Resolved(_)
+                    | Message::ReloadKeys(_)
+                    | Message::Reload(_)
+                    | Message::Signal(Signal::Reload),
                 ) => {}
                 Ok(Message::Leave { timeout, reply, .. }) => return Some((timeout, reply)),
                 Ok(Message::Signal(Signal::End) | Message::Ended(_)) | Err(_) => return None,
@@ -126,6 +130,7 @@ impl Agent {
                     Message::Event(_)
                     | Message::Resolved(_)
                     | Message::ReloadKeys(_)
+                    | Message::Reload(_)
                     | Message::Leave { .. }
                     | Message::Signal(Signal::Reload),
                 ) => {}

@@ -2,15 +2,19 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
-use bruit_config::{KEYS, Resolved, Settings};
+use bruit_config::{KEYS, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::agent::Agent;
+use super::args::Args;
 use crate::keys::key_file;
 use crate::protocol::event::Level;
+use crate::protocol::reloaded::Reloaded;
 use crate::running::encryption::following;
+use crate::running::log::Log;
 use crate::running::membership::tags;
 use crate::running::network::seeds;
+use crate::running::server::gate::Gate;
 use crate::running::threads::locked;
 
 /// The configuration keys that a running agent can change without a restart.
@@ -22,81 +26,129 @@ const WITH_KEYS: [&str; 3] = ["key_file", "accept_unsealed", "send_unsealed"];
 /// The configuration keys that only an agent with voters can change without a restart.
 const WITH_VOTERS: [&str; 2] = ["voters", "voter_tag"];
 
-/// Reads the configuration (arguments, environment and file) and the key file again, and applies the settings that can
-/// change.
-pub fn reload(agent: &mut Agent) {
-    let Resolved { settings, .. } = match agent.args.resolve() {
-        Ok(resolved) => resolved,
-        Err(failure) => return agent.log.say(Level::Error, &format!("the configuration is not reloaded: {failure}")),
-    };
-    let had_keys = agent.settings.key_file.is_some() && settings.key_file.is_some();
-    let keys_changed = match if had_keys { reload_keys(agent, &settings) } else { Ok(false) } {
-        Ok(changed) => changed,
-        Err(why) => return agent.log.say(Level::Error, &format!("the configuration is not reloaded: {why}")),
-    };
-    let voters = agent.settings.voters.and(settings.voters());
-    let changed = KEYS.iter().filter(|key| (key.show)(&agent.settings) != (key.show)(&settings));
-    let (mut taken, refused): (Vec<&str>, Vec<&str>) = changed.map(|key| key.path).partition(|path| {
-        RELOADABLE.contains(path)
-            || LABELS.contains(path)
-            || had_keys && WITH_KEYS.contains(path)
-            || voters.is_some() && WITH_VOTERS.contains(path)
-    });
-    let labels_taken = reload_labels(agent, &settings);
-    if let Err(why) = &labels_taken {
-        taken.retain(|path| !LABELS.contains(path));
-        agent.log.say(Level::Error, &format!("the label is not changed: {why}"));
+/// Reads the configuration (arguments, environment and file) and the key file again, applies the settings that can
+/// change, and logs the result.
+///
+/// # Errors
+/// If the configuration is refused, which changes nothing. Also if the running node refuses some of its settings. The
+/// others are applied then, and the next reload tries the refused ones again.
+pub fn reload(agent: &mut Agent) -> Result<Reloaded, Failure> {
+    let (settings, keys_changed) = accept(agent).map_err(|why| not_reloaded(&agent.log, why))?;
+    let before = agent.settings.clone();
+    let needs_restart = changed(&before, &settings).filter(|path| !can_change(path, &before, &settings)).collect();
+    let refusals = apply(agent, settings);
+    let applied = changed(&before, &agent.settings).collect();
+    let done = Reloaded { schema: 1, applied, needs_restart, keys_changed, waiting: false };
+    refusals.iter().for_each(|why| agent.log.say(Level::Error, why));
+    let has_news = !done.applied.is_empty() || !done.needs_restart.is_empty();
+    if has_news || refusals.is_empty() && !keys_changed {
+        agent.log.say(if done.needs_restart.is_empty() { Level::Info } else { Level::Warn }, &done.to_string());
     }
-    let voters_taken = voters.is_none() || reload_voters(agent, &settings);
-    taken.retain(|path| voters_taken || !WITH_VOTERS.contains(path));
-    let tags_taken = tags::follow(&agent.shared.tags, &agent.settings.tags, &settings.tags);
-    match &tags_taken {
-        Ok(()) => agent.settings.tags.clone_from(&settings.tags),
-        Err(failure) => {
-            // The agent still has its former tags. Keep them in the settings too, so that the next reload tries again.
-            taken.retain(|path| *path != "tags");
-            agent.log.say(Level::Error, &format!("the tags are not changed: {failure}"));
-        }
+    if refusals.is_empty() {
+        return Ok(done);
     }
-    // Set all seeds, even if the list is the same: their names may resolve to other addresses by now.
-    agent.shared.seeds.set(seeds::of(&settings));
-    agent.settings.join = settings.join;
-    agent.settings.log_format = settings.log_format;
-    agent.settings.leave_timeout = settings.leave_timeout;
-    agent.settings.leave_delay = settings.leave_delay;
-    agent.settings.leave_on_term = settings.leave_on_term;
-    if had_keys {
-        agent.settings.key_file = settings.key_file;
-        agent.settings.accept_unsealed = settings.accept_unsealed;
-        agent.settings.send_unsealed = settings.send_unsealed;
-    }
-    agent.log.set_format(settings.log_format);
-
-    match (&taken[..], &refused[..]) {
-        ([], []) if tags_taken.is_err() || labels_taken.is_err() || !voters_taken || keys_changed => {}
-        ([], []) => agent.log.say(Level::Info, "reloaded; nothing has changed"),
-        (taken, []) => agent.log.say(Level::Info, &format!("reloaded: {}", taken.join(", "))),
-        ([], refused) => agent.log.say(Level::Warn, &needs_restart(refused)),
-        (taken, refused) => {
-            agent.log.say(Level::Warn, &format!("reloaded: {}; {}", taken.join(", "), needs_restart(refused)));
-        }
-    }
+    let failure = Failure::new(Code::Invalid, refusals.join("\n"));
+    Err(Failure { advice: has_news.then(|| done.to_string()), ..failure })
 }
 
-/// Passes changed labels to the node. Refuses a step that would cut the agent off from the other members at once.
+/// Reloads the seeds of an agent that has not started its node, because none of them has an address. Logs the result.
+///
+/// # Errors
+/// If the configuration is refused, which changes nothing.
+pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log) -> Result<Reloaded, Failure> {
+    let new = args.resolve().map_err(|why| not_reloaded(log, why))?.settings;
+    if has_keys(settings, &new) {
+        key_file::sealing(&new).map_err(|why| not_reloaded(log, why))?;
+    }
+    gate.wait_for(seeds::of(&new));
+    settings.join = new.join;
+    let applied = vec!["join".to_owned()];
+    let done = Reloaded { schema: 1, applied, needs_restart: Vec::new(), keys_changed: false, waiting: true };
+    log.say(Level::Info, &done.to_string());
+    Ok(done)
+}
+
+/// Logs why a configuration is refused, and returns that for the client.
+fn not_reloaded(log: &Log, why: Failure) -> Failure {
+    let failure = Failure { cause: format!("the configuration is not reloaded: {}", why.cause), ..why };
+    log.say(Level::Error, &failure.to_string());
+    failure
+}
+
+/// Reads and checks the configuration, and then takes the keys of its key file. Also returns whether those have changed.
+fn accept(agent: &Agent) -> Result<(Settings, bool), Failure> {
+    let new = agent.args.resolve()?.settings;
+    let invalid = |why| Failure::new(Code::Invalid, why);
+    check_labels(agent, &new).map_err(invalid)?;
+    let keys_changed = has_keys(&agent.settings, &new) && reload_keys(agent, &new).map_err(invalid)?;
+    Ok((new, keys_changed))
+}
+
+/// Returns the keys of the settings that differ.
+fn changed<'a>(old: &'a Settings, new: &'a Settings) -> impl Iterator<Item = String> + 'a {
+    KEYS.iter().filter(|key| (key.show)(old) != (key.show)(new)).map(|key| key.path.to_owned())
+}
+
+/// Whether a setting can change without a restart.
+fn can_change(path: &str, old: &Settings, new: &Settings) -> bool {
+    RELOADABLE.contains(&path)
+        || LABELS.contains(&path)
+        || has_keys(old, new) && WITH_KEYS.contains(&path)
+        || has_voters(old, new) && WITH_VOTERS.contains(&path)
+}
+
+const fn has_keys(old: &Settings, new: &Settings) -> bool {
+    old.key_file.is_some() && new.key_file.is_some()
+}
+
+fn has_voters(old: &Settings, new: &Settings) -> bool {
+    old.voters.is_some() && new.voters().is_some()
+}
+
+/// Applies the settings that can change, and notes them in those of the agent. Returns the refusals of the node.
+fn apply(agent: &mut Agent, new: Settings) -> Vec<String> {
+    let results = [
+        reload_labels(agent, &new).map_err(|why| format!("the label is not changed: {why}")),
+        reload_voters(agent, &new).map_err(|why| format!("the voters are not changed: {why}")),
+        reload_tags(agent, &new).map_err(|why| format!("the tags are not changed: {why}")),
+    ];
+    // Set all seeds, even if the list is the same: their names may resolve to other addresses by now.
+    agent.shared.seeds.set(seeds::of(&new));
+    agent.log.set_format(new.log_format);
+    let old = &mut agent.settings;
+    if has_keys(old, &new) {
+        old.key_file = new.key_file;
+        old.accept_unsealed = new.accept_unsealed;
+        old.send_unsealed = new.send_unsealed;
+    }
+    old.join = new.join;
+    old.log_format = new.log_format;
+    old.leave_timeout = new.leave_timeout;
+    old.leave_delay = new.leave_delay;
+    old.leave_on_term = new.leave_on_term;
+    results.into_iter().filter_map(Result::err).collect()
+}
+
+/// Refuses labels that would cut the agent off from the other members at once.
+fn check_labels(agent: &Agent, new: &Settings) -> Result<(), String> {
+    let (old, handle) = (&agent.settings, &agent.shared.cx.handle);
+    let has_company = handle.members().iter().any(|member| member.state.is_up() && !member.is_self);
+    let is_accepted = |label: &String, by: &Settings| by.cluster == *label || by.accept_cluster.as_ref() == Some(label);
+    if !has_company || is_accepted(&new.cluster, old) && is_accepted(&old.cluster, new) {
+        return Ok(());
+    }
+    let (from, to) = (&old.cluster, &new.cluster);
+    Err(format!(
+        "this would split the cluster; reload all agents with accept_cluster = {to:?} first, and then with \
+         cluster = {to:?} and accept_cluster = {from:?}; to move only this agent to another cluster, restart it"
+    ))
+}
+
+/// Passes changed labels to the node.
 fn reload_labels(agent: &mut Agent, new: &Settings) -> Result<(), String> {
     let (old, handle) = (&mut agent.settings, &agent.shared.cx.handle);
     if (&old.cluster, &old.accept_cluster) == (&new.cluster, &new.accept_cluster) {
         return Ok(());
-    }
-    let has_company = handle.members().iter().any(|member| member.state.is_up() && !member.is_self);
-    let is_accepted = |label: &String, by: &Settings| by.cluster == *label || by.accept_cluster.as_ref() == Some(label);
-    if has_company && !(is_accepted(&new.cluster, old) && is_accepted(&old.cluster, new)) {
-        let (from, to) = (&old.cluster, &new.cluster);
-        return Err(format!(
-            "this would split the cluster; reload all agents with accept_cluster = {to:?} first, and then with \
-             cluster = {to:?} and accept_cluster = {from:?}; to move only this agent to another cluster, restart it"
-        ));
     }
     handle
         .set_cluster(&new.cluster, new.accept_cluster.as_deref())
@@ -107,19 +159,23 @@ fn reload_labels(agent: &mut Agent, new: &Settings) -> Result<(), String> {
     Ok(())
 }
 
-/// Passes the number and the tag of the voters to the node. Returns `false` if the node has kept other ones.
-fn reload_voters(agent: &mut Agent, settings: &Settings) -> bool {
-    let shared = &agent.shared;
-    let Some(voters) = settings.voters().filter(|_| settings.voters() != agent.settings.voters()) else { return true };
-    if let Err(failure) = shared.standings.declare(&shared.cx.handle, voters) {
-        agent.log.say(Level::Error, &format!("the voters are not changed: {failure}"));
-        return false;
-    }
-    agent.settings.voters = settings.voters;
-    agent.settings.voter_tag.clone_from(&settings.voter_tag);
-    shared.examiner.note_settings(&agent.settings);
+/// Passes a changed number or tag of the voters to the node.
+fn reload_voters(agent: &mut Agent, new: &Settings) -> Result<(), Failure> {
+    let (old, shared) = (&mut agent.settings, &agent.shared);
+    let is_change = has_voters(old, new) && new.voters() != old.voters();
+    let Some(voters) = new.voters().filter(|_| is_change) else { return Ok(()) };
+    shared.standings.declare(&shared.cx.handle, voters)?;
+    old.voters = new.voters;
+    old.voter_tag.clone_from(&new.voter_tag);
+    shared.examiner.note_settings(old);
     shared.standings.report(&shared.cx);
-    true
+    Ok(())
+}
+
+fn reload_tags(agent: &mut Agent, new: &Settings) -> Result<(), Failure> {
+    tags::follow(&agent.shared.tags, &agent.settings.tags, &new.tags)?;
+    agent.settings.tags.clone_from(&new.tags);
+    Ok(())
 }
 
 /// Reads the key file again, and passes the keys to the node. Returns whether the keys have changed.
@@ -132,8 +188,4 @@ pub fn reload_keys(agent: &Agent, settings: &Settings) -> Result<bool, String> {
 /// Reads only the key file again, because a client has changed it.
 pub fn reload_key_file(agent: &Agent) -> Result<(), Failure> {
     reload_keys(agent, &agent.settings).map(drop).map_err(|why| Failure::new(Code::Invalid, why))
-}
-
-fn needs_restart(keys: &[&str]) -> String {
-    format!("these changes need a restart: {}", keys.join(", "))
 }

@@ -47,6 +47,9 @@ pub(super) fn run_with(
     signals::listen(main.clone())?;
     let resolver = Resolver::of_system();
     let sockets = Sockets::claim(control_paths(settings), resolved.origin("control"), &log)?;
+    if let Some(path) = systemd::socket() {
+        sockets.add(path);
+    }
     let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
     let gate = Gate::new(settings, resolver.clone(), log.recent(), main.clone());
     let mut listening = Listening::new(sockets, http.as_ref(), gate);
@@ -84,7 +87,9 @@ impl Agent {
             };
             keys.look(&self);
             match message {
-                Ok(Message::Signal(Signal::Reload)) => reload::reload(&mut self),
+                Ok(Message::Signal(Signal::Reload)) => drop(reload::reload(&mut self)),
+                // Ignore an error: the client has gone.
+                Ok(Message::Reload(reply)) => drop(reply.try_send(reload::reload(&mut self))),
                 Ok(Message::ReloadKeys(reply)) => {
                     // Ignore an error: the client has gone.
                     let _ = reply.try_send(reload::reload_key_file(&self));

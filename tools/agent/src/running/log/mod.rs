@@ -13,9 +13,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bruit_config::LogFormat;
+use bruit_terminal::journal::{self, Priority};
 use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
 use bruit_terminal::plain_file;
-use bruit_terminal::screen::in_order;
+use bruit_terminal::screen::{indented, printable};
 use serde_json::Value;
 
 use crate::protocol::event::{Level, timestamp};
@@ -31,6 +32,7 @@ enum Item {
     Line {
         text: String,
         json: bool,
+        level: Level,
     },
     /// The throttle holds a line, which may be due before those that it held so far.
     Held,
@@ -69,8 +71,8 @@ impl Log {
         let log = Self { queue, ..Self::silent(name) };
         log.set_format(format);
         let (looks, lost, throttle) = (Arc::clone(&log.looks), Arc::clone(&log.lost), Arc::clone(&log.throttle));
-        let text_out = Output::new(plain_file::of(&io::stderr())?);
-        let json_out = Output::new(plain_file::of(&io::stdout())?);
+        let output = |to| Output { is_journal: journal::is_behind(&to), ..Output::new(to) };
+        let (text_out, json_out) = (output(plain_file::of(&io::stderr())?), output(plain_file::of(&io::stdout())?));
         thread("log", move || write(&lines, [text_out, json_out], &looks, &lost, &throttle))?;
         Ok(log)
     }
@@ -135,7 +137,8 @@ impl Log {
 impl Looks {
     fn item(&self, entry: Entry) -> Item {
         let json = self.json.load(Ordering::Relaxed);
-        Item::Line { text: self.line(json, entry.level, &entry.name, entry.fields, &entry.sentence), json }
+        let level = entry.level;
+        Item::Line { text: self.line(json, level, &entry.name, entry.fields, &entry.sentence), json, level }
     }
 
     fn line(&self, json: bool, level: Level, name: &str, fields: Vec<(&'static str, Value)>, sentence: &str) -> String {
@@ -156,7 +159,9 @@ impl Looks {
         };
         let time = self.paint.paint(DIM, &timestamp());
         let event = self.paint.paint(style, &format!("{name:<13}"));
-        in_order(&format!("{time} {} {event} {sentence}", self.name))
+        // Only messages of the agent itself have several lines. Events can contain text from other members.
+        let sentence = if name == "message" { indented(sentence) } else { printable(sentence) };
+        format!("{time} {} {event} {sentence}", printable(&self.name))
     }
 }
 
@@ -172,9 +177,9 @@ fn write(
     for item in std::iter::from_fn(|| next_items(lines, looks, throttle)).flatten() {
         match item {
             Item::Held => {}
-            Item::Line { text, json } => {
+            Item::Line { text, json, level } => {
                 let out = if json { &mut json_out } else { &mut text_out };
-                if !out.put(&text) {
+                if !out.put_as(level, &text) {
                     lost.fetch_add(1, Ordering::Relaxed);
                     continue;
                 }
@@ -182,7 +187,7 @@ fn write(
                 if missing > 0 {
                     let (fields, sentence) =
                         (vec![("lines", missing.into())], format!("{} lost", output::count(missing, "log line")));
-                    if out.put(&looks.line(json, Level::Warn, "log_lost", fields, &sentence)) {
+                    if out.put_as(Level::Warn, &looks.line(json, Level::Warn, "log_lost", fields, &sentence)) {
                         lost.fetch_sub(missing, Ordering::Relaxed);
                     }
                 }
@@ -210,11 +215,23 @@ struct Output<W> {
     to: W,
     /// Whether the last line was written only in part, for example because the disk was full.
     torn: bool,
+    /// Whether the lines go to the journal of systemd.
+    is_journal: bool,
 }
 
 impl<W: Write> Output<W> {
     const fn new(to: W) -> Self {
-        Self { to, torn: false }
+        Self { to, torn: false, is_journal: false }
+    }
+
+    /// Writes a message, for the journal with its priority. Returns whether all of it was written.
+    fn put_as(&mut self, level: Level, text: &str) -> bool {
+        let priority = match level {
+            Level::Info => Priority::Info,
+            Level::Warn => Priority::Warning,
+            Level::Error => Priority::Error,
+        };
+        if self.is_journal { self.put(&journal::prefixed(priority, text)) } else { self.put(text) }
     }
 
     /// Writes a line. Returns whether all of it was written.

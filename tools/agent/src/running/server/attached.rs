@@ -18,6 +18,7 @@ pub fn permit(cx: &Context, request: &Request) -> Result<(), Failure> {
             ("takes no part in load tests", "run the test through an agent of the same cluster")
         }
         Request::ReloadKeys {} => ("has no key file to reload", "give the keys to that program"),
+        Request::Reload {} => ("has no configuration to reload", "change the settings of that program"),
         _ => return Ok(()),
     };
     Err(Failure::because(format_args!("the node {} is part of a program, which {cause}", cx.handle.name()))

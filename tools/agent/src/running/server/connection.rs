@@ -28,7 +28,7 @@ use crate::running::clients::stream::{
     ASKS_WITHIN, IDLE_MAX, LOOK_FOR_END, has_gone, is_readable, refuse, send, send_document,
 };
 use crate::running::encryption::requests;
-use crate::running::inbox::Message;
+use crate::running::inbox::{self, Message};
 use crate::running::membership::{removal, tags};
 use crate::running::monitor::history::Monitor;
 use crate::running::shared::Shared;
@@ -117,10 +117,11 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
     }
 }
 
-/// Answers a request while no seed has an address. The agent can report its status, and it can end.
+/// Answers a request while no seed has an address. The agent can report its status, reload, and end.
 fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std::io::Result<()> {
     match parse(line) {
         Ok(Request::Status {}) => send_document(out, &waiting.status()),
+        Ok(Request::Reload {}) => send(out, &document(waiting.reload())),
         Ok(Request::Leave { .. }) => {
             let sent = send_document(out, &Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0 });
             waiting.end();
@@ -199,6 +200,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::UseKey { key } => document(requests::use_key(following, replica, asker, key)),
         Request::RemoveKey { key } => document(requests::remove_key(following, replica, asker, key)),
         Request::ReloadKeys {} => document(requests::reload(following, &shared.main)),
+        Request::Reload {} => document(inbox::reload(&shared.main)),
         Request::Publish(_)
         | Request::PublishFrames {}
         | Request::Keys(_)

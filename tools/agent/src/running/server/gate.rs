@@ -13,9 +13,10 @@ use bruit_config::{Seed, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::NOT_STARTED;
+use crate::protocol::reloaded::Reloaded;
 use crate::protocol::status::{About, Status};
 use crate::running::clients::quotas::Connections;
-use crate::running::inbox::{Message, Signal};
+use crate::running::inbox::{self, Message, Signal};
 use crate::running::log::recent::Recent;
 use crate::running::monitor::history::Monitor;
 use crate::running::network::seeds;
@@ -169,6 +170,11 @@ impl Waiting {
         let seeds: Vec<String> = self.seeds.iter().map(ToString::to_string).collect();
         Failure::new(Code::Unreachable, format_args!("{NOT_STARTED}: no seed has an address ({})", seeds.join(", ")))
             .advise("it goes on trying; `bruit doctor` shows what the resolver says")
+    }
+
+    /// Reloads the configuration.
+    pub fn reload(&self) -> Result<Reloaded, Failure> {
+        inbox::reload(&self.main)
     }
 
     /// Ends the agent.

@@ -2,6 +2,7 @@
 //! nothing here has an effect.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,6 +18,14 @@ const STARTED_AFTER: Duration = Duration::from_secs(3);
 
 /// Whether systemd has been told that the start is over. The lock is held during a report, which keeps them in order.
 static IS_STARTED: Mutex<bool> = Mutex::new(false);
+
+/// Returns the path of a control socket in the `RuntimeDirectory` of the service. The unit reloads the agent through this
+/// socket, so that it need not know the setting `control`.
+pub fn socket() -> Option<PathBuf> {
+    std::env::var_os("NOTIFY_SOCKET")?;
+    let folder = std::env::split_paths(&std::env::var_os("RUNTIME_DIRECTORY")?).next()?;
+    folder.is_absolute().then(|| folder.join("bruit.sock"))
+}
 
 /// Reports that the agent is a member of a cluster.
 pub fn joined() {

@@ -24,7 +24,7 @@ use unix::{Bound, make_folder};
 use windows::{Bound, make_folder};
 
 /// The control sockets of an agent. Usually there is one. There can be a second one, for clients that only know the
-/// default path of earlier builds. The files of the sockets are removed when the agent ends.
+/// default path of earlier builds, and one for a service of systemd. The files of the sockets are removed when the agent ends.
 #[derive(Debug, Default)]
 pub struct Sockets(Mutex<Vec<Endpoint>>);
 
@@ -66,6 +66,13 @@ impl Sockets {
             .filter(|endpoint| endpoint.bound.is_none())
             .for_each(|endpoint| log.say(Level::Warn, &endpoint.why_not()));
         Ok(Self(Mutex::new(endpoints)))
+    }
+
+    /// Also listens at `path`, unless that is not possible, or this agent or another one listens there already.
+    pub fn add(&self, path: PathBuf) {
+        if let Ok(bound) = Bound::claim(&path) {
+            self.endpoints().push(Endpoint { path, bound: Some(bound), said: String::new() });
+        }
     }
 
     /// Returns the path of the control socket that clients should use.
