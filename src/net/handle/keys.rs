@@ -230,6 +230,17 @@ impl Handle {
         Ok(decode_all(&self.query(Query::Suspicions, &[])?, Decoder::suspicion))
     }
 
+    /// Returns for each member the highest packet counter in its authentic datagrams, or 0 if none has arrived. Unlike
+    /// [`Handle::last_heard`], this changes only with a datagram of the member itself. It is for the agent's page.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
+    pub fn packet_counters(&self, members: &[NodeId]) -> Result<Vec<u64>, CommandError> {
+        let ids: Vec<u8> = members.iter().flat_map(|id| id.as_u64().to_le_bytes()).collect();
+        Ok(decode_all(&self.query(Query::PacketCounters, &[&ids])?, Decoder::word))
+    }
+
     /// Sets the value that this node contributes to a number that gossip averages over all members. `None` withdraws
     /// the contribution.
     ///

@@ -65,6 +65,12 @@ impl Node {
         Some(self.members.table.get(slot).heard_at).filter(|at| *at != Instant::ZERO)
     }
 
+    /// Returns the highest packet counter in an authentic datagram of a member's present instance, or 0 if there is none.
+    #[cfg(feature = "net")]
+    pub(crate) fn packet_counter_of(&self, id: NodeId) -> u64 {
+        self.members.table.find(id).map_or(0, |slot| self.members.table.get(slot).counter)
+    }
+
     /// Returns the members that accuse a suspected member, as far as the table holds them. Returns none if the member
     /// is not suspected.
     pub fn accusers(&self, id: NodeId) -> impl Iterator<Item = MemberView<'_>> {

@@ -83,6 +83,8 @@ pub(crate) enum Query {
     Suspicions,
     Estimate,
     Folding,
+    /// Read the packet counters of members. The payload is their ids, 8 bytes each.
+    PacketCounters,
 }
 
 /// An operation on a shared key, without the value or element that it writes.

@@ -160,6 +160,15 @@ pub(super) fn put_estimate(buf: &mut Vec<u8>, estimate: &Estimate) -> bool {
     out.end()
 }
 
+/// Writes the packet counter of each member in `ids`. Returns `false` when they do not fit into the buffer.
+pub(super) fn put_packet_counters(buf: &mut Vec<u8>, node: &Node, ids: &[u8]) -> bool {
+    let (mut out, mut ids) = (Encoder::new(buf), Decoder(ids));
+    while let Some(id) = ids.word() {
+        out.word(node.packet_counter_of(NodeId::from_u64(id)));
+    }
+    out.end()
+}
+
 pub(super) fn put_folding(buf: &mut Vec<u8>, folding: Folding) -> bool {
     let mut out = Encoder::new(buf);
     out.word(folding.checkpoints);
@@ -214,7 +223,7 @@ impl<'b> Decoder<'b> {
         self.chunk().map(|[byte]| byte)
     }
 
-    fn word(&mut self) -> Option<u64> {
+    pub(crate) fn word(&mut self) -> Option<u64> {
         self.chunk().map(u64::from_le_bytes)
     }
 

@@ -3,8 +3,8 @@
 
 use super::calls::{Answer, CALLS, Call, LoopSide, OpKind, Query, StateRequest, Update, attribute_changes};
 use super::encode::{
-    put_aggregate, put_estimate, put_folding, put_shared, put_surveyed, put_suspicions, put_unable, put_value,
-    put_zones,
+    put_aggregate, put_estimate, put_folding, put_packet_counters, put_shared, put_surveyed, put_suspicions,
+    put_unable, put_value, put_zones,
 };
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
@@ -123,10 +123,11 @@ const fn shared_op(op: OpKind, value: &[u8]) -> SharedOp<'_> {
 fn answer(now: Instant, node: &Node, query: Query, payload: &[u8], buffer: &mut Vec<u8>) -> Option<u32> {
     let fits = match query {
         Query::ValuesFrom(slot) => return list(now, node, slot, payload, buffer),
-        // These three answers grow with the cluster. If one does not fit, the handle asks again with a larger buffer.
+        // These four answers grow with the cluster. If one does not fit, the handle asks again with a larger buffer.
         Query::Shared => return (!put_shared(buffer, node, payload)).then_some(0),
         Query::Surveyed => return (!put_surveyed(buffer, node)).then_some(0),
         Query::UnableToStore => return (!put_unable(buffer, node)).then_some(0),
+        Query::PacketCounters => return (!put_packet_counters(buffer, node, payload)).then_some(0),
         Query::ValueOf(owner) => node.state(now, owner, payload).is_none_or(|view| put_value(buffer, &view)),
         Query::ValueAt(changed) => node.state_at(now, &changed).is_none_or(|view| put_value(buffer, &view)),
         Query::Aggregate { key_len, zone } => {
