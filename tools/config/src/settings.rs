@@ -44,6 +44,8 @@ pub struct Settings {
     pub control: Option<PathBuf>,
     /// The address at which the agent answers HTTP requests. Without it, the agent does not listen for HTTP requests.
     pub http: Option<HttpAddr>,
+    /// Whether answers over HTTP may contain the values of attributes and of shared keys.
+    pub http_values: bool,
     /// The shell command that the agent runs for each event (a change of the membership) and each notice (a condition
     /// that an operator should know about).
     pub on_event: Option<String>,
@@ -121,6 +123,7 @@ impl Settings {
             profile,
             control: None,
             http: None,
+            http_values: false,
             on_event: None,
             log_format: LogFormat::Text,
             leave_timeout: Duration::from_secs(3),

@@ -15,7 +15,9 @@
 //! | `state` | requests about replicated keys |
 //! | `encryption` | the rotation of encryption keys |
 //! | `load`, `examine` | this agent's part in `bruit load --cluster` and `bruit doctor` |
-//! | `responder` | the thread that takes the questions of these two, and reports departures |
+//! | `links` | the test of who hears whom, for the page |
+//! | `responder` | the thread that takes the questions of these three, and reports departures |
+//! | `page` | the details of members and the keys, for the page |
 //! | `shared` | all of the above in one struct |
 //! | `monitor` | status, metrics and health |
 //! | `server` | the control socket and HTTP |
@@ -31,11 +33,13 @@ mod encryption;
 mod examine;
 mod inbox;
 pub mod lifecycle;
+mod links;
 mod load;
 mod log;
 mod membership;
 mod monitor;
 mod network;
+mod page;
 mod responder;
 pub mod server;
 mod shared;

@@ -1,5 +1,6 @@
-//! The thread that takes the questions of `bruit doctor` and of load tests, also those that older agents put into
-//! attributes, and that reports announced departures. It uses none of the node's queues and watches, so it can serve the node of a program too.
+//! The thread that takes the questions of `bruit doctor`, of pages and of load tests, also those that older agents put
+//! into attributes, and that reports announced departures. It uses none of the node's queues and watches, so it can
+//! serve the node of a program too.
 
 use std::io;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use bruit::net::{Asked, DEPARTURE_KEY, Handle, Questions};
 use crate::protocol::load::{QUESTION_TOPIC, RUN_KEY};
 use crate::running::context;
 use crate::running::examine::{self, examiner::Examiner};
+use crate::running::links::{self, Links};
 use crate::running::load::{self, Loads};
 use crate::running::membership::departures;
 use crate::running::threads::thread;
@@ -47,10 +49,16 @@ impl Wake for Doorbell {
 }
 
 /// Starts to answer. Without `loads`, the node takes no part in load tests.
-pub fn start(node: &context::Context, examiner: &Arc<Examiner>, loads: Option<&Arc<Loads>>) -> io::Result<Responder> {
+pub fn start(
+    node: &context::Context,
+    examiner: &Arc<Examiner>,
+    links: &Arc<Links>,
+    loads: Option<&Arc<Loads>>,
+) -> io::Result<Responder> {
     let (examiner, (sender, reasons)) = (Arc::clone(examiner), sync_channel(1));
     let handle = &examiner.handle;
     let mut doctor = (answer(handle, examine::TOPIC)?, handle.follow(examine::QUESTION_KEY));
+    let (links, mut of_pages) = (Arc::clone(links), answer(handle, links::TOPIC)?);
     let of_load = |loads| io::Result::Ok((Arc::clone(loads), answer(handle, QUESTION_TOPIC)?, handle.follow(RUN_KEY)));
     let mut load = loads.map(of_load).transpose()?;
     let (node, mut announcements) = (node.clone(), handle.follow(DEPARTURE_KEY));
@@ -63,6 +71,9 @@ pub fn start(node: &context::Context, examiner: &Arc<Examiner>, loads: Option<&A
             }
             while let Poll::Ready(Some(change)) = doctor.1.poll_next(&mut cx) {
                 examine::on_attribute(&examiner, &change);
+            }
+            while let Some(asked) = next(&mut of_pages, &mut cx) {
+                links.on_question(asked);
             }
             while let Poll::Ready(Some(change)) = announcements.poll_next(&mut cx) {
                 departures::report(&node, &change);

@@ -15,12 +15,14 @@ use crate::running::context::Context;
 use crate::running::encryption::following::Following;
 use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
+use crate::running::links::Links;
 use crate::running::load::Loads;
 use crate::running::membership::partitions::Partitions;
 use crate::running::membership::standing::Standings;
 use crate::running::membership::tags;
 use crate::running::network::advertising::Advertising;
 use crate::running::network::families::Families;
+use crate::running::page::Page;
 use crate::running::state::replica::Replica;
 use crate::running::threads::locked;
 
@@ -55,6 +57,8 @@ pub struct Shared {
     pub following: Arc<Following>,
     pub loads: Arc<Loads>,
     pub examiner: Arc<Examiner>,
+    pub links: Arc<Links>,
+    pub page: Page,
     /// The inbox of the main thread.
     pub main: Sender<Message>,
 }

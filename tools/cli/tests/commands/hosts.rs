@@ -3,6 +3,8 @@
 //! Each host is a network namespace with its own hosts file. The tests create and remove them, use no real resolver,
 //! and send no datagram to other networks. Without root, `ip` or `nft`, a test prints a notice and passes.
 
+mod links;
+
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};

@@ -27,6 +27,7 @@ mod load_agents;
 mod load_hosts;
 mod load_scripts;
 mod long_run;
+mod page;
 mod permission;
 mod plan;
 mod power_cuts;

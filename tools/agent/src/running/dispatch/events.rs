@@ -17,7 +17,7 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
     let cx = &shared.cx;
     let mut count_at: Option<Instant> = None;
     loop {
-        let due = count_at.into_iter().chain(shared.partitions.due()).min();
+        let due = count_at.into_iter().chain(shared.partitions.due()).chain(shared.page.sample(&cx.handle)).min();
         let patience = due.map_or(Duration::from_secs(60), |at| at.saturating_duration_since(Instant::now()));
         let event = cx.next_event(patience);
         report_partition(shared);
@@ -40,6 +40,7 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
             event::headed(event.name(), event::fields(&event).into_iter().chain(mark))
         });
         shared.replica.watchers.hear(&event);
+        shared.page.note(&event, is_of_zone, &cx.handle);
         if !is_of_zone {
             monitor.note(&event);
             let (level, sentence) = event::sentence(&event);

@@ -58,6 +58,10 @@ pub struct Args {
     /// Serve a page for people, metrics for Prometheus and health checks over HTTP at this address [default: off]
     #[arg(long, value_name = "IP:PORT", value_parser = <HttpAddr as Setting>::from_text)]
     http: Option<HttpAddr>,
+    /// Show the values of attributes and shared keys on the page. It has no password, so everybody who reaches its
+    /// address can then read them [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    http_values: Option<bool>,
     /// Run this shell command for each event and notice, one at a time, for 30 s at most. It reads the event as JSON
     /// from its standard input, and `$1` is the name of the event
     #[arg(long, value_name = "COMMAND")]
@@ -160,6 +164,7 @@ impl Args {
         flag!(control, self.control.clone().map(Some));
         flag!(data_dir, self.data_dir.clone().map(Some));
         flag!(http, self.http.map(Some));
+        flag!(http_values, self.http_values);
         flag!(on_event, self.on_event.clone().map(Some));
         flag!(log_format, self.log_format);
         flag!(leave_timeout, self.leave_timeout.map(|time| *time));

@@ -43,6 +43,7 @@ pub fn attach(node: &Handle) -> Result<Attached, AttachError> {
 pub struct Attach {
     control: Control,
     http: Option<SocketAddr>,
+    http_values: bool,
     logs: bool,
 }
 
@@ -73,6 +74,12 @@ impl Attach {
     /// Serves the page, `/status.json`, `/metrics`, `/healthz` and `/readyz` at this address.
     pub fn http(self, addr: SocketAddr) -> Self {
         Self { http: Some(addr), ..self }
+    }
+
+    /// Shows the values of attributes and shared keys on the page. It has no password, so everybody who reaches its
+    /// address can then read them.
+    pub fn http_values(self) -> Self {
+        Self { http_values: true, ..self }
     }
 
     /// Writes the log of an agent to standard error.
@@ -114,7 +121,7 @@ impl Attach {
             tap: Some(Arc::clone(&tap)),
         };
         let shared = Arc::new(assemble(cx, &settings, (seeds, advertising), &listening, main));
-        let responder = responder::start(&shared.cx, &shared.examiner, None)
+        let responder = responder::start(&shared.cx, &shared.examiner, &shared.links, None)
             .map_err(Failure::doing("cannot answer `bruit doctor`"))?;
         listening.gate.open(Arc::clone(&shared));
         // If a thread cannot start, dropping this value stops the others.
@@ -127,6 +134,7 @@ impl Attach {
     fn settings(&self, node: &Handle) -> Settings {
         let mut settings = Settings::of_node(node);
         settings.limits.watches = WATCHES_MAX;
+        settings.http_values = self.http_values;
         if let Control::At(path) = &self.control {
             settings.control = Some(path.clone());
         }

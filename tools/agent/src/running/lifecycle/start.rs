@@ -29,6 +29,7 @@ use crate::running::dispatch::{changes, events, rumors};
 use crate::running::encryption::following::{self, Following};
 use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
+use crate::running::links::Links;
 use crate::running::load::Loads;
 use crate::running::log::Log;
 use crate::running::membership::partitions::Partitions;
@@ -40,6 +41,7 @@ use crate::running::network::advertising::{self, Advertising};
 use crate::running::network::families::Families;
 use crate::running::network::interfaces::Interfaces;
 use crate::running::network::seeds;
+use crate::running::page::Page;
 use crate::running::responder;
 use crate::running::shared::Shared;
 use crate::running::state::replica::Replica;
@@ -82,7 +84,8 @@ impl Agent {
         let start = |command| EventProgram::start(command, &shared, children);
         let program = settings.on_event.clone().map(start).transpose().map_err(no_thread)?;
         following::start(&shared.following)?;
-        let responder = responder::start(&shared.cx, &shared.examiner, Some(&shared.loads)).map_err(no_thread)?;
+        let responder =
+            responder::start(&shared.cx, &shared.examiner, &shared.links, Some(&shared.loads)).map_err(no_thread)?;
         listening.gate.open(Arc::clone(&shared));
         start_dispatch(&shared, &listening.gate.monitor, &mut Vec::new()).map_err(no_thread)?;
         seeds::keep_resolving(&settings, (found, &addrs), orders, (&shared.seeds, &shared.advertising), &shared.cx)?;
@@ -143,6 +146,8 @@ pub(super) fn assemble(
         following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
         loads: Arc::new(Loads::new(&cx.handle, &subscriptions)),
         examiner: Arc::new(Examiner::new(&cx.handle, &replica.surveys, settings)),
+        links: Arc::new(Links::new(&cx, settings)),
+        page: Page::new(listening.http.is_some(), settings.http_values),
         subscriptions,
         standings,
         replica,

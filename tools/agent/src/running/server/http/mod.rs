@@ -8,6 +8,7 @@
 //! asynchronous runtime into every agent.
 
 mod accept;
+mod page;
 pub mod request;
 pub mod response;
 
@@ -16,7 +17,6 @@ use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bruit::net::fresh_boot;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
@@ -43,12 +43,6 @@ const LINGERS: Duration = Duration::from_millis(200);
 /// How long the agent goes on reading after it has refused a client for which it has no thread. It accepts no other
 /// client during this time.
 const LINGERS_SHORTLY: Duration = Duration::from_millis(20);
-
-/// The page for people. It contains its own styles and scripts, and loads its data from `/status.json`.
-const PAGE: &str = include_str!("page.html");
-/// The placeholder in the page for the nonce, a random number that is new in each answer. The browser uses only scripts
-/// and styles that carry this number.
-const NONCE: &str = "NONCE";
 
 /// Listens on the address that `--http` names.
 ///
@@ -174,7 +168,7 @@ fn respond(request: &Request, server: &Server) -> Response {
     }
     let agent = server.gate.pass();
     match request.path.as_str() {
-        "/" => page(),
+        "/" => page::html(),
         "/status.json" => {
             let status = match &agent {
                 Ok(shared) => monitor::status(shared, &server.gate.monitor),
@@ -198,7 +192,11 @@ fn respond(request: &Request, server: &Server) -> Response {
         // An agent that waits for the resolver is healthy, because a restart would not help it.
         "/healthz" => state(agent.map_or(Ok(()), |shared| monitor::healthy(&shared))),
         "/readyz" => state(agent.map_err(|waiting| waiting.refusal().cause).and_then(|shared| monitor::ready(&shared))),
-        _ => Response::text(404, "not found; there are /, /status.json, /metrics, /healthz and /readyz"),
+        path => match (page::Route::of(path), agent) {
+            (Some(route), Ok(shared)) => route.respond(&shared),
+            (Some(_), Err(waiting)) => Response::text(503, &waiting.refusal().cause),
+            (None, _) => Response::text(404, "not found; there are /, /status.json, /metrics, /healthz and /readyz"),
+        },
     }
 }
 
@@ -207,18 +205,6 @@ fn state(state: Result<(), String>) -> Response {
         Ok(()) => Response::text(200, "ok"),
         Err(why) => Response::text(503, &why),
     }
-}
-
-fn page() -> Response {
-    let (Ok(high), Ok(low)) = (fresh_boot(), fresh_boot()) else {
-        return Response::text(500, "the system gives no random number");
-    };
-    let nonce = format!("{high}{low}");
-    let policy = format!(
-        "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; img-src data:; \
-         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-    );
-    Response::new(200, "text/html; charset=utf-8", PAGE.replace(NONCE, &nonce)).with_policy(policy)
 }
 
 /// Whether the value of a `Host` header names this host: as `localhost`, or by a loopback address.

@@ -1,0 +1,94 @@
+//! Turns keys and values into short text. No other code puts a value into an answer over HTTP.
+
+use bruit::net::ViewValue;
+use serde::Serialize;
+
+use crate::protocol::state::spelling::spelled;
+
+/// The most keys in an answer.
+const KEYS_MAX: usize = 100;
+/// The most bytes of one key's value that are shown.
+const VALUE_MAX: usize = 256;
+/// The most elements of a set, or values of a conflict, that are shown.
+const PARTS_MAX: usize = 16;
+
+/// The first keys of a list.
+#[derive(Debug, Serialize)]
+pub struct Keys {
+    /// Whether the agent shows values.
+    values: bool,
+    keys: Vec<Key>,
+    /// Whether there are further keys.
+    more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Key {
+    key: String,
+    #[serde(flatten)]
+    value: Option<Value>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Value {
+    /// `value`, `set` or `conflict`.
+    kind: &'static str,
+    /// The value, the elements of the set, or the values in conflict, spelled as keys are.
+    parts: Vec<String>,
+    /// Whether bytes or parts are left out.
+    cut: bool,
+}
+
+impl Keys {
+    pub fn new<'a>(mut all: impl Iterator<Item = (&'a [u8], &'a ViewValue)>, values: bool) -> Self {
+        let key = |(key, value)| Key { key: spelled(key), value: values.then(|| Value::of(value)) };
+        Self { values, keys: all.by_ref().take(KEYS_MAX).map(key).collect(), more: all.next().is_some() }
+    }
+}
+
+impl Value {
+    fn of(value: &ViewValue) -> Self {
+        match value.conflict() {
+            Some(values) => Self::new("conflict", values),
+            None if value.elements().next().is_some() => Self::new("set", value.elements()),
+            None => Self::new("value", std::iter::once(value.as_bytes())),
+        }
+    }
+
+    fn new<'a>(kind: &'static str, all: impl Iterator<Item = &'a [u8]>) -> Self {
+        let (mut parts, mut room) = (Vec::new(), VALUE_MAX);
+        for part in all {
+            if parts.len() == PARTS_MAX {
+                return Self { kind, parts, cut: true };
+            }
+            if part.len() > room {
+                // End before a character, and not inside of it.
+                let end = (room.saturating_sub(3)..=room).rfind(|at| part[*at] & 0xc0 != 0x80).unwrap_or(room);
+                parts.extend((end > 0).then(|| spelled(&part[..end])));
+                return Self { kind, parts, cut: true };
+            }
+            parts.push(spelled(part));
+            room -= part.len();
+        }
+        Self { kind, parts, cut: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_cut_at_their_bounds() {
+        let shown = |parts: &[&str]| {
+            let Value { parts, cut, .. } = Value::new("set", parts.iter().map(|part| part.as_bytes()));
+            (parts, cut)
+        };
+        let full = "x".repeat(VALUE_MAX);
+        assert_eq!(shown(&[&full]), (vec![full.clone()], false));
+        assert_eq!(shown(&[&full, "y"]), (vec![full.clone()], true));
+        assert_eq!(shown(&[&"€".repeat(VALUE_MAX)]), (vec!["€".repeat(VALUE_MAX / 3)], true));
+        assert_eq!(shown(&["a"; PARTS_MAX]), (vec!["a".to_owned(); PARTS_MAX], false));
+        assert_eq!(shown(&["a"; PARTS_MAX + 1]), (vec!["a".to_owned(); PARTS_MAX], true));
+    }
+}

@@ -1,0 +1,98 @@
+// The picture of who hears whom: a row for each receiver and a column for each sender, grouped by zone.
+const FINDINGS = 6;
+const linkText = {
+  same: receiver => receiver,
+  hears: (receiver, sender) => `${receiver} hears ${sender}`,
+  deaf: (receiver, sender) => `${receiver} does not hear ${sender}`,
+  one_way: (receiver, sender) => `${receiver} hears ${sender}, but gets no answer`,
+  no_answer: (receiver, sender) => `${receiver} gets no answer from ${sender}`,
+  unknown: (receiver, sender) => `unknown whether ${receiver} hears ${sender}`,
+};
+const absence = {
+  down: "Down or unreachable", silent: "No report, not even through others", no_agent: "Without an agent that reports",
+  too_old: "Of an older version", changed: "Left or restarted meanwhile",
+};
+let drawn = null;
+
+// Creates the table for these members. Its cells stay as long as the members do.
+function drawMatrix(tested) {
+  const zoneSize = m => tested.filter(other => other.zone === m.zone).length;
+  const isFirst = at => at === 0 || tested[at - 1].zone !== tested[at].zone;
+  const hasZones = tested.some(m => m.zone);
+  const heading = (scope, className, text) => {
+    const cell = element("th", className), label = element(scope.endsWith("group") ? "span" : "a");
+    cell.scope = scope;
+    cell.title = text;
+    if (label.tagName === "A") linkTo(label, text);
+    else put(label, text);
+    cell.append(label);
+    return cell;
+  };
+  const head = element("thead"), zones = head.insertRow(), senders = head.insertRow(), bodies = [];
+  [zones, senders].forEach(tr => { tr.insertCell().colSpan = hasZones ? 2 : 1; });
+  zones.hidden = !hasZones;
+  put(senders.cells[0], "row hears column");
+  tested.forEach((m, at) => {
+    if (isFirst(at)) {
+      zones.appendChild(heading("colgroup", "zone first", m.zone || "(none)")).colSpan = zoneSize(m);
+      bodies.push(element("tbody"));
+    }
+    // The keyboard reaches each member once, by its row.
+    senders.appendChild(heading("col", isFirst(at) ? "first" : "", m.name)).firstChild.tabIndex = -1;
+    const tr = bodies.at(-1).insertRow();
+    tr.style.setProperty("--rows", zoneSize(m));
+    if (isFirst(at) && hasZones) tr.appendChild(heading("rowgroup", "zone", m.zone || "(none)")).rowSpan = zoneSize(m);
+    tr.append(heading("row", "", m.name));
+    tested.forEach((_, column) => tr.appendChild(element("td", isFirst(column) ? "first" : "")).append(element("i")));
+  });
+  $("#matrix").replaceChildren(head, ...bodies);
+  $("#matrix").style.setProperty("--members", tested.length);
+  $("#matrix").classList.toggle("large", tested.length > 16);
+}
+
+function matrix({ members: tested, links }) {
+  const key = JSON.stringify(tested.map(m => [m.name, m.zone]));
+  if (key !== drawn) drawMatrix(tested);
+  drawn = key;
+  $("#matrix").querySelectorAll("tbody i").forEach((mark, at) => {
+    const receiver = Math.floor(at / tested.length), sender = at % tested.length, link = links[receiver][sender];
+    attribute(mark, "class", `link ${link}`);
+    attribute(mark, "role", "img");
+    attribute(mark, "title", linkText[link](tested[receiver].name, tested[sender].name));
+  });
+}
+
+// Returns the sentence for a picture without a fault. It does not claim more than was tested.
+function withoutFault({ links }) {
+  const all = links.flat().filter(link => link !== "same"), working = all.filter(link => link === "hears").length;
+  if (working && working === all.length) return `All ${count(working)} links in the picture work`;
+  return working ? `No fault found: ${count(working)} links work, ${count(all.length - working)} are unknown` : "No link could be tested";
+}
+
+// Returns the notes that say who was not asked, and why.
+function gaps({ members: tested, total }) {
+  const notes = Object.entries(absence).flatMap(([part, why]) => {
+    const names = tested.filter(m => m.part === part).map(m => m.name), rest = names.length - 4;
+    return names.length ? [`${why}: ${names.slice(0, 4).join(", ")}${rest > 0 ? ` and ${rest} more` : ""}.`] : [];
+  });
+  const sample = `A sample of ${tested.length} of ${count(total)} members: those with problems, and some of each zone. The links of the others are unknown.`;
+  return total > tested.length ? [sample, ...notes] : notes;
+}
+
+function links({ picture, age_ms }) {
+  const faults = picture?.findings ?? [], rest = faults.length - FINDINGS;
+  const lines = faults.length ? faults.slice(0, FINDINGS) : [picture ? withoutFault(picture) : "Testing the links\u2026"];
+  if (rest > 0) lines.push(`The picture shows ${plural(rest, "further fault")}`);
+  $("#links").classList.toggle("faulty", faults.length > 0);
+  list($("#findings"), lines, line => line, () => element("li"), put);
+  list($("#gaps"), picture ? gaps(picture) : [], line => line, () => element("li"), put);
+  put($("#tested"), picture ? `tested ${since(age_ms)} ago` : "");
+  $("#links .scroll").hidden = $("#legend").hidden = !picture;
+  if (picture) matrix(picture);
+}
+
+// Each request may make the agent test the links, so a page that nobody looks at makes none.
+async function updateLinks() {
+  $("#links").hidden = status.members.filter(m => m.state !== "left").length < 2;
+  if (!$("#links").hidden && !document.hidden) links(await load("/links.json"));
+}

@@ -1,0 +1,96 @@
+// Helpers that put text into the page, and that format numbers.
+// Everything that comes from the cluster is shown as text: it is only ever assigned to `textContent` and to attributes.
+const $ = (selector, from = document) => from.querySelector(selector);
+
+// Changes the page only where something is different, so that nothing flickers and selections stay.
+const put = (node, text) => { if (node.textContent !== text) node.textContent = text; };
+const attribute = (node, name, value) => { if (node.getAttribute(name) !== value) node.setAttribute(name, value); };
+const element = (tag, className) => {
+  const node = document.createElement(tag);
+  if (className) node.className = className;
+  return node;
+};
+
+// Shows the parts between backticks as code. Only for texts of the agent itself.
+function putAdvice(node, text) {
+  if (node.textContent === text.replaceAll("`", "")) return;
+  node.replaceChildren(...text.split("`").map((part, at) => {
+    const piece = element(at % 2 ? "code" : "span");
+    piece.textContent = part;
+    return piece;
+  }));
+}
+
+// Makes the children of `parent` match `items`, in the same order. An item whose key was there before keeps its
+// child.
+function list(parent, items, key, make, fill) {
+  const known = parent.known ??= new Map(), ids = items.map(key), keys = new Set(ids);
+  for (const [id, node] of known) if (!keys.has(id)) { node.remove(); known.delete(id); }
+  let next = parent.firstElementChild;
+  items.forEach((item, at) => {
+    let node = known.get(ids[at]);
+    if (!node) known.set(ids[at], node = make(item));
+    if (node === next) next = next.nextElementSibling;
+    else parent.insertBefore(node, next);
+    fill(node, item);
+  });
+}
+
+// Returns a function that creates a table row with a cell for each class name. The first cell is the row's header.
+const row = (...classes) => () => {
+  const tr = element("tr");
+  classes.forEach((name, at) => {
+    const cell = element(at ? "td" : "th", name);
+    if (!at) cell.scope = "row";
+    tr.append(cell);
+  });
+  return tr;
+};
+const cells = (tr, ...texts) => texts.forEach((text, at) => put(tr.cells[at], text));
+
+const three = x => x >= 99.95 ? x.toFixed(0) : x >= 9.995 ? x.toFixed(1) : x.toFixed(2);
+const count = n => n.toLocaleString("en");
+const rate = x => x === 0 ? "0" : x < 0.01 ? "< 0.01" : x >= 1000 ? count(Math.round(x)) : three(x);
+const bytes = n => n < 999.5 ? `${n.toFixed(0)} B/s` : n < 999500 ? `${three(n / 1e3)} kB/s` : `${three(n / 1e6)} MB/s`;
+const micros = us => us == null ? "\u2013" : us < 1e3 ? `${us} \u00b5s` : us < 999500 ? `${three(us / 1e3)} ms` : `${three(us / 1e6)} s`;
+// Whole units are exact enough for people, and change rarely.
+const since = ms => ms == null ? "\u2013" : ms < 1e3 ? "< 1 s" : ms < 12e4 ? `${Math.floor(ms / 1e3)} s`
+  : ms < 72e5 ? `${Math.floor(ms / 6e4)} min` : ms < 1728e5 ? `${Math.floor(ms / 36e5)} h` : `${Math.floor(ms / 864e5)} d`;
+const clock = time => new Date(time).toLocaleTimeString("en-GB");
+const plural = (n, thing) => `${count(n)} ${thing}${n === 1 ? "" : "s"}`;
+
+// Makes `link` lead to the details of a member. The name is in the fragment, so the address can be shared.
+function linkTo(link, name, text = name) {
+  attribute(link, "href", `#${new URLSearchParams({ member: name })}`);
+  put(link, text);
+}
+
+// Returns a document of the agent.
+async function load(path) {
+  const answer = await fetch(path, { cache: "no-store", signal: AbortSignal.timeout(5000) });
+  if (!answer.ok) throw new Error(await answer.text());
+  return answer.json();
+}
+
+// Returns an item for a list of events, and fills it.
+const eventItem = () => {
+  const item = element("li");
+  item.append(element("time"), element("p"));
+  return item;
+};
+function putEvent(item, { time, text }) {
+  attribute(item.firstChild, "datetime", time);
+  attribute(item.firstChild, "title", time);
+  put(item.firstChild, clock(time));
+  put(item.lastChild, text);
+}
+
+// Returns a function that gives each event a key for `list`, also if two are alike.
+function eventKeys() {
+  const seen = new Map();
+  return line => {
+    const text = line.time + line.event + line.text, nth = seen.get(text) ?? 0;
+    seen.set(text, nth + 1);
+    return `${nth} ${text}`;
+  };
+}
