@@ -73,7 +73,7 @@ fn every_member_is_listed_in_the_end() {
         let mut comparison = Comparison::new(count, buckets);
         // An answer lists about a tenth of the table. No sum ever agrees, so earlier answers do not help to find the rest.
         for _ in 0..300 {
-            comparison.now = comparison.now + Span::secs(1);
+            comparison.now += Span::secs(1);
             comparison.tell(Record::Sums(Box::new([1; BUCKETS])));
         }
         assert_eq!(comparison.lacking.len(), 0, "of {count} members");
