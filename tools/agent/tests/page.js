@@ -180,12 +180,15 @@ async function picture(page) {
   await page.route("**/links.json", async route => {
     const json = await (await route.fetch()).json();
     json.picture.links[1][2] = "deaf";
+    json.picture.findings = ["A link is broken"];
     await route.fulfill({ json });
   });
   const mark = page.getByRole("img", { name: "closed does not hear opened" });
   await mark.waitFor();
   assert.equal(await mark.evaluate(it => it.closest("tr").querySelector("a").textContent), "closed");
+  await sees(page.locator("#verdict.warning"), "A link is broken");
   await page.unrouteAll({ behavior: "wait" });
+  await page.locator("#verdict.ok").waitFor();
   const signs = await page.locator("#legend i").evaluateAll(all => all.map(it => getComputedStyle(it, "::before").content));
   assert.equal(new Set(signs).size, 5, "each state has a sign of its own");
 }

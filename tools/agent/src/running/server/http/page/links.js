@@ -12,7 +12,7 @@ const absence = {
   down: "Down or unreachable", silent: "No report, not even through others", no_agent: "Without an agent that reports",
   too_old: "Of an older version", changed: "Left or restarted meanwhile",
 };
-let drawn = null;
+let drawn = null, linkFaults = [];
 
 // Creates the table for these members. Its cells stay as long as the members do.
 function drawMatrix(tested) {
@@ -79,6 +79,12 @@ function gaps({ members: tested, total }) {
   return total > tested.length ? [sample, ...notes] : notes;
 }
 
+// Returns the first fault in the picture, if there is one, in the form of a problem.
+function linkProblems() {
+  const advice = "Check the firewalls and routes between them, for UDP in both directions. The picture below shows each link";
+  return linkFaults.slice(0, 1).map(text => ({ kind: "links", severity: "warning", text, advice }));
+}
+
 function links({ picture, age_ms }) {
   const faults = picture?.findings ?? [], rest = faults.length - FINDINGS;
   const lines = faults.length ? faults.slice(0, FINDINGS) : [picture ? withoutFault(picture) : "Testing the links\u2026"];
@@ -94,5 +100,8 @@ function links({ picture, age_ms }) {
 // Each request may make the agent test the links, so a page that nobody looks at makes none.
 async function updateLinks() {
   $("#links").hidden = status.members.filter(m => m.state !== "left").length < 2;
-  if (!$("#links").hidden && !document.hidden) links(await load("/links.json"));
+  const tested = $("#links").hidden || document.hidden ? null : await load("/links.json");
+  if (tested) links(tested);
+  linkFaults = tested?.picture?.findings ?? [];
+  problems();
 }

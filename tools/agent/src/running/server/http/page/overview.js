@@ -28,7 +28,8 @@ function tell(text) {
 }
 
 function problems() {
-  const [worst, ...others] = status.problems;
+  // A broken link that indirect probes hide is no problem in the agent's status. The headline must not be green above it.
+  const all = status.problems.length ? status.problems : linkProblems(), [worst, ...others] = all;
   const name = status.agent.name;
   if (!worst) {
     verdict("ok", "\u2713", status.summary, "");
@@ -38,7 +39,7 @@ function problems() {
     tab(worst.severity, `${worst.severity === "critical" ? "\u2715" : "!"} ${worst.text} \u2013 ${name}`);
   }
   below(others);
-  tell(worst ? status.problems.map(problem => problem.text).join(". ") : status.summary);
+  tell(worst ? all.map(problem => problem.text).join(". ") : status.summary);
 }
 
 // Lists the problems that the headline does not name.
