@@ -28,6 +28,8 @@ pub enum Feature {
     Rolling,
     /// Members and voters are added and removed, as the manual says
     Resizing,
+    /// The page of one agent after the other is open, so the agents test their links
+    Pages,
     /// All agents have fast suspicion
     Realtime,
     /// Every second agent has fast suspicion

@@ -210,7 +210,8 @@ impl<'a> Fleet<'a> {
             ("tags.round", json!(agent.rounds.to_string())),
         ];
         settings.extend(features.layout.zone(features.layout.site(seat)).map(|zone| ("zone", json!(zone))));
-        if features.has(Feature::Rolling) {
+        // The memory of the first agent must not grow, and an agent with a page keeps the history of all members.
+        if features.has(Feature::Rolling) || features.has(Feature::Pages) && seat > 0 {
             settings.push(("http", json!(format!("{}:0", ip(seat)))));
         }
         if features.has(Feature::Encryption) {

@@ -1,7 +1,9 @@
 //! The faults and the operator's procedures of a soak test. Each kind has a schedule of its own, so that they overlap.
 
 mod cuts;
+mod http;
 mod lost_site;
+mod pages;
 mod rekeying;
 mod resizing;
 mod rolling;
@@ -70,13 +72,14 @@ impl Schedule {
     /// Returns the schedules of all faults that a plan has. The first stop of an agent is due at `now`.
     pub fn all(plan: &Plan, now: Duration) -> Vec<Self> {
         // The pauses are multiples of the time between two stops.
-        let kinds: [(Option<Feature>, &str, Begin, u32); 6] = [
+        let kinds: [(Option<Feature>, &str, Begin, u32); 7] = [
             (None, "stops", stops::begin, 1),
             (Some(Feature::Cuts), "cuts", cuts::begin, 12),
             (Some(Feature::LostSite), "lost site", lost_site::begin, 30),
             (Some(Feature::Rolling), "rolling", rolling::begin, 30),
             (Some(Feature::Encryption), "rekeying", rekeying::begin, 12),
             (Some(Feature::Resizing), "resizing", resizing::begin, 8),
+            (Some(Feature::Pages), "pages", pages::begin, 4),
         ];
         let on = kinds.into_iter().filter(|(feature, ..)| feature.is_none_or(|feature| plan.features.has(feature)));
         on.map(|(feature, name, begin, factor)| {
