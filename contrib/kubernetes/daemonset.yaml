@@ -63,6 +63,10 @@ spec:
             # The cluster's label. If agents with another label are running, see "Change the label" in docs/operations.md.
             - name: BRUIT_CLUSTER
               value: bruit-hosts.$(POD_NAMESPACE)
+            # The name of the service exists only after a pod has started, and the cluster's resolver keeps "no such name"
+            # for 30 s.
+            - name: BRUIT_JOIN_DELAY
+              value: 2s
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
           livenessProbe:

@@ -463,8 +463,17 @@ fn seeds_are_looked_up_after_the_join_delay() {
         let mut agent = command(&[&args[..], &["--join", &name_of_seed, "--join-delay", delay]].concat());
         (agent.stderr(Stdio::null()).spawn().expect("the binary runs"), control)
     };
-    let mut agents = [start("b", "1h"), start("c", "1s")];
-    seed.wait(&["--members", "2"]);
+    let mut agents = [start("b", "1h"), start("c", "3s")];
+    until("reloads do not put off the end of the delay", || {
+        bruit(&["reload", "--control", &agents[1].1], "");
+        seed.ask(&["members", "--json"]).json()["members"].get(1).is_some()
+    });
+    for command in ["members", "doctor"] {
+        until("it names the delay", || {
+            let out = bruit(&[command, "--control", &agents[0].1], "");
+            (out.stdout + &out.stderr).contains("of join_delay")
+        });
+    }
     let members = seed.ask(&["members", "--json"]).json();
     for (agent, control) in &mut agents {
         until("the agent takes the request", || bruit(&["leave", "--control", control], "").code == 0);

@@ -16,8 +16,8 @@ use crate::running::network::seeds;
 use crate::running::server::gate::Gate;
 use crate::running::threads::{no_thread, thread};
 
-/// Waits until a seed has an address, and returns `None` if the agent is told to end before that. A reload during this
-/// time changes the seeds at once, and the other settings when the node has started.
+/// Waits for `join_delay` and until a seed has an address. Returns `None` if the agent is told to end before that. A reload
+/// during this time changes the seeds at once, and the other settings when the node has started.
 pub fn until_resolved(
     args: &Args,
     settings: &mut Settings,
@@ -25,8 +25,17 @@ pub fn until_resolved(
     (main, inbox): (&Sender<Message>, &Receiver<Message>),
 ) -> Result<Option<Found>, Failure> {
     let mut was_reloaded = false;
+    if gate.delay_left().is_some() {
+        let delay = humantime::format_duration(settings.join_delay);
+        log.say(Level::Info, &format!("looking up the seeds in {delay}, because of join_delay"));
+    }
     loop {
-        match first(settings, resolver, log, (main, inbox))? {
+        let outcome = match gate.delay_left().and_then(|left| inbox.recv_timeout(left).ok()) {
+            Some(request @ (Message::Signal(_) | Message::Reload(_))) => Err(request),
+            Some(_) => continue,
+            None => first(settings, resolver, log, (main, inbox))?,
+        };
+        match outcome {
             Ok(found) => {
                 if was_reloaded {
                     // This cannot fail, because the caller has the receiver.
@@ -68,13 +77,6 @@ fn first(
         // If the agent went on without a usable seed, the node would found a cluster of its own.
         let wrong: Vec<String> = settings.join.iter().filter_map(|seed| seed.parse::<Seed>().err()).collect();
         return Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))));
-    }
-    if !settings.join_delay.is_zero() && seeds.iter().any(|seed| seed.addr().is_none()) {
-        let delay = humantime::format_duration(settings.join_delay);
-        log.say(Level::Info, &format!("looking up the seeds in {delay}, because of join_delay"));
-        if let Ok(request @ (Message::Signal(_) | Message::Reload(_))) = inbox.recv_timeout(settings.join_delay) {
-            return Ok(Err(request));
-        }
     }
     let began = Instant::now();
     let mut logged = Failures::default();

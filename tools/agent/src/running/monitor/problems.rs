@@ -98,16 +98,19 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     found.0
 }
 
-/// Returns the problems of an agent whose node has not started, because no seed has an address.
-pub fn without_node(seeds: &[SeedName]) -> Vec<Problem> {
+/// Returns the problems of an agent whose node has not started, because of `join_delay` or because no seed has an address.
+pub fn without_node(seeds: &[SeedName], is_delayed: bool) -> Vec<Problem> {
     let mut found = Found(Vec::new());
     of_seeds(seeds, Severity::Critical, &mut found);
-    found.add(
-        Severity::Critical,
-        "not_joined",
-        "This agent cannot begin to join, because no seed has an address".to_owned(),
-        "It goes on trying, and needs no restart when a name begins to resolve. After a change of `join`, restart it",
-    );
+    let (text, advice) = if is_delayed {
+        ("This agent has not begun to join, because of join_delay", "Wait, or restart it with a shorter delay")
+    } else {
+        (
+            "This agent cannot begin to join, because no seed has an address",
+            "It goes on trying, and needs no restart when a name begins to resolve. After a change of `join`, run `bruit reload`",
+        )
+    };
+    found.add(Severity::Critical, "not_joined", text.to_owned(), advice);
     found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     found.0
 }

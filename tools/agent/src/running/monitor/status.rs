@@ -76,9 +76,9 @@ pub fn status(shared: &Shared, monitor: &Monitor) -> Status {
 }
 
 /// Returns the status of an agent whose node has not started, because no seed has an address.
-pub fn status_without_node(agent: About, recent: Vec<Line>, seed_names: Vec<SeedName>) -> Status {
+pub fn status_without_node(agent: About, recent: Vec<Line>, seed_names: Vec<SeedName>, is_delayed: bool) -> Status {
     let status = Status { recent, seed_names, ..empty(agent) };
-    let problems = problems::without_node(&status.seed_names);
+    let problems = problems::without_node(&status.seed_names, is_delayed);
     judged(status, problems)
 }
 

@@ -71,6 +71,8 @@ impl Stage {
 pub struct Waiting {
     about: About,
     since: Instant,
+    /// The setting `join_delay`, which counts from `since`.
+    delay: Duration,
     seeds: Vec<Seed>,
     resolver: Resolver,
     recent: Arc<Recent>,
@@ -99,7 +101,8 @@ impl Gate {
         };
         let seeds = seeds::of(settings);
         let stage = if seeds.iter().any(|seed| !matches!(seed.addr(), Some(Ok(_)))) {
-            Stage::Resolving(Arc::new(Waiting { about, since: Instant::now(), seeds, resolver, recent, main }))
+            let (since, delay) = (Instant::now(), settings.join_delay);
+            Stage::Resolving(Arc::new(Waiting { about, since, delay, seeds, resolver, recent, main }))
         } else {
             Stage::Starting
         };
@@ -113,6 +116,14 @@ impl Gate {
         let mut stage = self.stage();
         if let Stage::Resolving(waiting) = &mut *stage {
             *waiting = Arc::new(Waiting { seeds, ..Waiting::clone(waiting) });
+        }
+    }
+
+    /// Returns the rest of `join_delay`, if the agent waits for its end.
+    pub fn delay_left(&self) -> Option<Duration> {
+        match &*self.stage() {
+            Stage::Resolving(waiting) => waiting.delay_left(),
+            Stage::Starting | Stage::Running(_) => None,
         }
     }
 
@@ -162,11 +173,20 @@ impl Waiting {
     /// Returns the status document.
     pub fn status(&self) -> Status {
         let about = About { uptime_s: self.since.elapsed().as_millis() as f64 / 1e3, ..self.about.clone() };
-        monitor::status_without_node(about, self.recent.lines(), seeds::names(self.resolver.report(&self.seeds)))
+        let names = seeds::names(self.resolver.report(&self.seeds));
+        monitor::status_without_node(about, self.recent.lines(), names, self.delay_left().is_some())
+    }
+
+    fn delay_left(&self) -> Option<Duration> {
+        self.delay.checked_sub(self.since.elapsed()).filter(|left| !left.is_zero())
     }
 
     /// Returns the failure for a request that needs the node.
     pub fn refusal(&self) -> Failure {
+        if let Some(left) = self.delay_left() {
+            return Failure::new(Code::Unreachable, format_args!("{NOT_STARTED}: it waits for the end of join_delay"))
+                .advise(format!("try again in {} s", left.as_secs() + 1));
+        }
         let seeds: Vec<String> = self.seeds.iter().map(ToString::to_string).collect();
         Failure::new(Code::Unreachable, format_args!("{NOT_STARTED}: no seed has an address ({})", seeds.join(", ")))
             .advise("it goes on trying; `bruit doctor` shows what the resolver says")
