@@ -33,7 +33,7 @@ pub struct Job {
 /// Runs one task. Only that of the publisher prints the report.
 ///
 /// # Errors
-/// If the agent cannot start or is ended, if agents are missing in the cluster or the report, or if the publisher fails.
+/// If the agent cannot start or is ended, if the cluster or the report has another number of agents, or if the publisher fails.
 pub fn play(job: Job, load: Load, show: Show) -> Result<(), Failure> {
     run_for(move |agent| take_part(agent, job, &load, &show))
 }
@@ -56,7 +56,8 @@ fn gather(agent: &OwnAgent, client: &mut Client, job: Job) -> Result<Members, Fa
     let began = Instant::now();
     loop {
         let known = match client.ask::<Members>(&Request::Members {}) {
-            Ok(members) if members.members.len() >= job.agents => return Ok(members),
+            Ok(members) if members.members.len() == job.agents => return Ok(members),
+            Ok(members) if members.members.len() > job.agents => return Err(too_many(members.members.len(), job)),
             Ok(members) => members.members.len(),
             Err(no) if no.cause.starts_with(NOT_STARTED) => 1,
             Err(no) => return Err(no),
@@ -71,6 +72,12 @@ fn gather(agent: &OwnAgent, client: &mut Client, job: Job) -> Result<Members, Fa
         }
         std::thread::sleep(LOOK_EVERY);
     }
+}
+
+/// Returns the failure for a cluster with more members than tasks. They might not choose the same publisher.
+fn too_many(known: usize, job: Job) -> Failure {
+    Failure::new(Code::NotMet, format_args!("the cluster has {known} members, but --agents is {}", job.agents))
+        .advise("set --agents to the number of tasks, and give each job a BRUIT_CLUSTER of its own")
 }
 
 /// Checks that each of the members has reported.

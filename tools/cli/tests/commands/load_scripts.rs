@@ -167,6 +167,14 @@ fn all_tasks_fail_if_a_member_dies() {
 }
 
 #[test]
+fn a_surplus_task_is_refused() {
+    let dir = scratch("load-job-surplus");
+    let _running = Task::start_all(&dir, 6, "1h");
+    let surplus = Task::start(&dir, (6, AGENTS), &["load", "--cluster", "--agents", "3"]);
+    surplus.fails(4, "the cluster has 4 members, but --agents is 3");
+}
+
+#[test]
 fn a_task_says_why_it_cannot_begin() {
     let dir = scratch("load-job-alone");
     let args = ["load", "--cluster", "--agents", "2", "--timeout", "200ms"];
