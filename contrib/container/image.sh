@@ -26,7 +26,7 @@ build() {
 
 # Prints the name that images have for the processor of a program. The bytes are the magic number and `e_machine` of ELF.
 architecture() {
-    case $(od -An -tx1 -w20 -N20 "$1") in
+    case $(od -An -tx1 -w20 -N20 <"$1") in
     ' 7f 45 4c 46 '*' 3e 00') echo amd64 ;;
     ' 7f 45 4c 46 '*' b7 00') echo arm64 ;;
     *) fail "$1 is not a program for Linux on x86-64 or AArch64" ;;
@@ -42,16 +42,17 @@ if [ $# -lt 1 ] || [ $# -gt 2 ] || [[ $1 == -* ]]; then
 fi
 program=${2:-$(build)}
 [ -f "$program" ] || fail "there is no file $program"
+[ ! "$1" -ef "$program" ] || fail "the archive would replace the program $program; give it another name"
 architecture=$(architecture "$program")
 # A dynamically linked program names its loader directly after its headers.
-if grep -aq '/ld-[a-z]' <(head -c 4096 "$program"); then
+if grep -aq '/ld-[a-z]' <(head -c 4096 <"$program"); then
     fail "$program is linked dynamically, and the image has no libraries; leave it out, and this script builds a static one"
 fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work"/{run,var/lib}/bruit
-install "$program" "$work/bruit"
+install -- "$program" "$work/bruit"
 pack -cf "$work/layer.tar" -C "$work" --owner=0 --group=0 --no-recursion bruit run var var/lib
 pack -rf "$work/layer.tar" -C "$work" --owner=65532 --group=65532 run/bruit var/lib/bruit
 cat >"$work/config.json" <<END

@@ -82,6 +82,8 @@ image() {
     check "the released manifest would" fails never_pulls released.yaml
     contrib/container/image.sh other.tar released 2>said || true
     check "a program that needs libraries gets no image" has_said 'is linked dynamically'
+    contrib/container/image.sh bin/bruit bin/bruit 2>said || true
+    check "the archive does not replace the program" has_said 'would replace the program'
     check "the image has no file but the program" [ "$(tar -xOf bruit.tar layer.tar | tar -t | grep -v '/$')" = bruit ]
     load_image bruit.tar
 }
@@ -209,7 +211,8 @@ lose_node() {
         .items | group_by(.spec.nodeName) | sort_by(length) | "\(.[0][0] | .metadata.name + " " + .spec.nodeName) \(.[1][0].metadata.name)"')
     power_off "${node#n}"
     check "the agent of a lost node is declared dead" quietly ask "$witness" wait --members 1 --state dead --timeout 2m
-    check "its pod is replaced" works kubernetes 'Lose a node'
+    check "its volume is given up" works kubernetes 'Lose a node' 1
+    check "its pod is replaced" works kubernetes 'Lose a node' 2
     check "the new pod has the shared key" within 300 is_whole 3 released
 }
 
