@@ -84,7 +84,8 @@ impl Matrix<'_> {
         let is_all = receivers.len() > 1 && receivers.len() == reported && !object.begins_with_zone;
         let start = if is_all { "No member that was asked gets an".into() } else { subject.with("gets no", "get no") };
         let is_one_way = self.between(receivers, senders).any(|link| link == Link::OneWay);
-        let end = if is_one_way { ": a one-way link, since datagrams from there arrive" } else { "" };
+        let end =
+            if is_one_way { ": a one-way link, since datagrams from there have arrived within a minute" } else { "" };
         format!("{start} answer from {}{end}", object.text)
     }
 
@@ -145,7 +146,7 @@ mod tests {
             (
                 "=.-> .=-- ??=? ???=",
                 2,
-                vec!["Zone eu gets no answer from zone us: a one-way link, since datagrams from there arrive".into()],
+                vec!["Zone eu gets no answer from zone us: a one-way link, since datagrams from there have arrived within a minute".into()],
             ),
             (
                 "=x.- x=.- ..=- ???=",

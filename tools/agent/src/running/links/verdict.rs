@@ -41,12 +41,14 @@ impl Failures {
             let key = (members[receiver].boot, members[sender].boot);
             let earlier = earlier.get(&key);
             let heard_at = earlier.and_then(|it| if counter > it.counter { Some(now) } else { it.heard_at });
+            // Only a datagram from before the call proves a one-way link. After a later one, the link may work again.
+            let heard_before = earlier.and_then(|it| it.heard_at);
             self.0.insert(key, Failure { counter, heard_at });
             // A member that is alive may have been paused for a moment. If it answers nobody, it may have no budget
             // left for questions.
             if members[sender].is_alive && (earlier.is_none() || !round.has_answered(sender)) {
                 Link::Unknown
-            } else if heard_at.is_some_and(|at| now - at < HEARD_FOR) {
+            } else if heard_before.is_some_and(|at| now - at < HEARD_FOR) {
                 Link::OneWay
             } else {
                 Link::NoAnswer
@@ -146,7 +148,8 @@ mod tests {
         let rounds = [
             (0, Silent, 5, Unknown),
             (5, Silent, 5, NoAnswer),
-            (10, Silent, 6, OneWay),
+            (10, Silent, 6, NoAnswer),
+            (15, Silent, 6, OneWay),
             (69, Silent, 6, OneWay),
             (70, Silent, 6, NoAnswer),
             (75, Answered, 7, Hears),

@@ -124,6 +124,7 @@ fn partitions_are_shown_and_the_other_side_is_unknown() {
 fn one_way_links_differ_from_partitions_without_a_third_zone() {
     let Some(cluster) = Cluster::start("links-two", "eu1 eu2 eu3 us1 us2 us3") else { return };
     cluster.cut(&[("eu", "us")]);
-    let finding = "Zone eu gets no answer from zone us: a one-way link, since datagrams from there arrive";
+    let finding =
+        "Zone eu gets no answer from zone us: a one-way link, since datagrams from there have arrived within a minute";
     cluster.shows(Some(finding), from_eu("one_way"));
 }
