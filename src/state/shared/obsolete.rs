@@ -83,7 +83,7 @@ impl States {
         let is_obsolete = overdue_at.is_some()
             || self.has_only_outdated_copies(&held, |other| self.is_at_all_members(cx, other))
             || entry.born.age(now) >= cx.params.tombstone_retention && self.is_removal(now, members, slot);
-        if !is_obsolete {
+        if !is_obsolete || self.keeps_elements_out(cx, &held) {
             return false;
         }
         if self.is_in_open_log(cx, members, slot) {

@@ -2,6 +2,9 @@
 //!
 //! A contribution has the elements that its log has added, and removals of the elements of other logs. Each write
 //! repeats a removal until the element's log has dropped the element or is [closed](crate::state::checkpoints).
+//!
+//! A removal counts even if its contribution is superseded. Otherwise an unset that has seen the removal, but not the
+//! addition, would bring the element back.
 
 use arrayvec::ArrayVec;
 
@@ -57,9 +60,7 @@ impl States {
             if has_removals && nth % BATCH == 0 {
                 removed = self.removed_in_batch(key, nth);
             }
-            let is_remover = |held: Held<'_>| {
-                is_set(&held) && removes(&held, holder.stamp.owner, *dot) && !self.is_superseded(&held)
-            };
+            let is_remover = |held: Held<'_>| is_set(&held) && removes(&held, holder.stamp.owner, *dot);
             let is_removed = removed.get(nth)
                 || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())))
                 || has_inexact && self.contributions_to(key).any(is_remover);
@@ -86,7 +87,8 @@ impl States {
         batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
         batch.sort_unstable();
         let mut removed = BatchBits::default();
-        for hash in self.counting(key).filter(is_set).flat_map(|held| Removals::of(held.content)).map(dot_hash) {
+        for hash in self.contributions_to(key).filter(is_set).flat_map(|held| Removals::of(held.content)).map(dot_hash)
+        {
             let equal = batch[batch.partition_point(|(other, _)| *other < hash)..]
                 .iter()
                 .take_while(|(other, _)| *other == hash);
@@ -174,6 +176,20 @@ impl States {
             None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now(), members, &added),
             None => !self.is_closed(dot.log()),
         }
+    }
+
+    /// Whether an element would count at some member without the removals in a superseded contribution.
+    pub(super) fn keeps_elements_out(&self, cx: &Context, held: &Held<'_>) -> bool {
+        let would_count = |dot: Dot| {
+            let added = dot.log().at(dot.tag.into());
+            let unsets_it = |other: Held<'_>| other.supersedes(&added) && self.is_at_all_members(cx, other.slot);
+            // Other members may still have the former entry of a log that has dropped the element.
+            let may_have_it = |other: Held<'_>| {
+                has_dot(&other, dot) || other.stamp.log() == dot.log() && !self.is_at_all_members(cx, other.slot)
+            };
+            !self.others(held).any(unsets_it) && (self.is_unseen(&added) || self.others(held).any(may_have_it))
+        };
+        is_set(held) && Removals::of(held.content).any(would_count)
     }
 
     /// Drops the writers' entries for a set whose elements were all removed. An entry stays if no checkpoint covers its
