@@ -3,7 +3,7 @@
 # Usage: kubernetes.sh BRUIT RELEASED_BRUIT, with a static program and the program of the commit below.
 # shellcheck source-path=SCRIPTDIR disable=SC2317 # `check` and `within` call the functions.
 . "$(dirname "$0")/lib.sh"
-. "$(dirname "$0")/kubernetes_cluster.sh"
+. "$(dirname "$0")/kubernetes-cluster.sh"
 released_commit=0b3c6fcf released_program=${2:-}
 
 prepare() {
