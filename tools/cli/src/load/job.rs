@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bruit::wire::State;
 use bruit_agent::command::{OwnAgent, run_for};
-use bruit_agent::protocol::view::Members;
+use bruit_agent::protocol::view::{Members, Tags};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -20,6 +20,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const DEAD_FOR: Duration = Duration::from_secs(10);
 /// How long the agent may take to answer. It shares an overloaded host with the load.
 const ANSWER_WITHIN: Duration = Duration::from_secs(60);
+/// The tag of an agent that is ready for the test.
+const READY_TAG: &str = "ready-for-load";
 /// The most warnings of the agent that a failure shows.
 const WARNINGS_MAX: usize = 5;
 
@@ -51,27 +53,46 @@ fn take_part(agent: &OwnAgent, job: Job, load: &Load, show: &Show) -> Result<(),
     }
 }
 
-/// Waits until the agent knows all members. Those that are down count too, since a short test may be over already.
+/// Waits until all members are ready. Those that are down count too, since a short test may be over already.
+///
+/// A member is listed a moment before it answers questions. So each task gives its agent a tag when that knows all others.
 fn gather(agent: &OwnAgent, client: &mut Client, job: Job) -> Result<Members, Failure> {
-    let began = Instant::now();
+    let (began, mut is_tagged) = (Instant::now(), false);
     loop {
-        let known = match client.ask::<Members>(&Request::Members {}) {
-            Ok(members) if members.members.len() == job.agents => return Ok(members),
+        let (known, ready) = match client.ask::<Members>(&Request::Members {}) {
             Ok(members) if members.members.len() > job.agents => return Err(too_many(members.members.len(), job)),
-            Ok(members) => members.members.len(),
-            Err(no) if no.cause.starts_with(NOT_STARTED) => 1,
+            Ok(members) if count_ready(&members) == job.agents => return Ok(members),
+            Ok(members) => (members.members.len(), count_ready(&members)),
+            Err(no) if no.cause.starts_with(NOT_STARTED) => (1, 0),
             Err(no) => return Err(no),
         };
+        if known == job.agents && !is_tagged {
+            let set = [(READY_TAG.to_owned(), "yes".to_owned())].into();
+            client.ask::<Tags>(&Request::Tags { set, unset: Vec::new() })?;
+            is_tagged = true;
+        }
         if began.elapsed() >= *job.timeout {
-            let mut cause = format!("this agent knows {known} of {} agents after {}", job.agents, job.timeout);
-            for warning in agent.warnings().iter().take(WARNINGS_MAX) {
-                cause += &format!("\n  it has warned: {warning}");
-            }
-            return Err(Failure::new(Code::NotMet, cause)
-                .advise("check that all tasks run with the same BRUIT_JOIN, and that UDP passes between their hosts"));
+            return Err(too_few(agent, (known, ready), job));
         }
         std::thread::sleep(LOOK_EVERY);
     }
+}
+
+fn count_ready(members: &Members) -> usize {
+    members.members.iter().filter(|member| member.tags.contains_key(READY_TAG)).count()
+}
+
+/// Returns the failure for agents that have not found each other in time.
+fn too_few(agent: &OwnAgent, (known, ready): (usize, usize), job: Job) -> Failure {
+    let mut cause = format!("this agent knows {known} of {} agents after {}", job.agents, job.timeout);
+    if known == job.agents {
+        cause += &format!(", but only {ready} of them know all others");
+    }
+    for warning in agent.warnings().iter().take(WARNINGS_MAX) {
+        cause += &format!("\n  it has warned: {warning}");
+    }
+    Failure::new(Code::NotMet, cause)
+        .advise("check that all tasks run with the same BRUIT_JOIN, and that UDP passes between their hosts")
 }
 
 /// Returns the failure for a cluster with more members than tasks. They might not choose the same publisher.

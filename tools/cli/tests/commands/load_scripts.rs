@@ -175,6 +175,22 @@ fn a_surplus_task_is_refused() {
 }
 
 #[test]
+fn the_publisher_waits_until_all_members_are_ready() {
+    let dir = scratch("load-job-ready");
+    let member = Task::start(&dir, (7, 1), &["agent"]);
+    let publisher = Task::start(&dir, (7, 0), &["load", "--cluster", "--agents", "2", "--duration", "1h"]);
+    let control = member.control.to_str().expect("a plain path");
+    until("the publisher is ready", || {
+        bruit(&["members", "--json", "--control", control], "").stdout.contains("ready-for-load")
+    });
+    // The publisher looks at the members twice a second.
+    std::thread::sleep(std::time::Duration::from_millis(1_500));
+    assert!(!member.counts() && !publisher.counts());
+    assert_eq!(bruit(&["tags", "--set", "ready-for-load=yes", "--control", control], "").code, 0);
+    until("the member counts", || member.counts());
+}
+
+#[test]
 fn a_task_says_why_it_cannot_begin() {
     let dir = scratch("load-job-alone");
     let args = ["load", "--cluster", "--agents", "2", "--timeout", "200ms"];
