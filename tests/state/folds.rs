@@ -149,6 +149,24 @@ fn members_that_have_all_restarted_still_wait_for_an_absent_one() {
     all_see(&world, &hosts, "n", "1116");
 }
 
+/// The leader must not fold while a voter has a write that it lacks.
+#[test]
+fn a_fold_waits_for_the_writes_of_a_returning_member() {
+    for seed in 1..=12 {
+        let (mut world, hosts) = cluster(seed, 3);
+        let [away, restarting, staying] = [0, 1, 2].map(|nth| hosts[(seed as usize + nth) % 3]);
+        add(&mut world, away, "n", 100);
+        world.run_for(Span::secs(2));
+        world.network.partition(&[&[restarting, staying], &[away]]);
+        add(&mut world, away, "n", 1_000);
+        add_and_restart(&mut world, restarting, staying, 16);
+        world.run_for(Span::millis(5_000 + 130 * seed as u64));
+        heal(&mut world, &hosts);
+        assert!(checkpoints(&world, staying) > 0, "seed {seed}");
+        all_see(&world, &hosts, "n", "1116");
+    }
+}
+
 #[test]
 fn removing_a_dead_member_ends_the_wait() {
     let (mut world, hosts) = cluster(5, 4);
