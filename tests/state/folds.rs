@@ -160,7 +160,7 @@ fn a_fold_waits_for_the_writes_of_a_returning_member() {
         world.network.partition(&[&[restarting, staying], &[away]]);
         add(&mut world, away, "n", 1_000);
         add_and_restart(&mut world, restarting, staying, 16);
-        world.run_for(Span::millis(5_000 + 130 * seed as u64));
+        world.run_for(Span::millis(5_000 + 130 * seed));
         heal(&mut world, &hosts);
         assert!(checkpoints(&world, staying) > 0, "seed {seed}");
         all_see(&world, &hosts, "n", "1116");
