@@ -65,7 +65,7 @@ pub enum Link {
     /// The receiver gets no answer from the sender, which has made no call itself. The sender is down, or at least one
     /// direction is broken.
     NoAnswer,
-    /// Like `NoAnswer`, but other datagrams of the sender arrive. So the opposite direction is broken.
+    /// Like `NoAnswer`, but other datagrams of the sender have arrived lately. So the opposite direction is broken.
     OneWay,
     /// There is no evidence.
     Unknown,

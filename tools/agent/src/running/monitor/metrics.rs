@@ -1,4 +1,5 @@
-//! Writes the metrics in the OpenMetrics format, for Prometheus and compatible systems.
+//! Writes the metrics in the OpenMetrics format, for Prometheus and compatible systems. The classic format is derived
+//! from that text.
 //!
 //! Every label has a bounded number of values: a node knows at most 32 zones, and the other labels have the values of
 //! enums of the library. No label contains the name of another member.
