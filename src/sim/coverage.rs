@@ -49,7 +49,11 @@ impl Observer for Coverage {
 impl Coverage {
     /// Adds 1 to a count that the test defines itself, such as the number of processes that it has killed.
     pub fn count(&mut self, group: &'static str, name: &'static str) {
-        *self.others.entry((group, name)).or_default() += 1;
+        self.count_many(group, name, 1);
+    }
+
+    pub(crate) fn count_many(&mut self, group: &'static str, name: &'static str, times: u64) {
+        *self.others.entry((group, name)).or_default() += times;
     }
 
     /// Adds the counters of the nodes that still run, and the counters of the network. Call this once, at the end.

@@ -27,6 +27,7 @@ mod budget;
 mod capacity;
 mod census;
 mod exactly_once;
+mod excuses;
 mod false_death;
 mod folders;
 mod missed_death;
@@ -46,6 +47,8 @@ mod stranger;
 mod tests;
 mod watchers;
 
+pub use excuses::Excuse;
+pub(crate) use excuses::Judgements;
 pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
@@ -165,6 +168,8 @@ pub struct Checks {
     oracle: Oracle,
     allocation: Option<Allocation>,
     found: Vec<Violation>,
+    /// The judgements of the rules that are checked while time passes.
+    pub(crate) judgements: Judgements,
     /// The changes since the promises were last checked. `None` if nobody checks them.
     happenings: Option<Vec<(HostId, Happening)>>,
     /// The hosts whose present node has not been ready yet.

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use super::excuses::{Excuse, Judgements, first_of};
 use super::{Check, Violation, violations};
 use crate::node::Node;
-use crate::sim::{Observer, World};
+use crate::sim::{HostId, Observer, World};
 use crate::types::{Instant, MergeRule, Phase, Span};
 use crate::wire::NEWEST_PROTOCOL;
 
@@ -14,23 +15,28 @@ const RETENTION_MAX: Span = Span::secs(60);
 
 /// Returns a violation of [`Check::Capacity`] for each member at which a fold still waits, or whose store is full of totals
 /// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing.
-pub(crate) fn unfolded<O: Observer>(world: &World<O>) -> Vec<Violation> {
-    let members = || world.running().filter(|(_, node)| node.phase() == Phase::Joined);
-    if world.network.is_cut() || !members().all(|(_, node)| may_fold(node)) {
+pub(crate) fn unfolded<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
+    if world.network.is_cut() {
         return Vec::new();
     }
-    let found = members().filter_map(|(host, node)| Some((host, wrong(node)?))).collect();
-    violations([(Check::Capacity, found)], world.now())
+    let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
+    let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
+    let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));
+    violations([(Check::Capacity, members.iter().filter_map(judge).collect())], world.now())
 }
 
-/// Returns whether nothing keeps a node from folding for long.
-fn may_fold(node: &Node) -> bool {
+/// Returns the reason for which a node cannot fold for long, if there is one.
+fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     let params = node.params();
-    let has_majority = params.voters.as_ref().is_none_or(|voters| {
-        let up = node.members().filter(|member| member.state.is_up() && voters.include(member.tags()));
-        up.count() as u32 * 2 > voters.count()
+    let lacks_majority = params.voters.as_ref().is_some_and(|voters| {
+        let running = members.iter().filter(|(_, member)| voters.include(member.me().tags()));
+        running.count() as u32 * 2 <= voters.count()
     });
-    has_majority && params.newest_protocol == NEWEST_PROTOCOL && params.down_retention <= RETENTION_MAX
+    first_of([
+        (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
+        (Excuse::FOLD_WITH_OLDER_MEMBER, params.newest_protocol < NEWEST_PROTOCOL),
+        (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX),
+    ])
 }
 
 fn wrong(node: &Node) -> Option<String> {

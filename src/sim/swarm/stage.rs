@@ -7,7 +7,7 @@ use super::quiz::{PATIENCE, Quiz};
 use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
-use crate::sim::check::{CheckedWorld, Checks, Promise, Promises, Violation, unfolded, unwatched};
+use crate::sim::check::{CheckedWorld, Checks, Judgements, Promise, Promises, Violation, unfolded, unwatched};
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::{SharedOp, SharedWrite, Stamp, Write};
 use crate::types::{Class, Instant, MergeRule, Phase, Refusal, Span, Topic};
@@ -159,10 +159,22 @@ impl Stage {
     /// Returns the violations of the rules for quiet worlds that [`disquiet`](crate::sim::check::disquiet) leaves out.
     #[must_use]
     pub fn unsettled(&self) -> Vec<Violation> {
+        self.judge_quiet(&mut Judgements::default())
+    }
+
+    /// Adds the counts of judgements and excuses to the coverage. Call this once, at the end. The rules for quiet worlds
+    /// are checked again and again until they hold, but count only once.
+    pub(super) fn count_judgements(&mut self) {
+        let mut judgements = core::mem::take(&mut self.world.observer.0.judgements);
+        self.judge_quiet(&mut judgements);
+        judgements.add_to(&mut self.world.observer.1);
+    }
+
+    fn judge_quiet(&self, judgements: &mut Judgements) -> Vec<Violation> {
         let mut found = self.world.observer.0.missing(&self.world);
         if self.promises.is_some() {
             found.extend(unwatched(&self.world));
-            found.extend(unfolded(&self.world));
+            found.extend(unfolded(&self.world, judgements));
         }
         found
     }

@@ -6,6 +6,7 @@ use crate::config::Params;
 use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
+use crate::sim::check::Excuse;
 use crate::sim::check::quiet::spreading_time;
 use crate::types::{Instant, Span};
 
@@ -17,13 +18,14 @@ pub(super) fn judge_newcomer(
     member: &MemberRef,
     verdicts: &mut Verdicts,
 ) {
-    // Members of older versions join whoever answers at an address.
-    if conditions.foreign.is_empty() || conditions.older.since(Instant::ZERO) {
+    if conditions.foreign.is_empty() {
         return;
     }
     let is_foreign = conditions.foreign.iter().any(|other| world.id(*other) == member.id);
     let is_mixed = is_foreign != conditions.foreign.contains(&host);
-    verdicts.judge(Promise::ClustersApart, host, is_mixed.then(|| format!("has admitted {}", member.name)));
+    let wrong = is_mixed.then(|| format!("has admitted {}", member.name));
+    let excuse = conditions.older.since(Instant::ZERO).then_some(Excuse::OLDER_MEMBER_JOINS_ANYBODY);
+    verdicts.judge_unless(Promise::ClustersApart, host, wrong, excuse);
 }
 
 /// Checks that a member that was declared dead has died, or had a reason of its own to seem dead.

@@ -9,7 +9,7 @@ mod members;
 
 use core::fmt;
 
-use super::{Check, Checks, Violation};
+use super::{Check, Checks, Excuse, Violation};
 use crate::events::MemberRef;
 use crate::sim::{Coverage, HostId, World};
 use crate::types::{Instant, Span};
@@ -123,12 +123,18 @@ pub(super) enum Happening {
 
 /// The results of the checks at one instant.
 #[derive(Debug, Default)]
-struct Verdicts(Vec<(Promise, HostId, Option<String>)>);
+struct Verdicts(Vec<(Promise, HostId, Option<String>, Option<Excuse>)>);
 
 impl Verdicts {
     /// Notes that the conditions of a promise are met at a host. `wrong` says how the promise is broken, if it is.
     fn judge(&mut self, promise: Promise, host: HostId, wrong: Option<String>) {
-        self.0.push((promise, host, wrong));
+        self.judge_unless(promise, host, wrong, None);
+    }
+
+    /// Does the same as [`Verdicts::judge`], but lets a broken promise pass if there is an excuse.
+    fn judge_unless(&mut self, promise: Promise, host: HostId, wrong: Option<String>, excuse: Option<Excuse>) {
+        debug_assert!(excuse.is_none_or(|excuse| excuse.rule == promise.name()), "{excuse:?} for {promise:?}");
+        self.0.push((promise, host, wrong, excuse));
     }
 }
 
@@ -222,8 +228,9 @@ impl Promises {
 fn report(world: &mut CheckedWorld, verdicts: Verdicts) {
     let now = world.now();
     let (checks, coverage) = &mut world.observer;
-    for (promise, host, wrong) in verdicts.0 {
+    for (promise, host, wrong, excuse) in verdicts.0 {
         coverage.count("promise", promise.name());
+        let wrong = checks.judgements.unless(wrong, excuse);
         checks.report(promise.check(), now, host, wrong.map(|what| promise.describe(what)));
     }
 }

@@ -498,6 +498,7 @@ impl<'a> Player<'a> {
         self.check_values();
         self.script.run_to(self.stage.world.now().since(Instant::ZERO));
         self.script.push_command("disquiet");
+        self.stage.count_judgements();
         let (checks, mut coverage) = core::mem::take(&mut self.stage.world.observer);
         coverage.finish(&self.stage.world);
         let mut found = checks.found().to_vec();

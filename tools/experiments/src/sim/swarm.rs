@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use bruit::Span;
-use bruit::sim::check::{Promise, Violation};
+use bruit::sim::check::{Excuse, Promise, Violation};
 use bruit::sim::swarm::{self, Failure as Broken, Report, Setup, Size};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, Paint, Table};
@@ -58,6 +58,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.json {
         output::print_json(&document(args, &report))?;
     } else {
+        output::print(&(excuse_table(&report).render(Paint::stdout()) + "\n"))?;
         output::print(&table(&report).render(Paint::stdout()))?;
     }
     if report.failures.is_empty() {
@@ -92,7 +93,18 @@ struct Document {
     failed: Vec<Failed>,
     slowest: Option<Slowest>,
     coverage: serde_json::Map<String, serde_json::Value>,
+    excuses: Vec<Excused>,
     trace_hash: String,
+}
+
+#[derive(Serialize)]
+struct Excused {
+    name: &'static str,
+    rule: &'static str,
+    excused: u64,
+    judged: u64,
+    page: &'static str,
+    passage: &'static str,
 }
 
 #[derive(Serialize)]
@@ -146,13 +158,29 @@ fn document(args: &Args, report: &Report) -> Document {
         failed: report.failures.iter().map(failed).collect(),
         slowest: report.slowest.map(slowest),
         coverage,
+        excuses: excuses(report).collect(),
         trace_hash: format!("{:016x}", report.trace_hash),
     }
 }
 
+fn excuses(report: &Report) -> impl Iterator<Item = Excused> {
+    Excuse::ALL.iter().map(|excuse| {
+        let (Excuse { name, rule, page, passage, .. }, (excused, judged)) = (*excuse, excuse.counts(&report.coverage));
+        Excused { name, rule, excused, judged, page, passage }
+    })
+}
+
+fn excuse_table(report: &Report) -> Table {
+    let mut table = Table::new(&["rule", "excuse", ">excused", ">judged", "stated in"]);
+    for Excused { name, rule, excused, judged, page, .. } in excuses(report) {
+        table.row([rule.into(), name.into(), excused.to_string().into(), judged.to_string().into(), page.into()]);
+    }
+    table
+}
+
 fn table(report: &Report) -> Table {
     let mut table = Table::new(&["exercised", "", ">times"]);
-    for (group, name, n) in report.coverage.rows() {
+    for (group, name, n) in report.coverage.rows().into_iter().filter(|(group, ..)| *group != "excuse") {
         table.row([group.into(), name.into(), n.to_string().into()]);
     }
     if let Some((seed, took, within)) = report.slowest {
