@@ -44,6 +44,7 @@ use publish::unsent::Confirmed;
 use repair::deferred_losses::DeferredLosses;
 use repair::ends::EndRounds;
 use repair::holes::Holes;
+use repair::presumed_old::PresumedOld;
 use repair::walk::{RumorWalk, WalkPace};
 use spread::peer_loops::PeerLoops;
 use spread::push_queue::PushQueue;
@@ -96,6 +97,7 @@ pub(crate) struct Rumors {
     /// before this time, but possibly after the `last_published` of its origin.
     skipped_at: Instant,
     deferred: DeferredLosses,
+    presumed_old: PresumedOld,
     /// When this node next asks whether the lost rumors in `deferred` predate its join. `None` if there are none.
     next_inquiries: Option<Instant>,
     pub store: RumorStore,
@@ -147,6 +149,7 @@ impl Rumors {
             end_rounds: EndRounds::default(),
             skipped_at: Instant::EARLIEST,
             deferred: DeferredLosses::new(origins),
+            presumed_old: PresumedOld::default(),
             next_inquiries: None,
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),

@@ -260,9 +260,14 @@ impl Rumors {
     }
 
     /// Keeps the rumors up to `up_to` from being reported as lost, if all rumors of their origin may predate the join.
-    pub(super) fn note_if_before_join(&mut self, cx: &Context, members: &Members, origin: OriginSlot, up_to: u64) {
-        if self.may_predate_join(cx, members, origin) {
+    pub(super) fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, up_to: u64) {
+        if !self.may_predate_join(cx, members, origin) {
+            return;
+        }
+        if is_predecessor(cx, self.origins.get(origin)) {
             self.origins.get_mut(origin).note_before_join(up_to);
+        } else if !self.presumed_old.is_full() {
+            self.presume_old(cx, origin, up_to);
         }
     }
 

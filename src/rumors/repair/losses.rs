@@ -62,6 +62,47 @@ impl Rumors {
         });
         record.window = window;
         self.skipped_at = cx.now();
+        self.begin_inquiries(cx);
+    }
+
+    /// Gives up the missing rumors of an origin up to a sequence number, and reports them only if the origin
+    /// [comes up](Self::revoke_presumption).
+    pub(super) fn presume_old(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
+        let (record, bits) = self.origins.with_bits(origin);
+        let (mut window, before) = (record.window, record.window.complete());
+        if to <= before {
+            return;
+        }
+        window.give_up(bits, to, |from, to| {
+            let from = from.max(record.maybe_before_join + 1);
+            if from <= to && !self.presumed_old.add((record.id, record.boot), from, to) {
+                report_lost(&mut cx.events, &mut cx.counters, record, (from, to));
+            }
+        });
+        (record.window, record.supplied_after) = (window, record.supplied_after.max(to));
+        self.skipped_at = cx.now();
+        if record.held > 0 {
+            self.deliver_held(cx, origin, before, window.complete());
+        }
+    }
+
+    /// If an origin is up although its rumors were presumed to be from before the join, asks it which of them are.
+    pub(super) fn revoke_presumption(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
+        let record = self.origins.get(origin);
+        let instance = (record.id, record.boot);
+        if !self.presumed_old.has(instance) || !self.is_up(cx, members, record) {
+            return;
+        }
+        while let Some((from, to)) = self.presumed_old.take(instance).map(|run| run.into_inner()) {
+            if !self.deferred.add(origin, from, to) {
+                report_lost(&mut cx.events, &mut cx.counters, record, (from, to));
+            }
+        }
+        self.begin_inquiries(cx);
+    }
+
+    /// Schedules the first questions about deferred losses, unless questions are scheduled already.
+    fn begin_inquiries(&mut self, cx: &mut Context) {
         if self.next_inquiries.is_none() && !self.deferred.is_empty() {
             self.next_inquiries = Some(cx.now());
             cx.arm_earlier(Timer::Rumors, cx.now());

@@ -345,7 +345,11 @@ impl Rumors {
         drawn: &mut Option<MemberSlot>,
     ) {
         let now = cx.now();
-        let Some(record) = self.origins.at(origin) else { return };
+        if self.origins.at(origin).is_none() {
+            return;
+        }
+        self.revoke_presumption(cx, members, origin);
+        let record = self.origins.get(origin);
         debug_assert_eq!(record.gap.is_some(), record.window.has_gap(), "`note_origin_change` follows each change");
         let next = match record.gap {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {

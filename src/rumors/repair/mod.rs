@@ -7,6 +7,7 @@ pub(crate) mod ends;
 pub(crate) mod holes;
 pub(crate) mod losses;
 pub(crate) mod missing;
+pub(crate) mod presumed_old;
 mod start;
 mod supply;
 pub(crate) mod walk;
