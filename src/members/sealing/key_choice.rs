@@ -18,9 +18,9 @@ use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{DropReason, Instant, NodeId, Phase, Span};
-use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus};
+use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus, State};
 
-/// The minimum time between two [`Purpose::PresentKey`] challenges, while peers seal with another key.
+/// The minimum time between two [`Purpose::PresentKey`] challenges to members that are up, or to lost peers.
 const ASK_EVERY: Span = Span::secs(1);
 /// How long this node stops asking non-members whether they accept its key, once one has done so. The question
 /// replaces the answer to a hello, and so delays a join.
@@ -43,6 +43,8 @@ pub(super) struct KeyChoice {
     asked: Option<(NodeId, SocketAddr)>,
     /// When a peer was last asked whether it accepts this node's key.
     asked_at: Option<Instant>,
+    /// When that was last a peer with which this node has no working exchange: a silent member, or a stranger.
+    lost_asked_at: Option<Instant>,
     /// When a non-member has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and the address to challenge with it.
@@ -76,6 +78,22 @@ impl KeyChoice {
             self.heard.remove(0);
         }
         self.heard.push((id, key));
+    }
+
+    /// Notes that a peer is asked whether it accepts this node's key. Returns `false` if it is too early for that.
+    ///
+    /// Members that are up may seal with another key for long, and cause a question at each opportunity. So lost peers
+    /// have turns of their own.
+    fn try_ask(&mut self, now: Instant, peer: (NodeId, SocketAddr), is_lost: bool) -> bool {
+        let last = if is_lost { self.lost_asked_at } else { self.asked_at };
+        if last.is_some_and(|at| now.since(at) < ASK_EVERY) {
+            return false;
+        }
+        (self.asked, self.asked_at) = (Some(peer), Some(now));
+        if is_lost {
+            self.lost_asked_at = Some(now);
+        }
+        true
     }
 
     /// Cancels the key search for a peer that has accepted this node's key. An earlier whois from it then only meant
@@ -124,8 +142,7 @@ impl Members {
         let Some(sealer) = self.sealer.as_mut().filter(|sealer| sealer.settings.keys().ids().count() > 1) else {
             return;
         };
-        if sealer.choice.asked_at.is_none_or(|at| cx.now().since(at) >= ASK_EVERY) {
-            (sealer.choice.asked, sealer.choice.asked_at) = (Some((id, addr)), Some(cx.now()));
+        if sealer.choice.try_ask(cx.now(), (id, addr), true) {
             self.challenge(cx, addr, Purpose::PresentKey, None);
         }
     }
@@ -172,9 +189,6 @@ impl Members {
         if let Some(key) = key.filter(|key| follows && !choice.is_retired(*key)) {
             choice.untried = Some((key, sender.addr));
         }
-        if choice.asked_at.is_some_and(|at| now.since(at) < ASK_EVERY) {
-            return Ok(());
-        }
         // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
         let is_greeting = matches!(sections.into_iter().next(), Some(Section::Hello(raw)) if raw.get().joined);
         let is_spared = choice.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
@@ -183,7 +197,10 @@ impl Members {
             None if is_greeting && !is_spared => (sender.addr, Err(DropReason::UnknownSender)),
             None => return Ok(()),
         };
-        (choice.asked, choice.asked_at) = (Some((sender.id, to)), Some(now));
+        let is_lost = sender.slot.is_none_or(|slot| self.table.get(slot).state != State::Alive);
+        if !choice.try_ask(now, (sender.id, to), is_lost) {
+            return Ok(());
+        }
         self.challenge(cx, to, Purpose::PresentKey, None);
         outcome
     }
