@@ -11,9 +11,10 @@ use arrayvec::ArrayVec;
 use super::reach::{Route, Silence};
 use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
-use crate::context::{Context, Timer};
+use crate::context::{Context, Message, Timer};
 use crate::events::Notice;
 use crate::members::Members;
+use crate::members::probes::nonce::FOR_UPDATES;
 use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, Phase, Span};
 use crate::wire::State;
@@ -179,6 +180,7 @@ impl Members {
         let Some(zone) = self.zones.get(probe.target).filter(|zone| zone.reach.needs_helpers()) else {
             return self.end_contact(cx, index, Silence::NotAsked);
         };
+        let is_direct = zone.reach.route() == Route::Direct;
         let mut helpers = Helpers::new();
         helpers.extend(self.proven_helper(probe.target));
         if helpers.is_empty() || zone.reach.route() != Route::Detour || !zone.reach.is_settled() {
@@ -193,6 +195,23 @@ impl Members {
         cx.arm(Timer::ProbeInFlight(index), cx.now() + wait);
         if let Some(probe) = self.probes.get_mut(index) {
             probe.asks_about_zone = true;
+        }
+        if is_direct {
+            self.ping_last_alive(cx, probe.target);
+        }
+    }
+
+    /// Pings the member that was last known to be alive in the zone of `silent`. If most members of a zone are dead,
+    /// random pings may miss the others. This ping does not count if it fails, but its ack shows that the zone answers.
+    fn ping_last_alive(&self, cx: &mut Context, silent: MemberSlot) {
+        let is_candidate = |slot: &MemberSlot| {
+            let is_there = self.zones.takes_part(*slot) && self.zones.position(*slot) == self.zones.position(silent);
+            is_there && self.table.get(*slot).state == State::Alive
+        };
+        // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
+        let alive_at = |slot: &MemberSlot| self.table.get(*slot).heard_at.max(self.table.get(*slot).settles_at());
+        if let Some(slot) = self.roster.up().iter().copied().filter(is_candidate).max_by_key(alive_at) {
+            cx.push(self.outgoing(slot, Message::Ping { nonce: FOR_UPDATES }));
         }
     }
 
