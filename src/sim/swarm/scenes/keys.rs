@@ -22,7 +22,7 @@ impl Scenes<'_> {
         self.wait(CALM_INTERVALS / 2);
         self.write_among(&self.members.clone(), 3);
         let has_folders = u32::from(self.features.has_folders());
-        let scenes: [Weighted<Self>; 10] = [
+        let scenes: [Weighted<Self>; 12] = [
             (3, Self::writers_come_and_go),
             (5, Self::two_sides),
             (1, Self::one_name_on_two_sides),
@@ -33,6 +33,8 @@ impl Scenes<'_> {
             (2 * has_folders, Self::restored_backup),
             (2 * has_folders, Self::cloned_folder),
             (2 * has_folders, Self::bad_disk),
+            (3 * u32::from(self.features.is_crowded), Self::return_after_fold),
+            (3 * has_folders, Self::boot_with_wrong_clock),
         ];
         for _ in 0..=self.rng.below(3) {
             self.one_of_weighted(&scenes)(self);
@@ -109,7 +111,7 @@ impl Scenes<'_> {
     }
 
     /// Lets some of these hosts write, and replaces their processes, again and again.
-    fn replace_writers(&mut self, hosts: &[u32]) {
+    pub(super) fn replace_writers(&mut self, hosts: &[u32]) {
         let rounds = if self.features.is_crowded { self.one_of(&[4, 8, 12]) } else { self.one_of(&[1, 2, 4]) };
         for _ in 0..rounds {
             let host = self.one_of(hosts);

@@ -3,6 +3,7 @@
 
 mod folders;
 mod keys;
+mod returns;
 
 use std::collections::BTreeSet;
 
