@@ -33,15 +33,25 @@ impl States {
         self.end_era(new.id);
         self.restart_peer_check(cx);
         self.review_entries(cx, &new, is_expected);
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log())) {
-            from = first.slot.next();
-            if let Some(key) = Key::new(first.key).filter(|_| self.others(&first).next().is_some()) {
-                self.drop_spent_sets(cx, members, key.as_bytes());
-            }
+        // A node that has not confirmed the fold may lack writes that still need a removal. It learns from the others
+        // what they have dropped.
+        if is_expected {
+            self.sweep_closed_sets(cx, members);
         }
         self.note_root_change(cx.now(), root);
         self.note_other_change(cx, members);
+    }
+
+    /// Drops the entries of sets in [closed](super) logs that have no effect any more.
+    fn sweep_closed_sets(&mut self, cx: &mut Context, members: &Members) {
+        let mut from = EntrySlot::FIRST;
+        while let Some(first) = self.next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log())) {
+            from = first.slot.next();
+            let has_several_writers = self.others(&first).next().is_some();
+            if let (Some(key), true) = (Key::new(first.key), has_several_writers) {
+                self.drop_spent_sets(cx, members, key.as_bytes());
+            }
+        }
     }
 
     /// Whether a checkpoint replaces a whole log.

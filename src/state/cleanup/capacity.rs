@@ -182,11 +182,7 @@ impl States {
     /// Forgets a tombstone early, and raises the [floor](crate::state) of its log, so that the removed entry is not
     /// accepted again.
     pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: EntrySlot) {
-        let now = cx.now();
-        let entry = *self.store.get(slot);
-        let log = self.store.log_mut(entry.log());
-        log.floor = log.floor.max(entry.version());
-        self.drop_entry(now, slot);
+        self.drop_for_good(cx.now(), slot);
         cx.counters.state_removals_forgotten += 1;
     }
 

@@ -119,15 +119,14 @@ impl States {
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
     /// writer logs and checkpoints, also raises the [floor](crate::state), so that the entry is not accepted again.
     fn end_entry(&mut self, cx: &mut Context, slot: EntrySlot, entry: &Entry) {
-        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named && !self.is_held_back(slot)
-        {
-            let log = self.store.log_mut(entry.log());
-            log.floor = log.floor.max(entry.version());
-        }
         if !entry.is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
-        self.store.remove(slot);
+        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named {
+            self.drop_for_good(cx.now(), slot);
+        } else {
+            self.drop_entry(cx.now(), slot);
+        }
     }
 
     /// Checks one entry and the sums of one [bucket](crate::state) for memory errors (rule R20 in `docs/rules.md`).

@@ -164,9 +164,9 @@ impl States {
         let now = cx.now();
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
-        self.drop_entry(now, slot);
+        debug_assert!(!self.is_held_back(slot), "an entry that does not count yet cannot be obsolete");
+        self.drop_for_good(now, slot);
         let log = self.store.log_mut(entry.log());
-        log.floor = log.floor.max(entry.version());
         if log.is_empty() && !log.owner_is_up {
             // Keep the log for a while. Other members may drop the contribution a little later, and only the log shows
             // that it was dropped here on purpose.

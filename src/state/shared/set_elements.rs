@@ -195,6 +195,8 @@ impl States {
     /// Drops the writers' entries for a set whose elements were all removed. An entry stays if no checkpoint covers its
     /// log, or if its own removals are still needed. The entries are dropped together, since two of them may remove
     /// each other's elements.
+    ///
+    /// This node must hold all writes that the leader of the fold had, because the drops travel as removals.
     pub(in crate::state) fn drop_spent_sets(&mut self, cx: &mut Context, members: &Members, key: &[u8]) {
         let mut spent = self.take_log_marks();
         let log_of = |held: &Held<'_>| self.store.get(held.slot).log();
@@ -231,10 +233,14 @@ impl States {
             }
             is_unchanged
         });
-        let next_spent =
-            |states: &Self| states.store.contributions(key).find(|slot| spent.contains(states.store.get(*slot).log()));
-        while let Some(slot) = next_spent(self).filter(|_| is_settled) {
-            self.drop_obsolete(cx, slot);
+        if is_settled {
+            // A log may also have a later entry for the key behind a gap, which was not judged.
+            let is_spent = |states: &Self, held: &Held<'_>| spent.contains(states.store.get(held.slot).log());
+            let next_spent =
+                |states: &Self| Some(states.contributions_to(key).find(|held| is_spent(states, held))?.slot);
+            while let Some(slot) = next_spent(self) {
+                self.drop_obsolete(cx, slot);
+            }
         }
         self.log_marks = spent;
     }

@@ -190,6 +190,22 @@ impl States {
         self.drop_entry(cx.now(), slot);
     }
 
+    /// Removes an entry that this node has found to be useless, and raises the [floor](crate::state) of its log. The
+    /// floor makes other members drop the entry too, so every local clean-up that does so must come through here.
+    ///
+    /// An entry that is [held back](States::is_held_back) has not replaced its predecessor yet, and a floor above the
+    /// gap would show the missing versions as removed. So its version counts as missing again instead.
+    pub(in crate::state) fn drop_for_good(&mut self, now: Instant, slot: EntrySlot) {
+        let entry = *self.store.get(slot);
+        if self.is_held_back(slot) {
+            self.forget_gaps(entry.log());
+        } else {
+            let log = self.store.log_mut(entry.log());
+            log.floor = log.floor.max(entry.version());
+        }
+        self.drop_entry(now, slot);
+    }
+
     /// Removes an entry. Its hash leaves the fingerprint at once, unlike that of an entry that a later write has
     /// replaced.
     pub(in crate::state) fn drop_entry(&mut self, now: Instant, slot: EntrySlot) {
