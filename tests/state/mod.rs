@@ -16,6 +16,7 @@ mod long;
 mod merge;
 mod modes;
 mod repair;
+mod returns;
 mod shared;
 mod split_ring;
 mod spread;

@@ -11,7 +11,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::{Checkpoint, Fate};
 use crate::state::shared::values::is_set;
-use crate::state::store::LogKind;
+use crate::state::store::{LogId, LogKind};
 use crate::types::NodeId;
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -86,7 +86,7 @@ impl States {
     /// Reports the writes that a checkpoint is about to replace without containing them.
     pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
         let is_child = new.seal.parent == self.folds.checkpoint();
-        // A checkpoint does not list the logs that earlier checkpoints have replaced, so an unlisted log need not be
+        // A checkpoint lists only the latest logs that earlier checkpoints have replaced, so an unlisted log need not be
         // lost. If this node passed its logs to a member before it stopped, that member has merged or reported them. A
         // new node has only logs that came from members.
         let is_newcomer = !self.folds.is_restored && members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
@@ -111,18 +111,21 @@ impl States {
         }
     }
 
-    /// Whether the checkpoint `new` builds on the same checkpoint as `former`, and includes all writes that `former`
-    /// has merged.
+    /// Whether the checkpoint `new` includes all writes that `former` has merged: it descends from `former`, or from its
+    /// parent and the same logs.
     fn is_contained_in(&self, former: &Checkpoint, new: &Checkpoint) -> bool {
         let store = &self.store;
+        let is_ancestor = |id: LogId| new.seal.parent == Some(id) || new.line_of(store, id).is_some();
+        let parent = former.seal.parent;
         let is_in_new = |index| {
             former.line(store, index).is_some_and(|line| {
                 let same = new.line_of(store, line.upto.log());
                 line.fate == Fate::Kept
+                    || line.upto.log().kind() == LogKind::Checkpoint
                     || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
             })
         };
-        former.seal.parent == new.seal.parent && (0..former.seal.lines).all(is_in_new)
+        is_ancestor(former.id) || parent.is_none_or(is_ancestor) && (0..former.seal.lines).all(is_in_new)
     }
 
     /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:

@@ -3,6 +3,7 @@
 use arrayvec::ArrayVec;
 
 use super::digests::is_covered;
+use super::lineage::Lineage;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::context::{Context, Timer};
 use crate::events::Key;
@@ -160,16 +161,16 @@ impl States {
         let mut seal =
             Seal { parent: self.folds.checkpoint(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
         let mut logs = core::mem::take(&mut self.folds.gains);
+        let lineage =
+            parent.map(|parent| Lineage::of(&parent, &self.store, &cx.params.limits, &mut logs)).unwrap_or_default();
         logs.clear();
         logs.extend(self.store.logs().map(LogSlot::number));
         logs.sort_unstable_by_key(|log| self.store.log(LogSlot::new(*log)).id());
         let (mut next_log, mut next_inherited) = (0, 0);
         let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
         let written = loop {
-            // A log under a member's own name has no opening time by which a checkpoint could tell that it was
-            // replaced. So all later checkpoints list it too.
             let inherited = parent.and_then(|parent| parent.line(&self.store, next_inherited));
-            if inherited.is_some_and(|line| line.upto.log().kind() != LogKind::Named) {
+            if inherited.is_some_and(|line| !lineage.inherits(&line)) {
                 next_inherited += 1;
                 continue;
             }
@@ -215,6 +216,7 @@ impl States {
             LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
             LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
             LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
+            LogKind::Checkpoint if self.is_installed(id) => (0, false),
             LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
         };
         Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })

@@ -19,6 +19,7 @@ mod digests;
 mod dropped;
 mod install;
 mod lead;
+mod lineage;
 mod make;
 mod need;
 mod pledges;

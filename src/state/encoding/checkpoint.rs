@@ -1,7 +1,7 @@
 //! Reads the entries that describe a checkpoint: its manifest and its seal.
 //!
 //! The *manifest* lists the logs from which the leader made the [checkpoint](crate::state::checkpoints), one *line* for
-//! each, sorted by id. It is split into entries with a fixed number of lines. The *seal* is the last entry, and marks
+//! each, sorted by id. It also lists the parent, and the latest logs and checkpoints that the parent contains. It is split into entries with a fixed number of lines. The *seal* is the last entry, and marks
 //! the checkpoint as complete.
 //!
 //! ```text

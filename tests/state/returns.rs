@@ -1,0 +1,119 @@
+//! Tests members that return after folds: they destroy nothing while they catch up, and report only real losses.
+
+use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec, World};
+use bruit::{Config, Limits, Notice, Profile, SharedOp, Span};
+
+use super::shared::{all_see, op, set};
+use super::support::{Cluster, Watch, converged, params};
+
+const SETS: [&str; 4] = ["s0", "s1", "s2", "s3"];
+/// Long enough for a member to be declared dead, and then forgotten.
+const BEYOND_RETENTION: Span = Span::secs(40);
+
+fn set_loss(world: &mut Cluster, loss_permille: u32) {
+    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
+}
+
+/// Returns four members with data folders and small stores.
+fn cluster(seed: u64) -> (Cluster, [HostId; 4]) {
+    let config = Config { down_retention: std::time::Duration::from_secs(20), ..Config::new(Profile::Lan) };
+    let params =
+        params(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 96, ..Limits::for_members(16) });
+    let mut world = World::watched(seed, Bounds::default(), Watch::default());
+    set_loss(&mut world, 0);
+    let mut seeds = Vec::new();
+    let hosts = ["a", "b", "c", "x"].map(|name| {
+        let started = world.start_build(&Spec::new(name, params.clone()), Build::default().with_folder(true), &seeds);
+        let host = started.expect("a good spec");
+        seeds.push(world.addr(host));
+        host
+    });
+    world.run_for(Span::secs(10));
+    (world, hosts)
+}
+
+fn write(world: &mut Cluster, host: HostId, key: &str, change: SharedOp<'_>) {
+    world.write_shared(host, op(key, change)).expect("there is room");
+}
+
+/// Adds to new counters and unsets them, until the members have made another checkpoint.
+fn fold(world: &mut Cluster, host: HostId) {
+    let checkpoints = |world: &Cluster| world.node(host).expect("it runs").folding().checkpoints;
+    let before = checkpoints(world);
+    for nth in 0..400 {
+        let key = format!("filler{before}-{nth}");
+        if world.write_shared(host, op(&key, SharedOp::Add(1))).is_ok() {
+            let _may_be_full = world.write_shared(host, op(&key, SharedOp::Unset));
+        }
+        world.run_for(Span::millis(200));
+        if checkpoints(world) > before {
+            return world.run_for(Span::secs(3));
+        }
+    }
+    panic!("the members do not fold");
+}
+
+fn reports(world: &Cluster, hosts: &[HostId]) -> Vec<String> {
+    let key = |(_, notice)| if let Notice::WriteDropped { key, .. } = notice { Some(key.to_string()) } else { None };
+    hosts.iter().flat_map(|host| world.notices(*host)).filter_map(key).collect()
+}
+
+fn restart_and_settle(world: &mut Cluster, hosts: &[HostId; 4], loss_permille: u32) {
+    set_loss(world, loss_permille);
+    world.restart(hosts[3], None, &[world.addr(hosts[0])]).expect("the same spec");
+    world.run_for(Span::secs(3));
+    set_loss(world, 0);
+    world.run_for(Span::secs(20));
+    assert!(converged(world, hosts));
+}
+
+#[test]
+fn a_member_that_has_missed_a_fold_deletes_no_element() {
+    for seed in 1..=6 {
+        let (mut world, hosts) = cluster(seed);
+        let (writers, away) = (&hosts[..3], hosts[3]);
+        for key in SETS {
+            write(&mut world, away, key, SharedOp::Insert(b"x"));
+            for writer in writers {
+                write(&mut world, *writer, key, SharedOp::Insert(b"old"));
+                write(&mut world, *writer, key, SharedOp::Remove(b"old"));
+            }
+        }
+        world.run_for(Span::secs(3));
+        world.leave(away).expect("it is a member");
+        world.run_for(Span::secs(2));
+        for (writer, name) in writers.iter().zip(["a", "b", "c"]) {
+            for key in SETS {
+                world.write_shared(*writer, set(&format!("{name}{key}"), &"v".repeat(1_000))).expect("there is room");
+            }
+            SETS.iter().for_each(|key| write(&mut world, *writer, key, SharedOp::Insert(name.as_bytes())));
+        }
+        fold(&mut world, hosts[0]);
+        restart_and_settle(&mut world, &hosts, 250);
+        SETS.iter().for_each(|key| all_see(&world, &hosts, key, "{a,b,c,x}"));
+        assert_eq!(reports(&world, &hosts), [""; 0], "seed {seed}");
+    }
+}
+
+/// The member has crashed, so it cannot know that others have its writes. Only the checkpoint can show that.
+#[test]
+fn a_member_that_has_missed_several_folds_reports_only_what_is_lost() {
+    for folds_before in [0, 1] {
+        let (mut world, hosts) = cluster(7);
+        let away = hosts[3];
+        (0..8).for_each(|nth| write(&mut world, hosts[nth % 4], &format!("early{nth}"), SharedOp::Add(1)));
+        (0..folds_before).for_each(|_| fold(&mut world, hosts[0]));
+        (0..8).for_each(|nth| write(&mut world, hosts[nth % 4], &format!("late{nth}"), SharedOp::Add(1)));
+        world.run_for(Span::secs(3));
+        world.network.partition(&[&[away]]);
+        write(&mut world, away, "lost", SharedOp::Add(1));
+        world.run_for(Span::secs(2));
+        world.crash(away, Death::Refusing);
+        world.network.heal();
+        world.run_for(BEYOND_RETENTION);
+        (0..3).for_each(|_| fold(&mut world, hosts[0]));
+        restart_and_settle(&mut world, &hosts, 0);
+        assert_eq!(reports(&world, &hosts), ["lost"], "after {folds_before} folds");
+        all_see(&world, &hosts, "late3", "1");
+    }
+}
